@@ -1,5 +1,6 @@
 import { subscribe, unsubscribe } from 'node:diagnostics_channel';
-import { machineNow } from '../core/clock';
+import { Alarm } from '../core/alarm';
+import { machineNow, systemClock } from '../core/clock';
 import type { LockLostError } from '../core/errors';
 import type { Lock } from '../core/lock';
 import { END_WITHIN, type Guard } from './guard';
@@ -27,7 +28,7 @@ export class Deadline {
   stopped: StoppedError | undefined;
   /** Whether there is nothing left to stop. */
   isOver = false;
-  #timer: NodeJS.Timeout | undefined;
+  readonly #alarm = new Alarm(systemClock);
 
   constructor(
     private readonly lock: Lock,
@@ -50,8 +51,7 @@ export class Deadline {
 
   /** Stops the command in time for it to have `notice` ms. */
   #expectRenewal(left: number, notice: number): void {
-    clearTimeout(this.#timer);
-    this.#timer = setTimeout(() => setImmediate(this.#onSilence, notice), left - notice);
+    this.#alarm.set(left - notice, () => setImmediate(this.#onSilence, notice));
   }
 
   readonly #onSilence = (notice: number): void => {
@@ -90,6 +90,6 @@ export class Deadline {
   close(): void {
     this.isOver = true;
     unsubscribe('nestlock:renew', this.#onRenewal);
-    clearTimeout(this.#timer);
+    this.#alarm.stop();
   }
 }

@@ -1,7 +1,8 @@
 // A process of its own beside `nestlock`. It gives signals to all that the command has started, and ends all of it when the lock ends,
 // even if `nestlock` is stopped or was killed.
 import { setTimeout as sleep } from 'node:timers/promises';
-import { machineNow } from '../core/clock';
+import { Alarm } from '../core/alarm';
+import { machineNow, systemClock } from '../core/clock';
 import { Family } from './family';
 import { END_WITHIN, type Order, type Report } from './guard';
 import { complain } from './output';
@@ -13,17 +14,16 @@ const TOGETHER = 300;
 const [, , run = '', farewell = ''] = process.argv;
 const family = new Family(run);
 let until = Infinity;
-let timer: NodeJS.Timeout | undefined;
+const alarm = new Alarm(systemClock);
 
 function endBy(time: number): void {
   until = time;
-  clearTimeout(timer);
-  timer = setTimeout(kill, time - machineNow());
+  alarm.set(time - machineNow(), kill);
 }
 
 function kill(): void {
   family.signal('SIGKILL');
-  if (family.find().length > 0) timer = setTimeout(kill, 100); // one may have been about to start another
+  if (family.find().length > 0) alarm.set(100, kill); // one may have been about to start another
 }
 
 /** When something was passed on, or came to this process: then it has come to all, since we are in no group of theirs. */

@@ -1,4 +1,5 @@
-import { apart, MAX_TIMER_MS, systemClock, type Timer } from './clock';
+import { Alarm } from './alarm';
+import { MAX_TIMER_MS, systemClock } from './clock';
 import type { Hold } from './hold';
 import type { IndexedSet } from './indexed-set';
 
@@ -6,7 +7,7 @@ import type { IndexedSet } from './indexed-set';
 const services = new Set<WeakRef<IndexedSet<Hold>>>();
 
 /** Keeps the process alive. Set when nothing else does, but work runs under a lock. */
-let timer: Timer | undefined;
+const alarm = new Alarm(systemClock);
 
 /**
  * Keeps the process alive while work runs under one of these locks, even if that work only waits for the signal of its lock.
@@ -19,22 +20,23 @@ export function stayAliveFor(holds: IndexedSet<Hold>): void {
 
 /** Keeps the process alive until `work` has ended: what its caller does next must not be lost. */
 export async function stayAliveUntil(work: Promise<void>): Promise<void> {
-  const until = apart(() => systemClock.setTimeout(() => undefined, MAX_TIMER_MS));
+  const until = new Alarm(systemClock);
+  until.set(MAX_TIMER_MS, () => undefined);
   try {
     await work;
   } finally {
-    systemClock.clearTimeout(until);
+    until.stop();
   }
 }
 
 /** To be called whenever such work may have ended. */
 export function onWorkEnded(): void {
-  if (timer) check();
+  if (alarm.isSet) check();
 }
 
 function check(): void {
-  if (timer) systemClock.clearTimeout(timer);
-  timer = isWorking() ? apart(() => systemClock.setTimeout(check, MAX_TIMER_MS)) : undefined;
+  if (isWorking()) alarm.set(MAX_TIMER_MS, check);
+  else alarm.stop();
 }
 
 function isWorking(): boolean {

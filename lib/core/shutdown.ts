@@ -1,4 +1,5 @@
-import type { Clock, Timer } from './clock';
+import { Alarm } from './alarm';
+import type { Clock } from './clock';
 import type { Hold } from './hold';
 import type { IndexedSet } from './indexed-set';
 
@@ -37,12 +38,14 @@ export class Shutdown {
   readonly calls = new Set<Caller & { refuse(): void }>();
   /** The number of calls, claims and releases of unused grants that wait for an answer of the store. */
   #unanswered = 0;
-  /** Set from `begin` on. */
-  #timer: Timer | undefined;
+  /** Rings after `shutdownTimeout`. */
+  readonly #alarm: Alarm;
   #isTimeOver = false;
   #check: (() => void) | undefined;
 
-  constructor(private readonly context: ShutdownContext) {}
+  constructor(private readonly context: ShutdownContext) {
+    this.#alarm = new Alarm(context.clock).unref();
+  }
 
   get isIdle(): boolean {
     return this.#unanswered === 0 && this.context.holds.size === 0;
@@ -65,16 +68,15 @@ export class Shutdown {
   }
 
   begin(): void {
-    if (this.#timer) return;
+    if (this.#alarm.isSet || this.#isTimeOver) return;
     // Starts here, not in end(): between the two, Nest waits for open requests without a limit.
-    this.#timer = this.context.clock.setTimeout(this.#endSections, Math.ceil(this.context.timeout));
-    this.#timer.unref?.();
+    this.#alarm.set(this.context.timeout, this.#endSections);
   }
 
   /** To be called once, after `begin`. */
   async end(): Promise<void> {
     const { holds, timeout } = this.context;
-    this.#timer!.ref?.();
+    this.#alarm.ref();
     this.hasEnded = true;
     this.#refuse();
     const isSettled = (): boolean => this.#unanswered === 0 && [...holds].every((hold) => hold.isSettled);
@@ -105,8 +107,8 @@ export class Shutdown {
   }
 
   readonly #endSections = (): void => {
-    const { clock, holds, timeout, warn } = this.context;
-    clock.clearTimeout(this.#timer!);
+    const { holds, timeout, warn } = this.context;
+    this.#alarm.stop();
     this.#isTimeOver = true;
     this.#refuse();
     const late = [...holds].filter((hold) => hold.endSection());

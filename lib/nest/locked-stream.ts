@@ -1,6 +1,7 @@
 import { AsyncResource } from 'node:async_hooks';
 import { isObservable, Observable, Subject, type Subscriber, takeUntil } from 'rxjs';
-import type { Clock, Timer } from '../core/clock';
+import { Alarm } from '../core/alarm';
+import type { Clock } from '../core/clock';
 import { LockConfigError } from '../core/errors';
 import type { Lock } from '../core/lock';
 
@@ -58,16 +59,14 @@ export function streamOnce(
   let finish!: (done: void | Promise<void>) => void;
   const done = new Promise<void>((resolve) => (finish = resolve));
   const { clock, gone, subscribeTimeout } = call;
-  let timer: Timer | undefined;
+  const alarm = new Alarm(clock).unref();
   let deadline = Infinity;
   const startTimer = (ms: number): void => {
     deadline = clock.now() + ms;
-    if (timer) clock.clearTimeout(timer);
-    timer = clock.setTimeout(() => {
+    alarm.set(ms, () => {
       state = 'timedOut';
       finish();
-    }, ms);
-    timer.unref?.();
+    });
   };
   const onGone = (): void => startTimer(Math.min(GONE_TIMEOUT, subscribeTimeout));
   if (gone?.aborted) onGone();
@@ -81,7 +80,7 @@ export function streamOnce(
       return;
     }
     state = 'subscribed';
-    clock.clearTimeout(timer!);
+    alarm.stop();
     gone?.removeEventListener('abort', onGone);
     finish(emit(source, subscriber, call.lock));
     call.running().then(

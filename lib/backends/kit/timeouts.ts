@@ -1,6 +1,7 @@
 import { AsyncResource } from 'node:async_hooks';
 import { type Indexed, IndexedSet } from '../../core/indexed-set';
-import { apart, type Clock, type Timer } from '../../core/clock';
+import { Alarm } from '../../core/alarm';
+import type { Clock } from '../../core/clock';
 
 /** A timer that fires later than this, in ms, shows that the process was blocked and could not receive answers. */
 const BLOCKED_MS = 100;
@@ -16,23 +17,24 @@ export interface Timeout extends Indexed {
 /** Timeouts for the answers of a store. They share one timer: nearly all are cancelled, and each timer is expensive. */
 export class Timeouts<T extends Timeout = Timeout> {
   readonly pending = new IndexedSet<T>();
-  #timer: Timer | undefined;
-  #wakeAt = Infinity;
+  readonly #alarm: Alarm;
 
-  constructor(private readonly clock: Clock) {}
+  constructor(private readonly clock: Clock) {
+    this.#alarm = new Alarm(clock);
+  }
 
   /** Calls `onTimeout` after `ms`, or 50 % later if the process was blocked meanwhile. */
   start(timeout: T, ms: number): void {
     timeout.ms = ms;
     timeout.due = this.clock.now() + ms;
-    if (this.pending.size === 0) this.#timer?.ref?.();
+    if (this.pending.size === 0) this.#alarm.ref();
     this.pending.add(timeout);
-    if (timeout.due < this.#wakeAt) this.#wake(timeout.due);
+    this.#alarm.setBy(timeout.due, this.#tick);
   }
 
   stop(timeout: T): void {
     this.pending.delete(timeout);
-    if (this.pending.size === 0) this.#timer?.unref?.(); // cheaper than stopping it, since the next timeout can use it
+    if (this.pending.size === 0) this.#alarm.unref(); // cheaper than stopping it, since the next timeout can use it
   }
 
   /** Like `start`, for a function. Returns another one that cancels it. */
@@ -50,11 +52,9 @@ export class Timeouts<T extends Timeout = Timeout> {
   }
 
   /** Bound, since it would otherwise run in the async context of the call that started the timer. */
-  readonly #tick = AsyncResource.bind((): void => {
+  readonly #tick = AsyncResource.bind((due: number): void => {
     const now = this.clock.now();
-    const wasBlocked = now - this.#wakeAt > BLOCKED_MS;
-    this.#timer = undefined;
-    this.#wakeAt = Infinity;
+    const wasBlocked = now - due > BLOCKED_MS;
     let next = Infinity;
     for (const timeout of this.pending) {
       if (now >= timeout.due && wasBlocked && timeout.ms > 0) {
@@ -68,14 +68,6 @@ export class Timeouts<T extends Timeout = Timeout> {
         timeout.onTimeout();
       }
     }
-    if (next < Infinity && this.pending.size > 0) this.#wake(next);
+    if (this.pending.size > 0) this.#alarm.setBy(next, this.#tick);
   });
-
-  #wake(at: number): void {
-    if (at >= this.#wakeAt) return;
-    if (this.#timer) this.clock.clearTimeout(this.#timer);
-    this.#wakeAt = at;
-    const delay = Math.max(0, Math.ceil(at - this.clock.now()));
-    this.#timer = apart(() => this.clock.setTimeout(this.#tick, delay));
-  }
 }

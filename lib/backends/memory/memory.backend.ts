@@ -1,7 +1,8 @@
 import type { Claim, Grant, Holding, LockBackend, LockState, Recollection, ReleaseAnswer } from '../../core/backend';
 import { familyOf, provableUntil } from '../../core/backend';
 import { clock, option, resolveOptions, warnOfSecond } from '../../core/checks';
-import { type Clock, epochMicros, MAX_TIMER_MS, systemClock, type Timer } from '../../core/clock';
+import { Alarm } from '../../core/alarm';
+import { type Clock, epochMicros, systemClock } from '../../core/clock';
 import { LockLostError } from '../../core/errors';
 import type { OrUndefined } from '../../core/options';
 import { Marks } from './marks';
@@ -43,8 +44,8 @@ interface Entry {
   readonly queue: Set<Waiter>;
   /** Whether its holder may be gone for good: the lock was detached. */
   isDetached?: boolean;
-  /** Fires when the first holder expires. Runs only while claims are queued, or if the lock was detached. */
-  timer?: Timer | undefined;
+  /** Rings when the first holder expires. Set only while claims are queued, or if the lock was detached. */
+  alarm?: Alarm;
 }
 
 /**
@@ -214,13 +215,12 @@ class MemoryBackend implements LockBackend {
       entry.queue.delete(waiter);
       waiter.grant(this.#grant(waiter.claim, entry));
     }
-    if (entry.timer) this.clock.clearTimeout(entry.timer);
-    entry.timer = undefined;
+    entry.alarm?.stop();
     if (entry.queue.size > 0 || (entry.isDetached && entry.holders.size > 0)) {
       const first = Math.min(...[...entry.holders.values()].map((holder) => holder.expiresAt));
-      const ms = Math.min(MAX_TIMER_MS, Math.ceil(first - this.clock.now()));
-      entry.timer = this.clock.setTimeout(() => this.#advance(key, entry), ms);
-      if (entry.queue.size === 0) entry.timer.unref?.();
+      entry.alarm = new Alarm(this.clock);
+      entry.alarm.setBy(first, () => this.#advance(key, entry));
+      if (entry.queue.size === 0) entry.alarm.unref();
     } else if (entry.holders.size === 0 && this.#entries.get(key) === entry) {
       this.#entries.delete(key);
     }

@@ -1,6 +1,7 @@
 import { type Claim, familyOf, type Grant, type Holding, type LockBackend } from '../../core/backend';
 import { type LockState, type Loss, provableUntil, type Recollection, type ReleaseAnswer } from '../../core/backend';
-import { apart, epochMicros, systemClock, type Timer } from '../../core/clock';
+import { Alarm } from '../../core/alarm';
+import { epochMicros, systemClock } from '../../core/clock';
 import { LockConfigError, LockLostError } from '../../core/errors';
 import type { LockStore } from '../kit/connecting-backend';
 import { PendingClaim } from '../kit/pending-claim';
@@ -36,7 +37,7 @@ export class SqliteStore implements LockStore {
   readonly #waiting = new Map<string, Map<string, Attempt>>();
   /** What to call if the file is replaced, by holder. */
   readonly #listeners = new Map<string, (loss: Loss) => void>();
-  #timer: Timer | undefined;
+  readonly #alarm = new Alarm(systemClock);
   #isLooking = false;
   /** Whether a claim of this process is the first one in a queue. */
   #isFirst = true;
@@ -84,7 +85,7 @@ export class SqliteStore implements LockStore {
         if (!wait) pending.resolve(null);
         if (pending.isSettled) return;
         claim.contended();
-        this.#timer ??= apart(() => systemClock.setTimeout(this.#onTimer, LOOK_EVERY.first));
+        if (!this.#alarm.isSet) this.#alarm.set(LOOK_EVERY.first, this.#onAlarm);
       },
       (error: unknown) => this.#refuse(attempt, error),
     );
@@ -171,7 +172,7 @@ export class SqliteStore implements LockStore {
   async close(): Promise<void> {
     const waiting = [...this.#waiting.values()].flatMap((attempts) => [...attempts.values()]);
     await Promise.all(waiting.map(({ claim }) => this.#leave(claim)));
-    if (this.#timer) systemClock.clearTimeout(this.#timer);
+    this.#alarm.stop();
     await this.#file.close();
   }
 
@@ -243,11 +244,11 @@ export class SqliteStore implements LockStore {
     if (attempts?.size === 0) this.#waiting.delete(key);
   }
 
-  readonly #onTimer = (): void => {
+  readonly #onAlarm = (): void => {
     this.#isFirst = false;
     void this.#look();
     const ms = this.#isFirst ? LOOK_EVERY.first : LOOK_EVERY.others;
-    this.#timer = this.#waiting.size === 0 ? undefined : systemClock.setTimeout(this.#onTimer, ms);
+    if (this.#waiting.size > 0) this.#alarm.set(ms, this.#onAlarm);
   };
 
   /** Tries again to get the locks that are waited for. Only reads as long as there is nothing to get. */

@@ -1,5 +1,6 @@
 import type { Loss } from '../../core/backend';
-import type { Clock, Timer } from '../../core/clock';
+import { Alarm } from '../../core/alarm';
+import type { Clock } from '../../core/clock';
 import { Addresses } from './addresses';
 import { Code, Flags } from './client';
 import { Connection, type Credentials } from './connection';
@@ -48,7 +49,8 @@ export class Session {
   #connectingSince!: number;
   readonly #addresses: Addresses;
   #heartbeat: Promise<void> | undefined;
-  #timer: Timer | undefined;
+  /** For the next heartbeat, or the next look at a connection attempt. */
+  readonly #alarm: Alarm;
 
   /** @param onChange - called when `isUsable`, `isOver` or `problem` has changed, but never by the constructor */
   constructor(
@@ -59,6 +61,7 @@ export class Session {
   ) {
     this.timeout = settings.sessionTimeout;
     this.#addresses = new Addresses(settings, clock);
+    this.#alarm = new Alarm(clock).unref();
     void this.#connect();
   }
 
@@ -88,7 +91,7 @@ export class Session {
 
   /** Stops the heartbeats, so that `validUntil` stays as it is. */
   stopRenewing(): void {
-    this.#schedule(undefined);
+    this.#alarm.stop();
   }
 
   /** Gives the client one address at a time, since it would wait for a silent server for longer than the session may last. */
@@ -99,7 +102,7 @@ export class Session {
     const address = addresses.next();
     if (address === undefined) {
       this.#setUsable(false, new Error(`No address was found for "${this.settings.connect}"`));
-      return this.#schedule(MAX_DELAY, () => void this.#connect());
+      return this.#alarm.set(MAX_DELAY, () => void this.#connect());
     }
     const { chroot, auth, options } = this.settings;
     const config = { ...DEFAULTS, ...options, connect: address + chroot, timeout: this.timeout, ...this.#credentials };
@@ -114,11 +117,11 @@ export class Session {
     const deadline = this.#connectingSince + Math.min(this.timeout / 2, share * addresses.backoff);
     const check = (): void => {
       const isLate = this.clock.now() >= deadline;
-      if (!isLate && !connection.hasFailed) return this.#schedule(TICK, check);
+      if (!isLate && !connection.hasFailed) return this.#alarm.set(TICK, check);
       connection.close();
-      this.#schedule(isLate ? 0 : Math.min(MAX_DELAY, TICK * addresses.backoff), () => void this.#connect());
+      this.#alarm.set(isLate ? 0 : Math.min(MAX_DELAY, TICK * addresses.backoff), () => void this.#connect());
     };
-    this.#schedule(TICK, check);
+    this.#alarm.set(TICK, check);
   }
 
   #connected(connection: Connection): void {
@@ -140,7 +143,7 @@ export class Session {
     if (this.isOver) return;
     this.#isConnected = false;
     this.#heartbeat = undefined;
-    this.#schedule(undefined);
+    this.#alarm.stop();
     if (code === undefined) {
       this.#setUsable(false, undefined);
       void this.#connect();
@@ -156,7 +159,7 @@ export class Session {
   #end(cause: Error): void {
     this.isOver = true;
     this.#isConnected = this.isUsable = false;
-    this.#schedule(undefined);
+    this.#alarm.stop();
     for (const grant of [...this.grants]) grant.lose({ reason: 'session', cause });
     this.onChange();
   }
@@ -168,16 +171,9 @@ export class Session {
     this.onChange();
   }
 
-  /** Replaces what was scheduled before: a heartbeat or a connection attempt. */
-  #schedule(delay: number | undefined, run = (): void => undefined): void {
-    if (this.#timer) this.clock.clearTimeout(this.#timer);
-    this.#timer = delay === undefined ? undefined : this.clock.setTimeout(run, delay);
-    this.#timer?.unref?.();
-  }
-
   /** Also schedules the next one. */
   #sendHeartbeat(): Promise<void> {
-    this.#schedule(this.timeout / HEARTBEATS, () => void this.#sendHeartbeat().catch(() => undefined));
+    this.#alarm.set(this.timeout / HEARTBEATS, () => void this.#sendHeartbeat().catch(() => undefined));
     if (this.#heartbeat) return this.#heartbeat;
     const heartbeat = this.#renewLease().finally(() => {
       if (this.#heartbeat === heartbeat) this.#heartbeat = undefined;

@@ -1,4 +1,5 @@
-import { sleepUnref, systemClock, type Timer } from '../../../core/clock';
+import { Alarm } from '../../../core/alarm';
+import { sleepUnref, systemClock } from '../../../core/clock';
 import type { Timeouts } from '../../kit/timeouts';
 import { explainHost, located, tooSlow } from '../../kit/unavailable';
 import { poolBehind } from './data-source';
@@ -44,7 +45,7 @@ export class PooledDatabase implements Database {
   #pool: object | undefined;
   #application: object | undefined;
   #kept: Connection | undefined;
-  #keepTimer: Timer | undefined;
+  readonly #keepEnd = new Alarm(systemClock).unref();
   /** How many callers wait for the pool. Then no connection is kept: busy callers would pass it on among themselves. */
   #waiting = 0;
   /** `#failures` when each connection last worked. After a failure, the other old ones are probably dead too. */
@@ -105,7 +106,7 @@ export class PooledDatabase implements Database {
   }
 
   async close(): Promise<void> {
-    if (this.#keepTimer) systemClock.clearTimeout(this.#keepTimer);
+    this.#keepEnd.stop();
     this.#releaseKept();
     // Closing waits for connections in use, and so for sections that outlive the application's shutdown.
     await Promise.race([this.#pool && this.driver.close(this.#pool), sleepUnref(systemClock, 1_000)]);
@@ -185,12 +186,8 @@ export class PooledDatabase implements Database {
     if (this.#kept || this.#waiting > 0 || connection.failure) return connection.release();
     connection.isFresh = false;
     this.#kept = connection;
-    this.#keepTimer ??= systemClock.setTimeout(this.#releaseKept, KEEP);
-    this.#keepTimer.unref?.();
+    if (!this.#keepEnd.isSet) this.#keepEnd.set(KEEP, this.#releaseKept);
   }
 
-  readonly #releaseKept = (): void => {
-    this.#keepTimer = undefined;
-    this.#takeKept()?.release();
-  };
+  readonly #releaseKept = (): void => this.#takeKept()?.release();
 }

@@ -1,5 +1,5 @@
 import { randomInt } from 'node:crypto';
-import type { Timer } from '../../../core/clock';
+import { Alarm } from '../../../core/alarm';
 import type { LeaseContext } from './statements';
 
 /** The pause between two tries without notifications, in ms: at least the first value, and less than the second. */
@@ -16,7 +16,7 @@ export interface RowWaiter {
 export class RowQueue {
   readonly #waiters = new Set<RowWaiter>();
   readonly #stopListening: () => void;
-  #timer: Timer | undefined;
+  readonly #alarm: Alarm;
   #isTrying = false;
   #mustTryAgain = false;
 
@@ -25,6 +25,7 @@ export class RowQueue {
     private readonly context: LeaseContext,
     private readonly onEmpty: () => void,
   ) {
+    this.#alarm = new Alarm(context.clock);
     this.#stopListening = context.wakeups.listen(row, () => this.#wake());
   }
 
@@ -37,7 +38,7 @@ export class RowQueue {
     const [first] = this.#waiters;
     this.#waiters.delete(waiter);
     if (this.#waiters.size === 0) {
-      this.#stopTimer();
+      this.#alarm.stop();
       this.#stopListening();
       this.onEmpty();
     } else if (first === waiter) {
@@ -46,7 +47,7 @@ export class RowQueue {
   }
 
   #wake(): void {
-    this.#stopTimer();
+    this.#alarm.stop();
     if (this.#isTrying) this.#mustTryAgain = true;
     else void this.#tryFirst();
   }
@@ -66,13 +67,7 @@ export class RowQueue {
   }
 
   #sleep(heldFor: number): void {
-    const { clock, wakeups } = this.context;
-    const interval = wakeups.hasNotifications ? MAX_INTERVAL : randomInt(...POLL_INTERVAL);
-    this.#timer = clock.setTimeout(() => this.#wake(), Math.min(heldFor + 1, interval));
-  }
-
-  #stopTimer(): void {
-    if (this.#timer) this.context.clock.clearTimeout(this.#timer);
-    this.#timer = undefined;
+    const interval = this.context.wakeups.hasNotifications ? MAX_INTERVAL : randomInt(...POLL_INTERVAL);
+    this.#alarm.set(Math.min(heldFor + 1, interval), () => this.#wake());
   }
 }

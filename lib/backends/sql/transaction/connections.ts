@@ -1,4 +1,4 @@
-import type { Timer } from '../../../core/clock';
+import { Alarm } from '../../../core/alarm';
 import { LockConfigError } from '../../../core/errors';
 import { unavailable } from '../../kit/unavailable';
 import type { Connection } from '../database/database';
@@ -35,11 +35,13 @@ export class Connections {
   /** Lost and no longer counted, but not discarded yet. */
   readonly #lost = new WeakSet<Connection>();
   #idleUntil = 0;
-  #idleTimer: Timer | undefined;
+  readonly #idleEnd: Alarm;
   #stopTimeout = (): void => undefined;
   #isClosed = false;
 
-  constructor(private readonly context: TransactionContext) {}
+  constructor(private readonly context: TransactionContext) {
+    this.#idleEnd = new Alarm(context.clock);
+  }
 
   checkOut(): Checkout {
     let waiter!: Waiter;
@@ -77,7 +79,7 @@ export class Connections {
       if (this.#idle.delete(connection)) connection.discard();
     });
     this.#idleUntil = this.context.clock.now() + LINGER;
-    this.#idleTimer ??= this.context.clock.setTimeout(this.#onIdle, LINGER);
+    this.#idleEnd.setBy(this.#idleUntil, this.#onIdle);
   }
 
   discard(connection: Connection): void {
@@ -99,7 +101,7 @@ export class Connections {
   /** Rejects the waiters and returns the idle connections. Those in use follow when they are released. */
   async close(): Promise<void> {
     this.#isClosed = true;
-    if (this.#idleTimer) this.context.clock.clearTimeout(this.#idleTimer);
+    this.#idleEnd.stop();
     this.#stopTimeout();
     for (const { reject } of this.#waiters) reject(unavailable('The backend was closed'));
     this.#waiters.clear();
@@ -162,10 +164,8 @@ export class Connections {
   }
 
   readonly #onIdle = (): void => {
-    const { clock } = this.context;
-    const left = this.#idleUntil - clock.now();
-    this.#idleTimer = left > 0 ? clock.setTimeout(this.#onIdle, left) : undefined;
-    if (left <= 0) for (const connection of this.#idle) void this.#returnToPool(connection);
+    if (this.context.clock.now() < this.#idleUntil) return this.#idleEnd.setBy(this.#idleUntil, this.#onIdle);
+    for (const connection of this.#idle) void this.#returnToPool(connection);
   };
 
   async #returnToPool(connection: Connection): Promise<void> {

@@ -1,6 +1,6 @@
 import type { Grant, LockBackend, Loss, Outcome, ReleaseAnswer } from '../../../core/backend';
 import { provableUntil } from '../../../core/backend';
-import type { Timer } from '../../../core/clock';
+import { Alarm } from '../../../core/alarm';
 import { shareClass } from '../../../core/copies';
 import { LockLostError, LockTransactionError } from '../../../core/errors';
 import type { Lock } from '../../../core/lock';
@@ -40,7 +40,7 @@ export class TransactionGrant implements Grant {
   #renewing: Promise<number | null | undefined> | undefined;
   #pinging: Promise<boolean | undefined> | undefined;
   #released: Promise<ReleaseAnswer> | undefined;
-  #deadline: Timer | undefined;
+  readonly #deadline: Alarm;
   /** Set as soon as a section writes through the transaction, for its errors. */
   lock: Lock | undefined;
   /** TypeORM's managers for this transaction, by DataSource. */
@@ -54,6 +54,7 @@ export class TransactionGrant implements Grant {
   constructor(private readonly init: TransactionGrantInit) {
     this.validUntil = provableUntil(init.sentAt, init.claim.ttl);
     this.connection = init.connection;
+    this.#deadline = new Alarm(init.context.clock).unref();
     this.connection.whenLost((cause) => this.#lose(cause));
     this.#endAt(this.validUntil);
   }
@@ -108,10 +109,8 @@ export class TransactionGrant implements Grant {
   /** Breaks the connection when the time of the lock is over. Otherwise, a statement of the section could outlast it. */
   #endAt(time: number): void {
     const { clock } = this.init.context;
-    this.#stopTimer();
     const onTime = (): void => (clock.now() < time ? this.#endAt(time) : this.#break('expired'));
-    this.#deadline = clock.setTimeout(onTime, Math.max(0, time - clock.now()));
-    this.#deadline.unref?.();
+    this.#deadline.set(time - clock.now(), onTime);
   }
 
   #break(reason: Loss['reason']): void {
@@ -127,10 +126,6 @@ export class TransactionGrant implements Grant {
   get #isOver(): boolean {
     if (this.connection.failure && this.#lostError) throw this.#lostError;
     return this.#isConnectionFree;
-  }
-
-  #stopTimer(): void {
-    if (this.#deadline) this.init.context.clock.clearTimeout(this.#deadline);
   }
 
   #lose(cause: Error): void {
@@ -194,7 +189,7 @@ export class TransactionGrant implements Grant {
 
   /** The first call ends the transaction, for all of its keys. */
   release(outcome: Outcome): Promise<ReleaseAnswer> {
-    this.#stopTimer();
+    this.#deadline.stop();
     return (this.#released ??= 'ok' in outcome ? this.#commit() : this.#fail(outcome.error));
   }
 

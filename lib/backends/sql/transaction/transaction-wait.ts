@@ -1,4 +1,4 @@
-import type { Timer } from '../../../core/clock';
+import { Alarm } from '../../../core/alarm';
 import type { Connection } from '../database/database';
 import { asUnavailable } from '../database/failures';
 import type { RowClaim } from '../database/names';
@@ -11,7 +11,7 @@ const MIN_CHECK_INTERVAL = 1_000;
 
 /** A transaction that waits for its row in the queue of the database. */
 export class TransactionWait {
-  #timer: Timer | undefined;
+  readonly #alarm: Alarm;
   #isOver = false;
 
   constructor(
@@ -19,7 +19,9 @@ export class TransactionWait {
     private readonly connection: Connection,
     private readonly id: TransactionId,
     private readonly claim: RowClaim,
-  ) {}
+  ) {
+    this.#alarm = new Alarm(context.clock).unref();
+  }
 
   /** Resolves when the row is locked, or with `undefined` if the claim must begin again. @throws LockUnavailableError */
   async run(): Promise<{ readonly transaction: Locked; readonly lockedAt: number } | undefined> {
@@ -36,7 +38,7 @@ export class TransactionWait {
       throw asUnavailable(dialect.name, error);
     } finally {
       this.#isOver = true;
-      clock.clearTimeout(this.#timer!);
+      this.#alarm.stop();
     }
   }
 
@@ -48,9 +50,7 @@ export class TransactionWait {
   }
 
   #scheduleCheck(): void {
-    const delay = Math.max(MIN_CHECK_INTERVAL, this.claim.ttl * CHECK_PART);
-    this.#timer = this.context.clock.setTimeout(() => void this.#check(), delay);
-    this.#timer.unref?.();
+    this.#alarm.set(Math.max(MIN_CHECK_INTERVAL, this.claim.ttl * CHECK_PART), () => void this.#check());
   }
 
   /** Asks on another connection whether the transaction is alive: if its own was cut silently, the wait would never end. */
