@@ -1,4 +1,4 @@
-import { Notifications } from '../../lib/backends/sql/lease/postgres-notifications';
+import { PostgresListener } from '../../lib/backends/sql/lease/postgres-listener';
 import type { Database } from '../../lib/backends/sql/database/database';
 import type { SqlSettings } from '../../lib/backends/sql/database/options';
 import { PooledDatabase } from '../../lib/backends/sql/database/pooled-database';
@@ -28,7 +28,7 @@ describe('PostgreSQL: the connection that listens for notifications', () => {
     const timeouts = new Timeouts(clock);
     const database = new PooledDatabase(new PostgresPools(settings), settings, timeouts);
     change?.(database, clock);
-    const wakeups = new Notifications(database, clock, timeouts, COMMAND_TIMEOUT);
+    const wakeups = new PostgresListener(database, clock, timeouts, COMMAND_TIMEOUT);
     try {
       await play(new Scene(clock, wakeups));
     } finally {
@@ -92,7 +92,7 @@ type Change = (database: Database, clock: FakeClock) => void;
 class Scene {
   constructor(
     readonly clock: FakeClock,
-    readonly wakeups: Notifications,
+    readonly wakeups: PostgresListener,
   ) {}
 
   /** Somebody who waits for a lock that is held for long. */

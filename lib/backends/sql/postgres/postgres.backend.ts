@@ -12,7 +12,7 @@ import { PostgresPools } from '../database/postgres/pool';
 import { FenceSequence } from '../database/postgres/sequence';
 import { PostgresNames, PostgresTables } from '../database/postgres/table';
 import { PostgresLease } from '../lease/postgres';
-import { Notifications } from '../lease/postgres-notifications';
+import { PostgresListener } from '../lease/postgres-listener';
 import { noWakeups } from '../lease/wakeups';
 import { PostgresMarks } from '../marks/postgres';
 import { SqlBackend } from '../sql-backend';
@@ -83,7 +83,7 @@ export function postgresBackend(
     pools: new PostgresPools(settings),
     wakeups: (database, timeouts) =>
       notifications !== false && !hasOneConnection
-        ? new Notifications(database, systemClock, timeouts, settings.commandTimeout)
+        ? new PostgresListener(database, systemClock, timeouts, settings.commandTimeout)
         : noWakeups,
   });
 }

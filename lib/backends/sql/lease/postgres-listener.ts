@@ -1,0 +1,113 @@
+import { Alarm } from '../../../core/alarm';
+import type { Clock } from '../../../core/clock';
+import { worded } from '../../kit/advice';
+import { type Line, NoEcho, Notifications } from '../../kit/notifications';
+import { PendingTasks } from '../../kit/pending-tasks';
+import type { Timeouts } from '../../kit/timeouts';
+import type { Connection, Database } from '../database/database';
+import type { PostgresClient } from '../database/postgres/client';
+import { CHANNEL } from '../database/postgres/sql';
+import type { Wakeups } from './wakeups';
+
+/** How long the connection is kept when there are no waiters, in ms. */
+const LINGER = 2_000;
+
+/** Listens on one connection for all waiters of this process, while there are any. */
+export class PostgresListener implements Wakeups {
+  readonly #wakes = new Map<string, Set<() => void>>();
+  readonly #notifications: Notifications;
+  #connecting: Promise<Connection> | undefined;
+  #connection: Connection | undefined;
+  readonly #lingerEnd: Alarm;
+  readonly #unlistening = new PendingTasks();
+
+  constructor(
+    private readonly database: Database,
+    clock: Clock,
+    private readonly timeouts: Timeouts,
+    private readonly timeout: number,
+  ) {
+    const line: Line = {
+      store: 'PostgreSQL',
+      times: { timeout, afterSuccess: 10_000, afterFailure: 5_000 },
+      hasWaiters: () => this.#wakes.size > 0,
+      listen: () => this.#listen(),
+      send: (text) => database.query(`SELECT pg_notify('${CHANNEL}', '${text}')`),
+      onFailure: (error) => this.#onFailure(error),
+      onChange: () => [...this.#wakes.keys()].forEach((row) => this.#wake(row)),
+    };
+    this.#notifications = new Notifications(line, clock, timeouts);
+    this.#lingerEnd = new Alarm(clock).unref();
+  }
+
+  get hasNotifications(): boolean {
+    return this.#notifications.areWorking;
+  }
+
+  listen(row: string, wake: () => void): () => void {
+    const wakes = this.#wakes.get(row) ?? new Set();
+    this.#wakes.set(row, wakes.add(wake));
+    this.#lingerEnd.stop();
+    this.#notifications.start();
+    return () => {
+      wakes.delete(wake);
+      if (wakes.size === 0 && this.#wakes.get(row) === wakes) this.#wakes.delete(row);
+      if (this.#wakes.size > 0) return;
+      this.#lingerEnd.set(LINGER, () => {
+        this.#notifications.stop();
+        this.#hangUp();
+      });
+    };
+  }
+
+  async close(): Promise<void> {
+    this.#lingerEnd.stop();
+    this.#notifications.close();
+    this.#hangUp();
+    await this.#unlistening.done();
+  }
+
+  async #listen(): Promise<boolean> {
+    if (this.#connection) return true;
+    const connecting = (this.#connecting = this.database.connect());
+    const connection = await connecting;
+    if (this.#connecting !== connecting) {
+      connection.release(); // it has come too late
+      return false;
+    }
+    this.#connection = connection;
+    (connection.client as PostgresClient).on('notification', this.#onNotification);
+    connection.whenLost(() => {
+      if (this.#connection !== connection) return;
+      this.#hangUp();
+      this.#notifications.onDisconnect();
+    });
+    await connection.query(`LISTEN ${CHANNEL}`);
+    return true;
+  }
+
+  #onFailure(error: unknown): string | undefined {
+    this.#hangUp();
+    if (!(error instanceof NoEcho)) return undefined; // a new connection fixes other failures
+    return `Behind a pooler in transaction mode, this is expected${worded({ inCode: ': set "notifications" to false', inCommand: '' })}`;
+  }
+
+  #hangUp(): void {
+    const connection = this.#connection;
+    this.#connection = this.#connecting = undefined;
+    if (!connection) return;
+    (connection.client as PostgresClient).removeListener('notification', this.#onNotification);
+    if (connection.failure) return connection.discard();
+    const late = (): Error => new Error('UNLISTEN was not answered');
+    const unlistening = this.timeouts.limit(this.timeout, connection.query(`UNLISTEN ${CHANNEL}`), late);
+    void this.#unlistening.add(unlistening.then(() => connection.release()).catch(() => connection.discard()));
+  }
+
+  readonly #onNotification = ({ channel, payload }: { channel: string; payload?: string }): void => {
+    if (channel === CHANNEL && payload !== undefined && !this.#notifications.isEcho(payload)) this.#wake(payload);
+  };
+
+  #wake(row: string): void {
+    for (const wake of [...(this.#wakes.get(row) ?? [])]) wake();
+  }
+}
