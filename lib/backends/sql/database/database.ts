@@ -96,9 +96,9 @@ export interface StatementDetails {
 export interface Database {
   /** Runs a statement on any connection, outside transactions. */
   query(sql: string, details?: StatementDetails): Promise<readonly Result[]>;
-  /** Runs several statements on one connection. `ms` is how long they may take. They may be repeated on another connection. */
+  /** Runs several statements on one connection. `ms` is how long they may take. */
   use<T>(statements: (connection: Connection, ms: number) => Promise<T>): Promise<T>;
-  /** Returns a connection on which these statements have succeeded. They may be repeated on another connection. */
+  /** Returns a connection on which these statements have succeeded. */
   connect(statements?: (connection: Connection) => Promise<void>): Promise<Connection>;
   close(): Promise<void>;
 }

@@ -157,7 +157,7 @@ export class PooledDatabase implements Database {
 
   /**
    * Discards a connection that has failed, and returns the error. If the connection was old, the other old ones are not used
-   * again, and the error is marked as stale, so that `LockTable.use` repeats the statements.
+   * again, and the error is marked as stale, so that the statements are repeated: see `disturbed`.
    *
    * @param mayEnd - whether to end the running statement too, which needs another connection
    */

@@ -1,17 +1,14 @@
 import { type Claim, type Grant, provableUntil } from '../../../core/backend';
-import { sleep } from '../../../core/clock';
 import { LockConfigError, LockConflictError } from '../../../core/errors';
 import { PendingClaim } from '../../kit/pending-claim';
 import type { Connection } from '../database/database';
 import { type RowClaim, rowClaimOf } from '../database/names';
+import { Outage, retry } from '../database/retries';
 import { orUnavailable, type Strategy } from '../database/strategy';
 import { type Checkout, Connections } from './connections';
 import type { CommitAnswer, TransactionContext, TransactionId } from './statements';
 import { FurtherGrant, renewTransactions, TransactionGrant } from './transaction-grant';
 import { TransactionWait } from './transaction-wait';
-
-/** The pause before a waiter whose connection was lost queues again, in ms. */
-const RETRY_AFTER = 100;
 
 /**
  * The strategy `'transaction'`: a transaction locks the row. The section can write through it, so its writes are committed with the
@@ -63,15 +60,14 @@ class TransactionAttempt {
   #checkout: Checkout | undefined;
   #wait: TransactionWait | undefined;
   #hasWaited = false;
-  readonly #since: number;
-  #failingSince: number | undefined;
+  readonly #outage: Outage;
 
   constructor(
     private readonly strategy: TransactionStrategy,
     private readonly claim: Claim,
   ) {
     this.#row = rowClaimOf(strategy.name, claim);
-    this.#since = strategy.context.clock.now();
+    this.#outage = new Outage(strategy.context);
     this.#first = claim.within as TransactionGrant | undefined;
     this.#pending = new PendingClaim(claim, () => this.#cancel());
     void this.#run();
@@ -82,18 +78,25 @@ class TransactionAttempt {
   }
 
   async #run(): Promise<void> {
+    let hasEnded = false;
+    const mayRetry = async (error: unknown): Promise<boolean> => {
+      const first = this.#first;
+      // If the transaction of the first key may have ended, all keys must be acquired again.
+      hasEnded = first !== undefined && !(error instanceof LockConfigError) && (this.#hasWaited || !first.isHeld);
+      if (hasEnded || this.#pending.isSettled) return false;
+      return (await this.#outage.mayRetry(error)) && !this.#pending.isSettled;
+    };
     try {
-      if (this.claim.mode === 'shared') await this.#checkShared();
-      const grant = await (this.#first ? this.#lockRow(this.#first.connection) : this.#begin());
+      const grant = await retry(() => this.#acquire(), mayRetry);
       if (!this.#pending.resolve(grant)) void grant?.release({ error: undefined });
     } catch (error) {
-      if (await this.#mayRetry(error)) return this.#run();
-      // If the transaction of the first key may have ended, all keys must be acquired again.
-      const hasEnded = this.#first && !(error instanceof LockConfigError) && (this.#hasWaited || !this.#first.isHeld);
-      const mayRepeat = !hasEnded && !this.#pending.isSettled;
-      if (mayRepeat && (await this.strategy.context.mayRecover(error, this.#since))) return this.#run();
       this.#pending.reject(hasEnded ? new LockConflictError(this.claim.key, { attempts: 1, cause: error }) : error);
     }
+  }
+
+  async #acquire(): Promise<Grant | null> {
+    if (this.claim.mode === 'shared') await this.#checkShared();
+    return this.#first ? this.#lockRow(this.#first.connection) : this.#begin();
   }
 
   /** @throws LockConfigError if the row cannot be shared */
@@ -189,7 +192,7 @@ class TransactionAttempt {
     this.claim.contended();
     if (this.#pending.isSettled) return undefined; // a listener of `contended` has cancelled it before there was a wait to cancel
     this.#hasWaited = true;
-    this.#failingSince = undefined;
+    this.#outage.onWait();
     this.#wait = new TransactionWait(this.strategy.context, connection, id, this.#row);
     try {
       const answer = await this.#wait.run();
@@ -217,16 +220,6 @@ class TransactionAttempt {
     const grant = new TransactionGrant({ context, connections, connection, claim: this.#row, onEnd, ...transaction });
     if (grant.isHeld) grants.set(holder, grant);
     return grant;
-  }
-
-  /** A claim that has waited retries for `commandTimeout`, so that the database can recover. */
-  async #mayRetry(error: unknown): Promise<boolean> {
-    const { clock, commandTimeout } = this.strategy.context;
-    if (!this.#hasWaited || this.#pending.isSettled || this.#first || error instanceof LockConfigError) return false;
-    this.#failingSince ??= clock.now();
-    if (clock.now() - this.#failingSince > commandTimeout) return false;
-    await sleep(clock, RETRY_AFTER);
-    return !this.#pending.isSettled;
   }
 
   /** Running requests end by themselves. Only a wait must be cancelled. */
