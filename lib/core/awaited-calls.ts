@@ -1,4 +1,4 @@
-import { type Caller, placeOf } from './awaiting';
+import { type Frame, siteOf } from './awaiting';
 import { type Clock, sleepUnref } from './clock';
 import { type Around, findAwaiting } from './sections';
 
@@ -8,7 +8,7 @@ const PATIENCE = 1_000;
 /** The same if the answer would be an error. At most half of `waitTimeout`. */
 const MORE_PATIENCE = 5_000;
 
-/** How many such calls from one place, one after the other, make it certain that calls from there are awaited. */
+/** How many such calls from one call site, one after the other, make it certain that calls from there are awaited. */
 const CERTAIN = 3;
 
 /** How long that is certain, in ms. Otherwise, a time in which the database was slow could make it certain for good. */
@@ -20,7 +20,7 @@ const [FIRST_PAUSE, LAST_PAUSE] = [5, 100];
 /** A call for the key of a section around it. */
 export interface InnerCall {
   /** The functions that have made it. */
-  readonly stack: readonly Caller[];
+  readonly stack: readonly Frame[];
   /** In ms. */
   readonly waitTimeout: number;
   readonly signal?: AbortSignal | undefined;
@@ -34,8 +34,8 @@ export interface InnerCall {
  * section does not end before the call. So a section that goes on for long is taken to await the call, if anybody does.
  */
 export class AwaitedCalls {
-  /** For places in the code: how many calls in a row were taken to be awaited after a wait, and when the last one was. */
-  readonly #places = new Map<string, { count: number; at: number }>();
+  /** For call sites: how many calls in a row were taken to be awaited after a wait, and when the last one was. */
+  readonly #sites = new Map<string, { count: number; at: number }>();
 
   constructor(private readonly clock: Clock) {}
 
@@ -54,7 +54,7 @@ export class AwaitedCalls {
     const within = around.section.within!;
     const { settled } = within;
     const start = this.clock.now();
-    let place: string | undefined;
+    let site: string | undefined;
     let since = start;
     for (let pause = FIRST_PAUSE; ; pause = Math.min(2 * pause, LAST_PAUSE)) {
       const awaiting = await findAwaiting({ otherwise: true });
@@ -64,11 +64,11 @@ export class AwaitedCalls {
       // Nest awaits event handlers, but nobody awaits Nest, except for emitAsync().
       const isAwaited = around.isApart ? awaiting.isCombined : awaiting.isSome || call.isTaken();
       if (isAwaited) {
-        if (place === undefined) [place, since] = [placeOf(awaiting.callers, call.stack), now];
-        const patience = isHere ? this.#patienceFor(place) : Math.min(MORE_PATIENCE, call.waitTimeout / 2);
+        if (site === undefined) [site, since] = [siteOf(awaiting.callers, call.stack), now];
+        const patience = isHere ? this.#patienceFor(site) : Math.min(MORE_PATIENCE, call.waitTimeout / 2);
         if (now - since >= patience) {
-          if (patience > 0) this.#note(place, since);
-          void settled.then(() => call.isOver() || this.#places.delete(place!)); // it did not await this one
+          if (patience > 0) this.#note(site, since);
+          void settled.then(() => call.isOver() || this.#sites.delete(site!)); // it did not await this one
           return true;
         }
       } else if (now - start >= call.waitTimeout) {
@@ -76,20 +76,20 @@ export class AwaitedCalls {
       }
       const goesOn = sleepUnref(this.clock, pause).then(() => true);
       if (await Promise.race([settled.then(() => false), goesOn])) continue;
-      if (place !== undefined) this.#places.delete(place);
+      if (site !== undefined) this.#sites.delete(site);
       if (isAwaited && within.failedAt !== undefined) return 'given up';
       return now - start > call.waitTimeout ? 'late' : false;
     }
   }
 
-  #patienceFor(place: string): number {
-    const { count, at } = this.#places.get(place) ?? { count: 0, at: 0 };
+  #patienceFor(site: string): number {
+    const { count, at } = this.#sites.get(site) ?? { count: 0, at: 0 };
     return count >= CERTAIN && this.clock.now() - at < CERTAIN_FOR ? 0 : PATIENCE;
   }
 
   /** Counts only calls that were made after the last one was noted, since one cause can make many sections slow. */
-  #note(place: string, since: number): void {
-    const { count, at } = this.#places.get(place) ?? { count: 0, at: -Infinity };
-    if (since >= at) this.#places.set(place, { count: count + 1, at: this.clock.now() });
+  #note(site: string, since: number): void {
+    const { count, at } = this.#sites.get(site) ?? { count: 0, at: -Infinity };
+    if (since >= at) this.#sites.set(site, { count: count + 1, at: this.clock.now() });
   }
 }

@@ -5,7 +5,7 @@
 const MICROTASKS = 100;
 
 /** A function in a stack trace. */
-export interface Caller {
+export interface Frame {
   readonly name: string | null;
   /** With its class, as in `'OrderService.ship'`. */
   readonly where: string;
@@ -20,7 +20,7 @@ export const SECTION = 'lockedSection';
 export const OUTERMOST = 'lockedCall';
 
 /** The functions that have called the current one, from the innermost one on, and then those that await them. */
-export function callers(): readonly Caller[] {
+export function callers(): readonly Frame[] {
   const { stackTraceLimit, prepareStackTrace } = Error;
   const trace: { stack?: unknown } = {};
   try {
@@ -33,14 +33,14 @@ export function callers(): readonly Caller[] {
       }));
     Error.captureStackTrace(trace, callers);
     const calls = trace.stack; // formatted on first access
-    return Array.isArray(calls) ? (calls as Caller[]) : [];
+    return Array.isArray(calls) ? (calls as Frame[]) : [];
   } finally {
     Object.assign(Error, { stackTraceLimit, prepareStackTrace });
   }
 }
 
 /** The async functions that await the caller, from the innermost one on. Empty on engines other than V8. */
-export async function awaiting(): Promise<readonly Caller[]> {
+export async function awaiting(): Promise<readonly Frame[]> {
   for (let i = 0; i < MICROTASKS; i++) await Promise.resolve(); // until the callers await their promises
   return callers();
 }
@@ -49,11 +49,11 @@ export async function awaiting(): Promise<readonly Caller[]> {
 const STARTS: readonly (string | null)[] = [SECTION, 'processTicksAndRejections'];
 
 /**
- * A text that is the same for all calls from one place in the code.
+ * A text that is the same for all calls from one call site.
  *
  * @param stack - the functions that have made the call
  */
-export function placeOf(awaiting: readonly Caller[], stack: readonly Caller[]): string {
+export function siteOf(awaiting: readonly Frame[], stack: readonly Frame[]): string {
   const start = stack.findIndex(({ name }) => STARTS.includes(name));
   const made = start < 0 ? stack : stack.slice(0, start);
   const positions = [...awaiting, ...made].map(({ position }) => position);

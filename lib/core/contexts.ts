@@ -1,12 +1,12 @@
 import { AsyncLocalStorage } from 'node:async_hooks';
-import { shared } from './copies';
+import { inAllCopies } from './copies';
 
 /** All async contexts of nestlock. */
-const own = shared('contexts', () => new Set<AsyncLocalStorage<unknown>>());
+const own = inAllCopies('contexts', () => new Set<AsyncLocalStorage<unknown>>());
 
 /** An async context that all copies of nestlock share. Give it another name when its type changes. */
 export function contextOf<T>(name: string): AsyncLocalStorage<T> {
-  const storage = shared(name, () => new AsyncLocalStorage<T>());
+  const storage = inAllCopies(name, () => new AsyncLocalStorage<T>());
   own.add(storage);
   return storage;
 }

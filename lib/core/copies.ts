@@ -2,20 +2,20 @@
 // They share objects through `Symbol.for`, which returns the same symbol in each copy.
 
 /** An object that all copies share. Give it another name when its type changes. */
-export function shared<T>(name: string, create: () => T): T {
+export function inAllCopies<T>(name: string, create: () => T): T {
   const all = globalThis as unknown as Record<symbol, T | undefined>;
   return (all[Symbol.for(`nestlock.${name}`)] ??= create());
 }
 
 /** Makes `instanceof` true for instances of the same class of another copy. */
-export function shareClass(name: string, type: abstract new (...args: never[]) => object): void {
-  const mark = Symbol.for(`nestlock.${name}`);
-  Object.defineProperty(type.prototype, mark, { value: true });
+export function sameInAllCopies(name: string, type: abstract new (...args: never[]) => object): void {
+  const brand = Symbol.for(`nestlock.${name}`);
+  Object.defineProperty(type.prototype, brand, { value: true });
   Object.defineProperty(type, Symbol.hasInstance, {
     value(this: unknown, value: unknown): boolean {
       // Subclasses inherit this function, but are checked as usual.
       if (this !== type) return Function.prototype[Symbol.hasInstance].call(this as () => void, value);
-      return (Object(value) as Record<symbol, unknown>)[mark] === true;
+      return (Object(value) as Record<symbol, unknown>)[brand] === true;
     },
   });
 }

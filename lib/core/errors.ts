@@ -1,4 +1,4 @@
-import { shareClass } from './copies';
+import { sameInAllCopies } from './copies';
 
 /** Identifies the kind of a `LockError`. */
 export type LockErrorCode =
@@ -250,6 +250,6 @@ for (const [name, type] of Object.entries(CLASSES)) {
   // Minifiers rename classes. The prototype's name is the one in the first line of `stack`, which is older than the instance's.
   Object.defineProperty(type, 'name', { value: name, configurable: true });
   Object.defineProperty(type.prototype, 'name', { value: name, writable: true, configurable: true });
-  shareClass(name, type);
+  sameInAllCopies(name, type);
 }
-shareClass('LockShutdownError', LockShutdownError);
+sameInAllCopies('LockShutdownError', LockShutdownError);

@@ -64,8 +64,8 @@ function toJSON(this: object): object {
 
 type Granted = Pick<Lease, 'storeKey' | 'options' | 'fence'>;
 
-/** One caller's turn on a lease. */
-interface Turn {
+/** What events say about a hold. */
+interface Held {
   readonly fencingTokens: ReadonlyMap<string, bigint>;
   readonly since: number;
 }
@@ -112,27 +112,27 @@ export class LockEvents {
     if (renew.hasSubscribers) renew.publish(this.#event(lease, {}));
   }
 
-  lost(lease: Lease, { reason, cause }: Loss, hold: Turn): void {
+  lost(lease: Lease, { reason, cause }: Loss, hold: Held): void {
     // After a shutdown, the engine logs one warning for all locks.
     if (reason !== 'shutdown') this.warn(`Lock "${lease.storeKey}" was lost while held (${reason})${because(cause)}`);
-    if (lost.hasSubscribers) lost.publish(this.#event(lease, { ...this.#turn(hold), reason, error: cause }));
+    if (lost.hasSubscribers) lost.publish(this.#event(lease, { ...this.#held(hold), reason, error: cause }));
   }
 
-  released(hold: Turn, lease: Lease): void {
-    if (release.hasSubscribers) release.publish(this.#event(lease, this.#turn(hold)));
+  released(hold: Held, lease: Lease): void {
+    if (release.hasSubscribers) release.publish(this.#event(lease, this.#held(hold)));
   }
 
   /** @param hold - absent if no caller has held the lock */
-  releaseFailed(lease: Granted, error: unknown, hold?: Turn): void {
+  releaseFailed(lease: Granted, error: unknown, hold?: Held): void {
     this.warn(
       `Lock "${lease.storeKey}" could not be released, and may stay held until its ttl passes${because(error)}`,
     );
     if (releaseFailed.hasSubscribers) {
-      releaseFailed.publish(this.#event(lease, { held: 0, ...(hold && this.#turn(hold)), error }));
+      releaseFailed.publish(this.#event(lease, { held: 0, ...(hold && this.#held(hold)), error }));
     }
   }
 
-  #turn({ fencingTokens, since }: Turn): Partial<LockEvent> {
+  #held({ fencingTokens, since }: Held): Partial<LockEvent> {
     const [fence] = fencingTokens.values();
     return { fence, held: this.clock.now() - since };
   }

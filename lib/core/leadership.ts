@@ -17,7 +17,7 @@ export interface Campaign {
   /** Waits for the lock without a limit, and runs the body under it. The signal ends the wait. */
   run(body: (lock: Lock) => Promise<void>, signal: AbortSignal): Promise<void>;
   /** Aborts the signal of a lock that is still held, so that its section ends. */
-  recall(lock: Lock): void;
+  callOff(lock: Lock): void;
   /** Whether the current call is part of the section of this lock. */
   isInside(lock: Lock): boolean;
   /** Called when the work has ended for good. */
@@ -51,7 +51,7 @@ export class Leadership {
     this.#stopping.abort();
     this.#endPause?.();
     if (!this.#lock) return this.#ended;
-    this.#campaign.recall(this.#lock);
+    this.#campaign.callOff(this.#lock);
     return this.#campaign.isInside(this.#lock) ? Promise.resolve() : this.#ended;
   }
 

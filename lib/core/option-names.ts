@@ -25,7 +25,7 @@ const HABITS: readonly (readonly [words: RegExp, names: readonly string[]])[] = 
 ];
 
 /** Where else an option exists. */
-const PLACES: readonly (readonly [names: RegExp, place: string])[] = [
+const OWNERS: readonly (readonly [names: RegExp, owner: string])[] = [
   [/^(onBusy|returns|once)$/, '@DistributedLock'],
   [/^remember$/, 'once()'],
   [/^onShutdown$/, 'acquire()'],
@@ -43,8 +43,8 @@ export function adviceOn(name: string, known: object): string {
   const names = Object.keys(known);
   const other = meantBy(name, names);
   if (other !== undefined) return `Did you mean "${other}"?`;
-  const place = PLACES.find(([each]) => each.test(name))?.[1];
-  if (place !== undefined) return `It is an option of ${place}.`;
+  const owner = OWNERS.find(([each]) => each.test(name))?.[1];
+  if (owner !== undefined) return `It is an option of ${owner}.`;
   return names.includes('options') ? `For an option of the driver, write { options: { ${name}: … } }.` : '';
 }
 

@@ -1,4 +1,4 @@
-import { awaiting, type Caller, nameInTraces, OUTERMOST, SECTION } from './awaiting';
+import { awaiting, type Frame, nameInTraces, OUTERMOST, SECTION } from './awaiting';
 import type { LockMode, Outcome } from './backend';
 import { contextOf } from './contexts';
 import type { Hold } from './hold';
@@ -69,7 +69,7 @@ interface SectionLocks {
 /** With `conflict`, the section must run again. */
 type SectionEnd<T> = { conflict: true; error: unknown } | { conflict: false; result: T };
 
-/** Shared by all services, since each additional `AsyncLocalStorage` makes every promise more expensive. */
+/** One for all services, since each additional `AsyncLocalStorage` makes every promise more expensive. */
 const storage = contextOf<Section>('sections');
 
 /** Whether the current call is part of a running section. */
@@ -177,7 +177,7 @@ export class Sections {
     section.lock = section.body = section.caller = undefined;
     section.holds = [];
     const answer = own.length === 0 ? 'released' : await lockOf(own).end(outcome);
-    if ('detach' in lock) lock.detach();
+    if ('unlisten' in lock) lock.unlisten();
     if (answer === 'conflict') return { conflict: true, error: 'error' in outcome ? outcome.error : undefined };
     if ('error' in outcome) throw outcome.error;
     if (lock.loss) throw lock.lostError(result);
@@ -209,7 +209,7 @@ export interface Awaiting {
   /** Whether one of those has failed, so that nobody awaits the others any more. */
   readonly isLeftOver: boolean;
   /** The functions that do. */
-  readonly callers: readonly Caller[];
+  readonly callers: readonly Frame[];
 }
 
 const UNKNOWN = { isCombined: false, isLeftOver: false, callers: [] };
@@ -239,9 +239,9 @@ export async function findAwaiting({ otherwise }: { otherwise: boolean }): Promi
 nameInTraces(findAwaiting, ASKING);
 
 /** The functions of the application, and the sections between them. Before each section, nestlock and the mapper have functions as well. */
-function applicationsOf(all: readonly Caller[]): readonly Caller[] {
-  const callers: Caller[] = [];
-  let between: Caller[] = [];
+function applicationsOf(all: readonly Frame[]): readonly Frame[] {
+  const callers: Frame[] = [];
+  let between: Frame[] = [];
   for (const caller of all) {
     if (caller.name === OUTERMOST) between = [];
     else between.push(caller);

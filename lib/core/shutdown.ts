@@ -7,7 +7,7 @@ import type { IndexedSet } from './indexed-set';
 const GRACE_MS = 1_000;
 
 /** A call that wants a lock. */
-interface Caller {
+interface Call {
   /** Whether it is made in a running section, which a shutdown waits for. */
   readonly isInside: boolean;
 }
@@ -20,7 +20,7 @@ interface ShutdownContext {
   readonly timeout: number;
   readonly warn: (message: string) => void;
   /** Refuses the callers that wait in queues, as far as `isRefused` says. */
-  readonly refuseWaiters: () => void;
+  readonly refuseCallers: () => void;
 }
 
 /**
@@ -35,7 +35,7 @@ export class Shutdown {
   /** Whether `end` was called. Only changed here. */
   hasEnded = false;
   /** The callers that wait outside the queues. */
-  readonly calls = new Set<Caller & { refuse(): void }>();
+  readonly calls = new Set<Call & { refuse(): void }>();
   /** The number of calls, claims and releases of unused grants that wait for an answer of the store. */
   #unanswered = 0;
   /** Rings after `shutdownTimeout`. */
@@ -51,7 +51,7 @@ export class Shutdown {
     return this.#unanswered === 0 && this.context.holds.size === 0;
   }
 
-  isRefused({ isInside }: Caller): boolean {
+  isRefused({ isInside }: Call): boolean {
     return this.#isTimeOver || (this.hasEnded && !isInside);
   }
 
@@ -102,7 +102,7 @@ export class Shutdown {
   }
 
   #refuse(): void {
-    this.context.refuseWaiters();
+    this.context.refuseCallers();
     for (const call of this.calls) if (this.isRefused(call)) call.refuse();
   }
 

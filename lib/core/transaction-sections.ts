@@ -1,4 +1,4 @@
-import { type Caller, callers } from './awaiting';
+import { type Frame, callers } from './awaiting';
 import { AwaitedCalls } from './awaited-calls';
 import type { Outcome } from './backend';
 import { home } from './contexts';
@@ -33,7 +33,7 @@ interface Origin extends Pick<Call<unknown>, 'options' | 'isTaken' | 'explain'> 
   /** The transaction; `undefined` outside. */
   readonly transaction: unknown;
   /** The functions that have made the call. */
-  readonly stack: readonly Caller[];
+  readonly stack: readonly Frame[];
   isOver(): boolean;
 }
 
@@ -78,7 +78,7 @@ export class TransactionSections {
     return this.engine.during(() => this.#start({ ...call, isInside: true }, callers()));
   }
 
-  async #start<T>(call: Call<T>, stack: readonly Caller[]): Promise<T> {
+  async #start<T>(call: Call<T>, stack: readonly Frame[]): Promise<T> {
     const { options, isTaken, explain } = call;
     const joined = options.reentrant ? this.sections.join(call.keys, options.mode) : [];
     const keys = call.keys.filter((key) => !joined.some((hold) => hold.key === key));

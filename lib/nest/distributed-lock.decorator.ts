@@ -17,7 +17,7 @@ import { type LockedMethod, lockMethod } from './locked-method';
 import { checkCalled, methodOf } from './decorated-method';
 import { type AnyMethod, compileKey } from './method-key';
 import { checkSetup } from './setup-check';
-import { DONE_ONCE } from './shared-keys';
+import { DONE_ONCE } from './same-keys';
 
 const { signal: _, ...RUN_OPTIONS } = CALL_OPTIONS.run;
 

@@ -1,6 +1,6 @@
 import { Inject, Optional } from '@nestjs/common';
 import { memoryBackend } from '../backends/memory/memory.backend';
-import { shareClass, shared } from '../core/copies';
+import { sameInAllCopies, inAllCopies } from '../core/copies';
 import { LockNotReadyError } from '../core/errors';
 import { LockService } from '../core/lock-service';
 import { getServiceRefKey, getServiceRefToken, importAdvice } from './lock.tokens';
@@ -23,13 +23,13 @@ export class LockServiceRef {
     public service?: Locks,
   ) {}
 }
-shareClass('LockServiceRef', LockServiceRef);
+sameInAllCopies('LockServiceRef', LockServiceRef);
 
 /** The refs of each instance, by token. The first open one is used. Not stored in the instances, which may be frozen. */
-const refs = shared('refs', () => new WeakMap<object, Map<symbol, readonly LockServiceRef[]>>());
+const refs = inAllCopies('refs', () => new WeakMap<object, Map<symbol, readonly LockServiceRef[]>>());
 
 /** The refs of this process whose service is open, in the order in which they were opened. */
-const open = shared('open refs', () => new Set<LockServiceRef>());
+const open = inAllCopies('open refs', () => new Set<LockServiceRef>());
 
 export function openRef(ref: LockServiceRef, service: Locks): void {
   ref.service = service;

@@ -5,7 +5,7 @@ import { Catch, ConfigurableModuleBuilder } from '@nestjs/common';
 import { APP_FILTER, APP_INTERCEPTOR, type HttpAdapterHost } from '@nestjs/core';
 import { memoryBackend } from '../backends/memory/memory.backend';
 import type { LockBackend } from '../core/backend';
-import { shared } from '../core/copies';
+import { inAllCopies } from '../core/copies';
 import { LockService } from '../core/lock-service';
 import type { OrUndefined } from '../core/options';
 import { LockServiceRef, openRef } from './lock-service-ref';
@@ -28,7 +28,7 @@ export interface LockModuleAsyncOptions
  * The class is the injection token of the default service, and each copy of nestlock in the process has its own. Weak references,
  * since test runners load a copy for each file.
  */
-const services = shared('services', () => new Set<WeakRef<typeof LockService>>()).add(new WeakRef(LockService));
+const services = inAllCopies('services', () => new Set<WeakRef<typeof LockService>>()).add(new WeakRef(LockService));
 
 function servicesOfOtherCopies(): (typeof LockService)[] {
   return [...services].flatMap((each) => each.deref() ?? []).filter((each) => each !== LockService);

@@ -14,7 +14,7 @@ import { ConfigurableModuleClass, SETUP_REF, SETUP_SERVICE } from './lock.module
 import { lead } from './leader.decorator';
 import { attachProvided, warnOfUnlockedOverrides } from './provided-instances';
 import { warnOfForgetfulBackend } from './setup-check';
-import { warnOfSharedKeys } from './shared-keys';
+import { warnOfSameKeys } from './same-keys';
 
 /**
  * Provides `LockService`, and makes `@DistributedLock` work in every class that Nest creates. Import it in the root module:
@@ -78,7 +78,7 @@ export class LockModule
     this.ref.isInitialised = true;
     attachProvided(this.modules, this.ref);
     warnOfUnlockedOverrides(this.modules, this.ref);
-    warnOfSharedKeys(this.modules, this.ref);
+    warnOfSameKeys(this.modules, this.ref);
     warnOfForgetfulBackend(this.modules, this.ref);
   }
 

@@ -1,6 +1,6 @@
 import { Inject } from '@nestjs/common';
 import { nonEmptyText, warnOfSurplus } from '../core/checks';
-import { shared } from '../core/copies';
+import { inAllCopies } from '../core/copies';
 import { LockService } from '../core/lock-service';
 
 /** @internal Checks the `instance` option, the name of a set-up. @throws LockConfigError */
@@ -51,7 +51,7 @@ export function importAdvice(instance?: string): string {
 
 type Token = new () => unknown;
 
-const tokens = shared('tokens', () => new Map<symbol, Token>());
+const tokens = inAllCopies('tokens', () => new Map<symbol, Token>());
 
 /** @internal The injection token of a set-up's `LockServiceRef`. A class, since many mockers only mock classes. */
 export function getServiceRefToken(instance?: string): Token {

@@ -1,5 +1,5 @@
 import { forgetCommand } from '../core/command-advice';
-import { shared } from '../core/copies';
+import { inAllCopies } from '../core/copies';
 import type { Locks } from './lock-service-ref';
 import { isDebugEnabled, loggerOf } from './nest-copies';
 
@@ -10,7 +10,7 @@ const MAX_NAMED = 10_000;
 const named = new WeakMap<Locks, Set<string>>();
 
 /** The option `prefix` of each service that has one. */
-export const prefixes = shared('prefixes', () => new WeakMap<Locks, string>());
+export const prefixes = inAllCopies('prefixes', () => new WeakMap<Locks, string>());
 
 /** Says at debug level that a call was skipped, and who holds its lock: otherwise a job that another instance runs looks broken. */
 export async function logSkipped(where: string, key: string | undefined, locks: Locks): Promise<void> {

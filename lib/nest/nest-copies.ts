@@ -1,6 +1,6 @@
 import { Logger, type Provider } from '@nestjs/common';
 import * as core from '@nestjs/core';
-import { shared } from '../core/copies';
+import { inAllCopies } from '../core/copies';
 import { LockConfigError } from '../core/errors';
 
 /** The classes of `@nestjs/core` that are injection tokens. */
@@ -10,10 +10,10 @@ type Tokens = Pick<typeof core, 'ModulesContainer' | 'HttpAdapterHost'>;
  * The known copies of Nest. Tools that compile modules while they load them, such as `tsx` and Vitest, load one copy for `import`
  * and another for `require`. The application uses the first.
  */
-const copies = shared('nest', () => new Set<Tokens>()).add(core);
+const copies = inAllCopies('nest', () => new Set<Tokens>()).add(core);
 
 /** The class whose levels the application sets. */
-const logging = shared('logger', () => ({ Logger }));
+const logging = inAllCopies('logger', () => ({ Logger }));
 
 /** Called by the ES module entries with the copy that `import` finds. */
 export function addNest(tokens: Tokens, ofCommon: typeof logging): void {

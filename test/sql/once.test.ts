@@ -127,7 +127,7 @@ describe.each(DATABASES)('work that is done once in $name', (database) => {
     let waiting!: Promise<unknown>;
     const forgetLate = (): Promise<unknown> => {
       waiting = forget();
-      return until('the wait for the mark', async () => (await at().query(database.sessions)).some(isDeleting));
+      return until('the wait for the record', async () => (await at().query(database.sessions)).some(isDeleting));
     };
     expect([await perform(1, forgetLate), await waiting, await perform(once)]).toEqual([false, 2, true]);
 

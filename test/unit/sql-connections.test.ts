@@ -32,7 +32,7 @@ test('a waiter that is cancelled leaves no timeout behind', async () => {
 test('after a cancelled wait for a further key, the connection is closed: the cancellation could hit the next statement', async () => {
   const clock = new FakeClock();
   const connection = { whenLost: () => undefined, discard: jest.fn() };
-  const id = { session: '1', mark: '1' };
+  const id = { session: '1', stamp: '1' };
   const locked: Locked = { status: 'locked', id, fence: 1n };
   let lockRow!: (answer: Locked) => void;
   const context = contextOf(clock, connection, {

@@ -1,5 +1,5 @@
 import type { RowClaim } from '../../lib/backends/sql/database/names';
-import { markUnsent } from '../../lib/backends/sql/database/failures';
+import { asUnsent } from '../../lib/backends/sql/database/failures';
 import { LeaseStrategy } from '../../lib/backends/sql/lease/lease.strategy';
 import type { LeaseContext } from '../../lib/backends/sql/lease/statements';
 import { FakeClock } from '../../lib/testing';
@@ -7,7 +7,7 @@ import { FakeClock } from '../../lib/testing';
 const claim = { row: 'lease:k', holder: 'me', ttl: 1_000 } as RowClaim;
 
 describe.each<[string, Error, 'lost' | 'released']>([
-  ['was never sent', markUnsent(new Error('no connection')), 'lost'],
+  ['was never sent', asUnsent(new Error('no connection')), 'lost'],
   ['was refused', Object.assign(new Error('read-only'), { isRefusal: true }), 'lost'],
   ['was not answered', new Error('connection lost'), 'released'],
 ])('a release that %s', (_, failure, answer) => {

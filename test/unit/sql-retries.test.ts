@@ -1,4 +1,4 @@
-import { type Fault, markStale } from '../../lib/backends/sql/database/failures';
+import { type Fault, asStale } from '../../lib/backends/sql/database/failures';
 import { disturbed, Outage, retry, untilExpired } from '../../lib/backends/sql/database/retries';
 import { LockConfigError, LockUnavailableError } from '../../lib/core/errors';
 import { FakeClock } from '../../lib/testing';
@@ -18,7 +18,7 @@ async function triesOf(error: Error, rule: Parameters<typeof retry>[1]): Promise
 test.each<[string, Error, Fault | undefined, number]>([
   ['a conflict', new Error(), 'conflict', 10],
   ['a missing table', new Error(), 'noTable', 10],
-  ['the failure of an old connection', markStale(new Error()), 'ended', 10],
+  ['the failure of an old connection', asStale(new Error()), 'ended', 10],
   ['a locked row', new Error(), 'locked', 2],
   ['the failure of a new connection', new Error(), 'ended', 1],
   ['an unknown error', new Error(), undefined, 1],

@@ -1,4 +1,4 @@
-import { contendersIn, markOf, namesOf, prefixOf, RECIPES, positionOf } from '../../lib/backends/zookeeper/contenders';
+import { contendersIn, tagOf, namesOf, prefixOf, RECIPES, positionOf } from '../../lib/backends/zookeeper/contenders';
 
 const { readWrite, mutex } = RECIPES;
 const uuid = (n: number): string => `00000000-0000-4000-8000-${String(n).padStart(12, '0')}`;
@@ -8,7 +8,7 @@ const digits = (n: number): string => (n < 0 ? `-${String(-n).padStart(9, '0')}`
 let made = 0;
 const write = (n: number): string => `${prefixOf(uuid(++made))}__WRIT__${digits(n)}`;
 const read = (n: number, permits?: number): string =>
-  `${prefixOf(uuid(++made))}${markOf(readWrite, { mode: 'shared', permits: permits ?? Infinity })}${digits(n)}`;
+  `${prefixOf(uuid(++made))}${tagOf(readWrite, { mode: 'shared', permits: permits ?? Infinity })}${digits(n)}`;
 const lock = (n: number): string => `${prefixOf(uuid(++made))}lock-${digits(n)}`;
 
 /** The position of the last of them, whatever the order in which the server lists them. */
@@ -21,17 +21,17 @@ function positionOfLast(...names: string[]): unknown {
 
 describe('names of nodes', () => {
   test('are those of Apache Curator', () => {
-    expect(prefixOf(uuid(7)) + markOf(readWrite, { mode: 'exclusive', permits: 1 })).toBe(`_c_${uuid(7)}-__WRIT__`);
-    expect(prefixOf(uuid(7)) + markOf(readWrite, { mode: 'shared', permits: Infinity })).toBe(`_c_${uuid(7)}-__READ__`);
-    expect(prefixOf(uuid(7)) + markOf(mutex, { mode: 'exclusive', permits: 1 })).toBe(`_c_${uuid(7)}-lock-`);
+    expect(prefixOf(uuid(7)) + tagOf(readWrite, { mode: 'exclusive', permits: 1 })).toBe(`_c_${uuid(7)}-__WRIT__`);
+    expect(prefixOf(uuid(7)) + tagOf(readWrite, { mode: 'shared', permits: Infinity })).toBe(`_c_${uuid(7)}-__READ__`);
+    expect(prefixOf(uuid(7)) + tagOf(mutex, { mode: 'exclusive', permits: 1 })).toBe(`_c_${uuid(7)}-lock-`);
   });
 
   test('contain the number of permits', () => {
-    expect(markOf(readWrite, { mode: 'shared', permits: 3 })).toBe('p3-__READ__');
+    expect(tagOf(readWrite, { mode: 'shared', permits: 3 })).toBe('p3-__READ__');
   });
 
   test.each([Infinity, 3])("do not exist for shared claims with curator: 'mutex' (%p permits)", (permits) => {
-    expect(() => markOf(mutex, { mode: 'shared', permits })).toThrow(
+    expect(() => tagOf(mutex, { mode: 'shared', permits })).toThrow(
       "For shared locks and permits, use { curator: 're",
     );
   });

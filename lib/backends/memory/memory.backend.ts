@@ -5,7 +5,7 @@ import { Alarm } from '../../core/alarm';
 import { type Clock, epochMicros, systemClock } from '../../core/clock';
 import { LockLostError } from '../../core/errors';
 import type { OrUndefined } from '../../core/options';
-import { Marks } from './marks';
+import { DoneWork } from './done-work';
 
 /** Options of `memoryBackend`. */
 export interface MemoryBackendOptions {
@@ -60,10 +60,10 @@ class MemoryBackend implements LockBackend {
   /** The last fencing token of any key. Starts at the wall clock, so that tokens exceed those of earlier processes. */
   #lastFence = epochMicros();
 
-  readonly #marks: Marks;
+  readonly #done: DoneWork;
 
   constructor(readonly clock: Clock) {
-    this.#marks = new Marks(clock);
+    this.#done = new DoneWork(clock);
   }
 
   async acquire(claim: Claim): Promise<Grant | null> {
@@ -128,17 +128,17 @@ class MemoryBackend implements LockBackend {
   }
 
   async recall(key: string): Promise<Recollection> {
-    return this.#marks.recall(key);
+    return this.#done.recall(key);
   }
 
-  async remember(key: string, work: Parameters<Marks['remember']>[1], holding: Holding): Promise<void> {
+  async remember(key: string, work: Parameters<DoneWork['remember']>[1], holding: Holding): Promise<void> {
     const { isHeld } = 'grant' in holding ? (holding.grant as Partial<MemoryGrant>) : {}; // unknown if another backend wraps this one
     if (isHeld === false) throw new LockLostError(key, { reason: 'stolen' });
-    this.#marks.remember(key, work);
+    this.#done.remember(key, work);
   }
 
   async forget(key: string): Promise<boolean> {
-    return this.#marks.forget(key);
+    return this.#done.forget(key);
   }
 
   async inspect(key: string): Promise<LockState> {

@@ -10,7 +10,7 @@ export function keysOf(key: string): readonly string[] {
 }
 
 /** Where it is kept when work was done. */
-export function markOf(key: string): string {
+export function doneKeyOf(key: string): string {
   return `${nameOf(key)}:done`;
 }
 

@@ -38,7 +38,7 @@ interface MembershipSettings {
   /** How long new locks wait for a process that does not come back, in ms. */
   readonly grace: number;
   /** Whether this process holds no lock. */
-  readonly isFree: () => boolean;
+  readonly holdsNothing: () => boolean;
   /** Records all locks of this process again. */
   readonly recordLocks: () => Promise<unknown>;
   /** Called with each heartbeat while the server knows all locks. */
@@ -135,7 +135,7 @@ export class Membership {
     this.#stopWaitingForExit = undefined;
     if (this.#stage === 'away') return;
     this.#stage = 'away';
-    const countsFor = this.settings.isFree() ? 0 : LATEST;
+    const countsFor = this.settings.holdsNothing() ? 0 : LATEST;
     await this.client.eval(LEAVE, 1, KEYS[1]!, this.#member, String(countsFor)).catch(() => undefined);
   }
 

@@ -16,7 +16,7 @@ export interface Statement {
   run(...values: (string | number)[]): { readonly changes: number | bigint };
 }
 
-/** Marks the file as one of nestlock. */
+/** Identifies the file as one of nestlock. */
 const APPLICATION = 0x6e6c_6f63;
 /** What is in the file. A release that knows only a smaller number refuses it. */
 const VERSION = 1;
@@ -31,7 +31,7 @@ const TABLES = `
   PRAGMA user_version = ${VERSION};`;
 
 /** The numbers that Linux gives to NFS, SMB (3), 9p, FUSE, Ceph, Lustre, AFS, OCFS2, GFS2, and folders of VirtualBox. */
-const SHARED = '6969 517b ff534d42 fe534d42 1021997 65735546 c36400 bd00bd0 5346414f 7461636f 1161970 786f4256';
+const NETWORKED = '6969 517b ff534d42 fe534d42 1021997 65735546 c36400 bd00bd0 5346414f 7461636f 1161970 786f4256';
 const OVERLAY = '794c7630';
 
 /** The number of its file system, or of that in which it would be made. */
@@ -66,7 +66,7 @@ function checkPlace(file: string): void {
   const stat = statSync(file, { throwIfNoEntry: false });
   if (stat?.isDirectory())
     throw new LockConfigError(`${file} is a folder. Name a file in it, such as ${join(file, 'locks.db')}.`);
-  if (SHARED.split(' ').includes(fileSystemOf(file))) {
+  if (NETWORKED.split(' ').includes(fileSystemOf(file))) {
     throw new LockConfigError(
       `The file ${file} cannot keep locks, since several machines may share its file system. Use a local disk, or a volume ` +
         'for containers. For several machines, use another backend.',

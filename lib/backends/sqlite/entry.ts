@@ -2,7 +2,7 @@ import { readFileSync, readlinkSync } from 'node:fs';
 import type { Claim, LockMode, LockState } from '../../core/backend';
 import { machineNow, systemClock } from '../../core/clock';
 
-/** How long the first waiter may take to react when the lock is free, in ms. Then it loses its place. */
+/** How long the first waiter may take to react when the lock is free, in ms. Then it loses its position. */
 const PATIENCE = 1_000;
 
 /** As the file keeps it. */
@@ -151,8 +151,8 @@ function idsOf(platform: string): string | undefined {
 
 /** Whether both processes are in the same other container. */
 function isAbroad(a = '', b = ''): boolean {
-  const [place, other] = [a, b].map((owner) => owner.slice(0, owner.lastIndexOf('/')));
-  return place === other && place !== IDS;
+  const [ids, others] = [a, b].map((owner) => owner.slice(0, owner.lastIndexOf('/')));
+  return ids === others && ids !== IDS;
 }
 
 /** Their processes that have ended. */

@@ -16,7 +16,7 @@ const LOOK_EVERY = { first: 50, others: 400 };
 const MANY = 100;
 /** How many locks `list` reads at once. */
 const PAGE = 100;
-/** How many marks that are over each new one removes. */
+/** How many records of done work that are over each new one removes. */
 const PURGE = 10;
 
 /** A claim that has no lock yet. */
@@ -180,7 +180,7 @@ export class SqliteStore implements LockStore {
   #advance(entry: Entry): void {
     const waiting = this.#waiting.get(entry.key);
     const queued = new Set(entry.queue.map(({ id }) => id));
-    waiting?.forEach(({ claim }, id) => queued.has(id) || entry.find(id) || entry.join(claim)); // one that was silent has lost its place
+    waiting?.forEach(({ claim }, id) => queued.has(id) || entry.find(id) || entry.join(claim)); // one that was silent has lost its position
     for (let { next } = entry; next !== undefined; next = entry.next) {
       const attempt = waiting?.get(next);
       if (!attempt && entry.open === undefined) this.#file.afterCommit(() => this.#file.signal());

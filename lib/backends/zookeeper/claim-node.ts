@@ -36,7 +36,7 @@ export class ClaimNode {
   }
 
   /** Creates the node, unless an unconfirmed one exists, and lists all in the same round trip. @throws ZooKeeperError */
-  async create(mark: string, label: string | undefined, throwIfSettled: () => void): Promise<Listing> {
+  async create(tag: string, label: string | undefined, throwIfSettled: () => void): Promise<Listing> {
     const { lockPath, store } = this;
     const { requests } = this.session;
     const found = this.isUnconfirmed ? await this.find() : undefined;
@@ -44,7 +44,7 @@ export class ClaimNode {
     for (;;) {
       throwIfSettled();
       this.isUnconfirmed = true;
-      const path = join(lockPath, prefixOf(this.id) + mark);
+      const path = join(lockPath, prefixOf(this.id) + tag);
       const creating = requests.create(path, label ?? '', Flags.ephemeralSequential);
       const listing = requests.children(lockPath);
       listing.catch(() => undefined); // awaited below, unless the creation fails too

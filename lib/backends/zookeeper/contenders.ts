@@ -5,13 +5,13 @@ import { worded } from '../kit/advice';
 export interface Recipe {
   readonly name: 'readWrite' | 'mutex';
   /** The part of a name before its number, for each supported mode. */
-  readonly marks: Readonly<Partial<Record<LockMode, string>>>;
+  readonly tags: Readonly<Partial<Record<LockMode, string>>>;
 }
 
 /** The names of Apache Curator, which can share the locks: `InterProcessReadWriteLock` and `InterProcessMutex`. */
 export const RECIPES: Readonly<Record<Recipe['name'], Recipe>> = {
-  readWrite: { name: 'readWrite', marks: { exclusive: '__WRIT__', shared: '__READ__' } },
-  mutex: { name: 'mutex', marks: { exclusive: 'lock-' } },
+  readWrite: { name: 'readWrite', tags: { exclusive: '__WRIT__', shared: '__READ__' } },
+  mutex: { name: 'mutex', tags: { exclusive: 'lock-' } },
 };
 
 interface Contender {
@@ -31,14 +31,14 @@ export function prefixOf(id: string): string {
 }
 
 /** The part between the prefix and the number. @throws LockConfigError if the recipe does not support the mode */
-export function markOf(recipe: Recipe, { mode, permits }: Pick<Contender, 'mode' | 'permits'>): string {
-  const mark = recipe.marks[mode];
-  if (mark === undefined) {
+export function tagOf(recipe: Recipe, { mode, permits }: Pick<Contender, 'mode' | 'permits'>): string {
+  const tag = recipe.tags[mode];
+  if (tag === undefined) {
     throw new LockConfigError(
       `Locks with { curator: '${recipe.name}' } are exclusive. For shared locks and permits, use { curator: 'readWrite' }.`,
     );
   }
-  return mode === 'shared' && Number.isSafeInteger(permits) ? `p${permits}-${mark}` : mark;
+  return mode === 'shared' && Number.isSafeInteger(permits) ? `p${permits}-${tag}` : tag;
 }
 
 /**
@@ -93,10 +93,10 @@ export function namesOf(id: string, names: readonly string[], recipe: Recipe): r
 }
 
 /** `undefined` for a node of another recipe, or of something else. */
-function read(name: string, { marks }: Recipe): Contender | undefined {
+function read(name: string, { tags }: Recipe): Contender | undefined {
   for (const mode of ['exclusive', 'shared'] as const) {
-    const mark = marks[mode];
-    const digits = mark === undefined ? undefined : NUMBERS[mark]!.exec(name)?.[1];
+    const tag = tags[mode];
+    const digits = tag === undefined ? undefined : NUMBERS[tag]!.exec(name)?.[1];
     if (digits === undefined) continue;
     const limit = mode === 'shared' ? PERMITS.exec(name)?.[1] : undefined;
     return { mode, number: Number(digits), permits: limit === undefined ? Infinity : Number(limit) };
@@ -107,7 +107,7 @@ function read(name: string, { marks }: Recipe): Contender | undefined {
 function parse(name: string, recipe: Recipe): Contender {
   const contender = read(name, recipe);
   if (contender) return contender;
-  const known = Object.values(recipe.marks).map((mark) => `"…${mark}0000000001"`);
+  const known = Object.values(recipe.tags).map((tag) => `"…${tag}0000000001"`);
   throw new LockConfigError(
     `The node of this lock has a child "${name}", but ${worded({
       inCode: `{ curator: '${recipe.name}' }`,
@@ -118,7 +118,7 @@ function parse(name: string, recipe: Recipe): Contender {
 }
 
 /**
- * Whole names, since other nodes may end alike: `block-0000000001`. Before the mark, there may be a UUID. ZooKeeper appends a number of ten
+ * Whole names, since other nodes may end alike: `block-0000000001`. Before the tag, there may be a UUID. ZooKeeper appends a number of ten
  * characters, or a minus sign and ten digits.
  */
 const NUMBERS: Readonly<Record<string, RegExp>> = {
@@ -128,8 +128,8 @@ const NUMBERS: Readonly<Record<string, RegExp>> = {
 };
 const PERMITS = /^_c_[\da-f-]{36}-p(\d+)-/;
 
-function nameWith(mark: string): RegExp {
-  return new RegExp(`^(?:_c_[\\da-f-]+-|[\\da-f-]{32,36}-?)?${mark}(\\d{10}|-\\d{9,10})$`, 'i');
+function nameWith(tag: string): RegExp {
+  return new RegExp(`^(?:_c_[\\da-f-]+-|[\\da-f-]{32,36}-?)?${tag}(\\d{10}|-\\d{9,10})$`, 'i');
 }
 
 /** Compares serial numbers, which wrap around (RFC 1982). */

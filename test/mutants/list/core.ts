@@ -26,10 +26,10 @@ export const core: readonly Mutant[] = [
     suspects: ['unit/renewal.test.ts'],
   },
   {
-    name: 'try-overtakes-waiter',
+    name: 'try-overtakes-caller',
     breaks: 'A single attempt does not overtake an earlier caller of its process.',
     file: 'core/key-queue.ts',
-    from: 'first.arrival > waiter.arrival',
+    from: 'first.arrival > caller.arrival',
     to: 'first.arrival > 0',
     suspects: ['unit/waiting.test.ts'],
   },
@@ -37,8 +37,8 @@ export const core: readonly Mutant[] = [
     name: 'hand-off-beyond-tokens',
     breaks: 'A grant is handed off only as long as it has fencing tokens.',
     file: 'core/key-queue.ts',
-    from: 'lease.turn + 1 >= lease.grant.fences',
-    to: 'lease.turn + 1 > lease.grant.fences',
+    from: 'lease.handoffs + 1 >= lease.grant.fences',
+    to: 'lease.handoffs + 1 > lease.grant.fences',
     suspects: ['unit/hand-off.test.ts'],
   },
   {
@@ -60,7 +60,7 @@ export const core: readonly Mutant[] = [
   {
     name: 'wait-timeout-starts-again',
     breaks: 'waitTimeout counts from the call, for all of its keys together.',
-    file: 'core/waiter.ts',
+    file: 'core/caller.ts',
     from: 'this.since + waitTimeout - clock.now()',
     to: 'waitTimeout',
     suspects: ['unit/waiting.test.ts', 'unit/several-keys.test.ts'],

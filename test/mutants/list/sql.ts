@@ -108,7 +108,7 @@ export const sql: readonly Mutant[] = [
   {
     name: 'postgres-remembers-lost-work',
     breaks: 'once remembers no work whose lock has gone to another holder.',
-    file: 'backends/sql/marks/postgres.ts',
+    file: 'backends/sql/done/postgres.ts',
     from: ' AND holder = ${literal(holder)}',
     to: '',
     suspects: ['sql/once.test.ts'],

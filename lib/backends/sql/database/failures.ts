@@ -49,21 +49,21 @@ export function asUnavailable(database: string, error: unknown): Error {
 const unsent = new WeakSet<object>();
 const stale = new WeakSet<object>();
 
-/** Marks the error of a statement that was never sent, since there was no connection. */
-export function markUnsent<T>(error: T): T {
-  return mark(error, unsent);
+/** Notes the error of a statement that was never sent, since there was no connection. */
+export function asUnsent<T>(error: T): T {
+  return note(error, unsent);
 }
 
-/** Marks the error of an old connection: the statement may succeed on a new one. */
-export function markStale<T>(error: T): T {
-  return mark(error, stale);
+/** Notes the error of an old connection: the statement may succeed on a new one. */
+export function asStale<T>(error: T): T {
+  return note(error, stale);
 }
 
 export function isStale(error: unknown): boolean {
   return stale.has(error as object);
 }
 
-function mark<T>(error: T, errors: WeakSet<object>): T {
+function note<T>(error: T, errors: WeakSet<object>): T {
   if (typeof error === 'object' && error !== null) errors.add(error);
   return error;
 }

@@ -4,7 +4,7 @@ import type { Timeouts } from '../../kit/timeouts';
 import { explainHost, located, tooSlow } from '../../kit/unavailable';
 import { poolBehind } from './data-source';
 import type { Connection, Database, Result, StatementDetails } from './database';
-import { markStale, markUnsent } from './failures';
+import { asStale, asUnsent } from './failures';
 import type { SqlSettings } from './options';
 
 /** How long a connection is kept for the next statement, in ms. Taking one from the pool costs a third of a statement. */
@@ -95,7 +95,7 @@ export class PooledDatabase implements Database {
 
   async connect(statements?: (connection: Connection) => Promise<void>): Promise<Connection> {
     const connection = await this.#checkOut().catch((error: unknown) => {
-      throw markUnsent(located(explainHost(error, this.settings.options), this.settings.url ? this.place : ''));
+      throw asUnsent(located(explainHost(error, this.settings.options), this.settings.url ? this.place : ''));
     });
     try {
       if (statements) await this.#run(connection, statements);
@@ -157,7 +157,7 @@ export class PooledDatabase implements Database {
 
   /**
    * Discards a connection that has failed, and returns the error. If the connection was old, the other old ones are not used
-   * again, and the error is marked as stale, so that the statements are repeated: see `disturbed`.
+   * again, and the error counts as stale, so that the statements are repeated: see `disturbed`.
    *
    * @param mayEnd - whether to end the running statement too, which needs another connection
    */
@@ -170,7 +170,7 @@ export class PooledDatabase implements Database {
     }
     if (connection.isFresh) return error;
     this.#failures++;
-    return markStale(error);
+    return asStale(error);
   }
 
   #takeKept(): Connection | undefined {

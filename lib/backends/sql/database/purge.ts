@@ -10,7 +10,7 @@ const KEEP = 24 * 60 * 60_000;
 /** The time between two purges, by whichever process, in ms. */
 const EVERY = 60 * 60_000;
 /** When another process continues if nothing is heard of this one, in ms. */
-const TURN = 2_000;
+const TAKE_OVER_AFTER = 2_000;
 /** The pause between two parts, in ms. Longer than a connection is kept for the next statement, so that the process can exit. */
 const REST = 20;
 /** How long the end of a process waits for a part, in ms. */
@@ -52,7 +52,7 @@ export class Purge {
   async #run(): Promise<void> {
     const { database, clock, dialect } = this;
     const { tables } = dialect;
-    let next = await tables.beginPurge(database, TURN);
+    let next = await tables.beginPurge(database, TAKE_OVER_AFTER);
     if (next === undefined) return;
     const purge = async (from: string, size: number): Promise<{ next: string | undefined }> => {
       const to = await tables.findNext(database, { from, to: endOf('') }, size);
@@ -63,7 +63,7 @@ export class Purge {
       for await (const part of inParts({ clock, dialect }, next, purge)) {
         ({ next } = part);
         if (next === undefined || this.#isClosed) break;
-        await tables.postponePurge(database, TURN, next);
+        await tables.postponePurge(database, TAKE_OVER_AFTER, next);
         await sleepUnref(clock, REST);
         if (this.#isClosed) break;
       }

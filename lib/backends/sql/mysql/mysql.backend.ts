@@ -10,7 +10,7 @@ import { MysqlNames, MysqlTables } from '../database/mysql/table';
 import { resolveSqlOptions, type SqlBackendOptions, type SqlFamily } from '../database/options';
 import { MysqlLease } from '../lease/mysql';
 import { noWakeups } from '../lease/wakeups';
-import { MysqlMarks } from '../marks/mysql';
+import { MysqlDone } from '../done/mysql';
 import { SqlBackend } from '../sql-backend';
 import { MysqlTransaction } from '../transaction/mysql';
 import { MysqlWithin } from '../within/mysql';
@@ -53,7 +53,7 @@ export function mysqlBackend(
     lease: new MysqlLease(names),
     transaction: new MysqlTransaction(names),
     within: new MysqlWithin(names, tables),
-    marks: new MysqlMarks(names),
+    done: new MysqlDone(names),
     pools: new MysqlPools(settings),
     wakeups: () => noWakeups,
   });

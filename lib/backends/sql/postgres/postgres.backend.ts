@@ -14,7 +14,7 @@ import { PostgresNames, PostgresTables } from '../database/postgres/table';
 import { PostgresLease } from '../lease/postgres';
 import { PostgresListener } from '../lease/postgres-listener';
 import { noWakeups } from '../lease/wakeups';
-import { PostgresMarks } from '../marks/postgres';
+import { PostgresDone } from '../done/postgres';
 import { SqlBackend } from '../sql-backend';
 import { PostgresTransaction } from '../transaction/postgres';
 import { PostgresWithin } from '../within/postgres';
@@ -79,7 +79,7 @@ export function postgresBackend(
     lease: new PostgresLease(names),
     transaction: new PostgresTransaction(names, sequence),
     within: new PostgresWithin(names, tables, sequence),
-    marks: new PostgresMarks(names),
+    done: new PostgresDone(names),
     pools: new PostgresPools(settings),
     wakeups: (database, timeouts) =>
       notifications !== false && !hasOneConnection

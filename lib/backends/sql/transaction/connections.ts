@@ -14,7 +14,7 @@ export interface Checkout {
   cancel(): boolean;
 }
 
-interface Waiter {
+interface Request {
   resolve(connection: Promise<Connection> | Connection): void;
   reject(reason: unknown): void;
 }
@@ -22,16 +22,16 @@ interface Waiter {
 /**
  * The connections that the locks of this process occupy: at most `maxConnections`, first come, first served.
  *
- * - `checkOut` requests a connection, and `release` passes it on to the next waiter.
+ * - `checkOut` asks for a connection, and `release` passes it on to the next request.
  * - `discard` closes one that must not be used again: its lock was lost, or a statement is still running on it.
- * - `markLost` makes room for the next waiter as soon as a connection is lost. Its user must still discard it.
+ * - `writeOff` makes room for the next request as soon as a connection is lost. Its user must still discard it.
  *
  * Idle connections stay prepared for a moment, since preparing one takes as long as acquiring a lock.
  */
 export class Connections {
   #inUse = 0;
   readonly #idle = new Set<Connection>();
-  readonly #waiters = new Set<Waiter>();
+  readonly #requests = new Set<Request>();
   /** Lost and no longer counted, but not discarded yet. */
   readonly #lost = new WeakSet<Connection>();
   #idleUntil = 0;
@@ -44,16 +44,16 @@ export class Connections {
   }
 
   checkOut(): Checkout {
-    let waiter!: Waiter;
-    const connection = new Promise<Connection>((resolve, reject) => (waiter = { resolve, reject }));
+    let request!: Request;
+    const connection = new Promise<Connection>((resolve, reject) => (request = { resolve, reject }));
     if (this.#inUse < this.context.maxConnections) {
       this.#inUse++;
-      waiter.resolve(this.#idleOrNew());
+      request.resolve(this.#idleOrNew());
     } else {
-      this.#waiters.add(waiter);
-      if (this.#waiters.size === 1) this.#startTimeout();
+      this.#requests.add(request);
+      if (this.#requests.size === 1) this.#startTimeout();
     }
-    return { connection, cancel: () => this.#cancel(waiter) };
+    return { connection, cancel: () => this.#cancel(request) };
   }
 
   /** Runs the statements that begin a transaction. If they fail, rolls back, and may run them again. */
@@ -70,8 +70,8 @@ export class Connections {
   release(connection: Connection): void {
     connection.isFresh = false; // the section may have changed its settings
     if (connection.failure) return this.discard(connection);
-    const waiter = this.#nextWaiter();
-    if (waiter) return waiter.resolve(connection);
+    const request = this.#nextRequest();
+    if (request) return request.resolve(connection);
     this.#inUse--;
     if (this.#isClosed) return void this.#returnToPool(connection);
     this.#idle.add(connection);
@@ -93,31 +93,31 @@ export class Connections {
     return !connection.isFresh && !(error instanceof LockConfigError);
   }
 
-  markLost(connection: Connection): void {
+  writeOff(connection: Connection): void {
     this.#lost.add(connection);
     this.#replace();
   }
 
-  /** Rejects the waiters and returns the idle connections. Those in use follow when they are released. */
+  /** Rejects the requests and returns the idle connections. Those in use follow when they are released. */
   async close(): Promise<void> {
     this.#isClosed = true;
     this.#idleEnd.stop();
     this.#stopTimeout();
-    for (const { reject } of this.#waiters) reject(unavailable('The backend was closed'));
-    this.#waiters.clear();
+    for (const { reject } of this.#requests) reject(unavailable('The backend was closed'));
+    this.#requests.clear();
     await Promise.all([...this.#idle].map((connection) => this.#returnToPool(connection)));
   }
 
-  #cancel(waiter: Waiter): boolean {
-    const wasWaiting = this.#waiters.delete(waiter);
-    if (this.#waiters.size === 0) this.#stopTimeout();
+  #cancel(request: Request): boolean {
+    const wasWaiting = this.#requests.delete(request);
+    if (this.#requests.size === 0) this.#stopTimeout();
     return wasWaiting;
   }
 
-  /** Replaces a connection that is no longer in use: the next waiter receives another one. */
+  /** Replaces a connection that is no longer in use: the next request receives another one. */
   #replace(): void {
-    const waiter = this.#nextWaiter();
-    if (waiter) waiter.resolve(this.#idleOrNew());
+    const request = this.#nextRequest();
+    if (request) request.resolve(this.#idleOrNew());
     else this.#inUse--;
   }
 
@@ -138,28 +138,28 @@ export class Connections {
     }
   }
 
-  #nextWaiter(): Waiter | undefined {
-    const [waiter] = this.#waiters;
-    if (!waiter) return undefined;
-    this.#waiters.delete(waiter);
+  #nextRequest(): Request | undefined {
+    const [request] = this.#requests;
+    if (!request) return undefined;
+    this.#requests.delete(request);
     this.#startTimeout();
-    return waiter;
+    return request;
   }
 
   /**
-   * Rejects the first waiter if no connection was released for `commandTimeout`. Only the first: sections that
+   * Rejects the first request if no connection was released for `commandTimeout`. Only the first: sections that
    * need another lock may wait for each other's connections, and this lets the others continue.
    */
   #startTimeout(): void {
     this.#stopTimeout();
     const { timeouts, commandTimeout, maxConnections } = this.context;
-    if (this.#waiters.size === 0) return;
+    if (this.#requests.size === 0) return;
     this.#stopTimeout = timeouts.after(commandTimeout, () => {
       const error = unavailable(
         `All ${maxConnections} connections for locks have been in use for ${commandTimeout} ms. Raise "maxConnections" and the ` +
           'size of the pool, or hold locks for a shorter time',
       );
-      this.#nextWaiter()!.reject(error);
+      this.#nextRequest()!.reject(error);
     });
   }
 

@@ -4,7 +4,7 @@ import { type MysqlResult, Status } from '../database/mysql/statement';
 import { literal } from '../database/names';
 import type { TransactionId } from './statements';
 
-/** The marks of transactions that share their row or have not locked one. All others are marked by their fencing token. */
+/** The stamps of transactions that share their row or have not locked one. All others are stamped with their fencing token. */
 export const SHARED = 'shared';
 export const NOT_LOCKED = '';
 
@@ -19,20 +19,20 @@ export class Liveness {
    */
   async ping(
     connection: Connection,
-    { mark }: TransactionId,
+    { stamp }: TransactionId,
     row: string,
     database: Database,
   ): Promise<boolean | undefined> {
-    if (mark === NOT_LOCKED || mark === SHARED) {
+    if (stamp === NOT_LOCKED || stamp === SHARED) {
       const [result] = (await connection.query('DO 0')) as readonly MysqlResult[];
       const { status } = result!;
       return status === undefined ? undefined : (status & Status.inTransaction) !== 0;
     }
     const [ours, theirs] = await Promise.all([this.#fenceOf(connection, row), this.#fenceOf(database, row)]);
-    return ours === mark && theirs !== mark;
+    return ours === stamp && theirs !== stamp;
   }
 
-  async inspect(database: Database, { session, mark }: TransactionId, row: string): Promise<boolean | undefined> {
+  async inspect(database: Database, { session, stamp }: TransactionId, row: string): Promise<boolean | undefined> {
     const [result] = await database.query(
       `SELECT COMMAND AS command FROM information_schema.PROCESSLIST WHERE ${isThread(session)}`,
     );
@@ -40,10 +40,10 @@ export class Liveness {
     if (!thread || thread['command'] === 'Killed') return false;
     // An idle session proves nothing: its last answer may have been lost.
     if (!['Query', 'Execute'].includes(textOf(thread['command']))) return undefined;
-    if (mark === NOT_LOCKED) return true;
-    if (mark === SHARED) return this.#isLocked(database, row);
+    if (stamp === NOT_LOCKED) return true;
+    if (stamp === SHARED) return this.#isLocked(database, row);
     // A locked row would prove nothing, since another transaction may hold it by now.
-    return (await this.#fenceOf(database, row, UNCOMMITTED)) === mark && (await this.#fenceOf(database, row)) !== mark;
+    return (await this.#fenceOf(database, row, UNCOMMITTED)) === stamp && (await this.#fenceOf(database, row)) !== stamp;
   }
 
   async #fenceOf(database: Pick<Database, 'query'>, row: string, before?: string): Promise<string | undefined> {

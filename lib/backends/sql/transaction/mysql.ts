@@ -85,7 +85,7 @@ export class MysqlTransaction implements TransactionStatements {
     const [row] = result!.rows;
     if (!row) return undefined;
     checkBegun(await connection.query(`SAVEPOINT ${SAVEPOINT}`));
-    return { id: { session: textOf(row['thread']), mark: NOT_LOCKED }, version: textOf(row['version']) };
+    return { id: { session: textOf(row['thread']), stamp: NOT_LOCKED }, version: textOf(row['version']) };
   }
 
   ping(connection: Connection, id: TransactionId, row: string, database: Database): Promise<boolean | undefined> {
@@ -175,7 +175,7 @@ export class MysqlTransaction implements TransactionStatements {
     const [result] = results as [Result];
     const { fence, thread } = result.rows[0]!;
     if (fence === undefined) return notLocked(result);
-    return { status: 'locked', id: { session: textOf(thread), mark: textOf(fence) }, fence: BigInt(textOf(fence)) };
+    return { status: 'locked', id: { session: textOf(thread), stamp: textOf(fence) }, fence: BigInt(textOf(fence)) };
   }
 
   #countRow(row: string): string {
@@ -193,8 +193,8 @@ export class MysqlTransaction implements TransactionStatements {
     const fence =
       claim.mode === 'shared' ? BigInt(textOf(row['fence'])) + 1n : await this.#nextFence(connection, claim.row);
     checkBegun(await connection.query(`SAVEPOINT ${SAVEPOINT}`));
-    const mark = claim.mode === 'shared' ? SHARED : String(fence);
-    return { status: 'locked', id: { session: textOf(row['thread']), mark }, fence };
+    const stamp = claim.mode === 'shared' ? SHARED : String(fence);
+    return { status: 'locked', id: { session: textOf(row['thread']), stamp }, fence };
   }
 
   async #nextFence({ query }: Connection, row: string): Promise<bigint> {
@@ -231,5 +231,5 @@ function checkBegun(results: readonly Result[]): void {
 
 function notLocked({ rows }: Result): NotLocked {
   const { count, thread } = rows[0]!;
-  return { status: textOf(count) === '0' ? 'missing' : 'held', id: { session: textOf(thread), mark: NOT_LOCKED } };
+  return { status: textOf(count) === '0' ? 'missing' : 'held', id: { session: textOf(thread), stamp: NOT_LOCKED } };
 }

@@ -14,7 +14,7 @@ import { MAX_WAIT } from './statements';
 const ENDED = 'nestlock:ended';
 const CONFLICT = 'nestlock:conflict';
 
-const ID = `pg_backend_pid()::text AS session, ${BEGUN_AT}::text AS mark, ${SEQUENCE_STATE}`;
+const ID = `pg_backend_pid()::text AS session, ${BEGUN_AT}::text AS stamp, ${SEQUENCE_STATE}`;
 
 /** Kept short, since the server parses it each time. */
 const BEGIN = 'BEGIN ISOLATION LEVEL READ COMMITTED';
@@ -91,10 +91,10 @@ export class PostgresTransaction implements TransactionStatements {
     return found && { id: idOf(found), version: textOf(found['version']) };
   }
 
-  async ping({ query }: Connection, { mark }: TransactionId): Promise<boolean | undefined> {
+  async ping({ query }: Connection, { stamp }: TransactionId): Promise<boolean | undefined> {
     try {
-      const [result] = await query(`SELECT ${BEGUN_AT}::text AS mark`);
-      return result!.rows[0]!['mark'] === mark;
+      const [result] = await query(`SELECT ${BEGUN_AT}::text AS stamp`);
+      return result!.rows[0]!['stamp'] === stamp;
     } catch (error) {
       // The section may still roll back to a savepoint. If it cannot, the commit will fail.
       if (hasState(error, State.inFailedTransaction)) return undefined;
@@ -102,21 +102,21 @@ export class PostgresTransaction implements TransactionStatements {
     }
   }
 
-  async inspect(database: Database, { session, mark }: TransactionId): Promise<boolean | undefined> {
+  async inspect(database: Database, { session, stamp }: TransactionId): Promise<boolean | undefined> {
     const [result] = await database.query(
-      `SELECT state, ${epochMicros('xact_start')}::text AS mark FROM pg_stat_activity WHERE pid = ${literal(session)}`,
+      `SELECT state, ${epochMicros('xact_start')}::text AS stamp FROM pg_stat_activity WHERE pid = ${literal(session)}`,
     );
     const [found] = result!.rows;
     if (found && isHidden(found)) return undefined;
-    if (found?.['mark'] !== mark) return false;
+    if (found?.['stamp'] !== stamp) return false;
     // An idle session proves nothing: if its last answer was lost, the server ends it after the ttl.
     return found['state'] === 'active' ? true : undefined;
   }
 
-  async kill(database: Database, { session, mark }: TransactionId): Promise<void> {
+  async kill(database: Database, { session, stamp }: TransactionId): Promise<void> {
     const [result] = await database.query(
       `SELECT pg_cancel_backend(pid) FROM pg_stat_activity WHERE pid = ${literal(session)} ` +
-        `AND ${epochMicros('xact_start')} = ${BigInt(mark)}`,
+        `AND ${epochMicros('xact_start')} = ${BigInt(stamp)}`,
     );
     if (result!.rows.length === 0) throw new Error('The transaction does not exist, or this user cannot see it');
   }
@@ -182,8 +182,8 @@ function isHidden({ state }: Result['rows'][number]): boolean {
 }
 
 /** Fails if the section has ended the transaction, even if it has begun another. */
-function checkSame({ mark }: TransactionId): string {
-  return `SELECT CASE ${BEGUN_AT} WHEN ${BigInt(mark)} THEN 1 ELSE ${failWith(ENDED)} END`;
+function checkSame({ stamp }: TransactionId): string {
+  return `SELECT CASE ${BEGUN_AT} WHEN ${BigInt(stamp)} THEN 1 ELSE ${failWith(ENDED)} END`;
 }
 
 function lockedOf(row: Result['rows'][number]): Locked {
@@ -191,5 +191,5 @@ function lockedOf(row: Result['rows'][number]): Locked {
 }
 
 function idOf(row: Result['rows'][number]): TransactionId {
-  return { session: textOf(row['session']), mark: textOf(row['mark']) };
+  return { session: textOf(row['session']), stamp: textOf(row['stamp']) };
 }

@@ -10,7 +10,7 @@ export interface TransactionId {
   /** The server's process or thread. */
   readonly session: string;
   /** Different for each transaction of a session. */
-  readonly mark: string;
+  readonly stamp: string;
 }
 
 export interface Locked {

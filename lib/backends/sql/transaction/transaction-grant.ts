@@ -1,7 +1,7 @@
 import type { Grant, LockBackend, Loss, Outcome, ReleaseAnswer } from '../../../core/backend';
 import { provableUntil } from '../../../core/backend';
 import { Alarm } from '../../../core/alarm';
-import { shareClass } from '../../../core/copies';
+import { sameInAllCopies } from '../../../core/copies';
 import { LockLostError, LockTransactionError } from '../../../core/errors';
 import type { Lock } from '../../../core/lock';
 import { messageOf, unavailable } from '../../kit/unavailable';
@@ -47,7 +47,7 @@ export class TransactionGrant implements Grant {
   readonly managers = new Map<object, unknown>();
   #client: object | undefined;
   #givenClient: unknown;
-  #isConnectionFree = false;
+  #hasReturnedConnection = false;
   /** Whether a wait was cancelled. The connection is closed then, since a late cancellation could hit the next statement. */
   isCancelled = false;
 
@@ -125,13 +125,13 @@ export class TransactionGrant implements Grant {
   /** @throws LockLostError */
   get #isOver(): boolean {
     if (this.connection.failure && this.#lostError) throw this.#lostError;
-    return this.#isConnectionFree;
+    return this.#hasReturnedConnection;
   }
 
   #lose(cause: Error): void {
     const { connections, connection, onEnd } = this.init;
-    if (!this.#isConnectionFree) {
-      connections.markLost(connection); // discarded only at the end, since mysql2 would never settle the section's statements
+    if (!this.#hasReturnedConnection) {
+      connections.writeOff(connection); // discarded only at the end, since mysql2 would never settle the section's statements
       onEnd?.();
     }
     this.#report({ reason: 'session', cause });
@@ -196,7 +196,7 @@ export class TransactionGrant implements Grant {
   async #commit(): Promise<ReleaseAnswer> {
     const { context, claim, commit } = this.init;
     if (this.connection.failure) {
-      this.#freeConnection(false);
+      this.#returnConnection(false);
       return 'lost';
     }
     let answer: CommitAnswer;
@@ -204,7 +204,7 @@ export class TransactionGrant implements Grant {
       answer = await withTimeout(context, commit(), Math.max(claim.ttl, context.commandTimeout));
     } catch (error) {
       if (!context.dialect.isRefusal(error)) {
-        this.#freeConnection(false);
+        this.#returnConnection(false);
         throw unknownOutcome(error);
       }
       await this.#rollBack();
@@ -212,7 +212,7 @@ export class TransactionGrant implements Grant {
       throw error; // the database's own error, such as a violated deferred constraint
     }
     if (answer === 'committed') {
-      this.#freeConnection(true);
+      this.#returnConnection(true);
       return 'released';
     }
     await this.#rollBack();
@@ -239,16 +239,16 @@ export class TransactionGrant implements Grant {
       if (this.#pinging) await withTimeout(context, this.#pinging);
       if (this.connection.failure ?? this.connection.isBusy) throw new Error('A statement of the section is running');
       if (canReuse) await withTimeout(context, statements.rollback(this.connection));
-      this.#freeConnection(canReuse);
+      this.#returnConnection(canReuse);
     } catch {
       await withTimeout(context, statements.kill(database, id)).catch(() => undefined);
-      this.#freeConnection(false);
+      this.#returnConnection(false);
     }
   }
 
-  #freeConnection(canReuse: boolean): void {
-    if (this.#isConnectionFree) return;
-    this.#isConnectionFree = true;
+  #returnConnection(canReuse: boolean): void {
+    if (this.#hasReturnedConnection) return;
+    this.#hasReturnedConnection = true;
     const { connections, connection, onEnd } = this.init;
     if (canReuse && this.#client) this.#announce('release');
     if (canReuse && !this.isCancelled) connections.release(connection);
@@ -268,7 +268,7 @@ export class TransactionGrant implements Grant {
     return fault === 'conflict' || fault === 'locked' || error instanceof StaleVersionError;
   }
 }
-shareClass('TransactionGrant', TransactionGrant);
+sameInAllCopies('TransactionGrant', TransactionGrant);
 
 /** The lock of a further key of the same call, in the transaction of the first one. */
 export class FurtherGrant implements Grant {

@@ -19,10 +19,10 @@ const CLIENTS: readonly (readonly [method: string, run: RunOn])[] = [
   ['promise', (mysql2, ...statement) => onMysql2((mysql2 as unknown as { promise(): Client }).promise(), ...statement)], // with callbacks
   ['changeUser', onMysql2],
   ['unsafe', (postgresJs, ...statement) => postgresJs['unsafe']!(...statement)],
-  ['raw', (knex, sql, ...values) => knex['raw']!(marked(sql), ...values)],
+  ['raw', (knex, sql, ...values) => knex['raw']!(withQuestionMarks(sql), ...values)],
   ['executeQuery', (kysely, ...statement) => kysely['executeQuery']!(compiled(...statement))],
   ['query', (client, ...statement) => client['query']!(...statement)], // TypeORM, pg
-  ['fork', (mikroOrm, sql, ...values) => mikroOrm['execute']!(marked(sql), ...values)],
+  ['fork', (mikroOrm, sql, ...values) => mikroOrm['execute']!(withQuestionMarks(sql), ...values)],
   ['execute', (drizzle, sql, params) => drizzle['execute']!(params ? { getSQL: () => queryOf(sql, params) } : sql)],
 ];
 
@@ -74,7 +74,7 @@ function runnerOf(transaction: unknown, caller: string, clients: typeof CLIENTS)
 }
 
 /** Replaces PostgreSQL's numbered parameters with question marks. */
-function marked(sql: string): string {
+function withQuestionMarks(sql: string): string {
   return sql.replace(/\$\d+/g, '?');
 }
 

@@ -1,5 +1,5 @@
 import { checkNames, expected, show } from '../../../core/checks';
-import { shareClass } from '../../../core/copies';
+import { sameInAllCopies } from '../../../core/copies';
 import { LockConfigError, LockConflictError } from '../../../core/errors';
 
 /** A value for the column with the default name, or values by column. */
@@ -31,7 +31,7 @@ export class StaleVersionError extends LockConflictError {
     super(row, { attempts: 1, message });
   }
 }
-shareClass('StaleVersionError', StaleVersionError);
+sameInAllCopies('StaleVersionError', StaleVersionError);
 
 const NAMES: Record<keyof VersionedUpdate, true> = { table: true, id: true, version: true, set: true };
 

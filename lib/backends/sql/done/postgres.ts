@@ -1,22 +1,22 @@
 import { inHex, NOW } from '../database/postgres/sql';
 import { literal, type RowClaim } from '../database/names';
-import type { MarkStatements } from './marks';
+import type { DoneStatements } from './done-work';
 
-export class PostgresMarks implements MarkStatements {
+export class PostgresDone implements DoneStatements {
   constructor(private readonly names: { readonly table: string }) {}
 
   find(row: string): string {
-    const mark = `(VALUES (1)) AS one LEFT JOIN ${this.names.table} ON key = ${inHex(row)}`;
-    return `SELECT (${NOW})::text AS now, version::text AS began, expires_at::text AS ends FROM ${mark}`;
+    const record = `(VALUES (1)) AS one LEFT JOIN ${this.names.table} ON key = ${inHex(row)}`;
+    return `SELECT (${NOW})::text AS now, version::text AS began, expires_at::text AS ends FROM ${record}`;
   }
 
   set(row: string, began: string, ms: number, lease?: RowClaim): string {
     const until = `${NOW} + ${ms * 1_000}`;
     return (
       `${lease ? `WITH held AS (${this.#lock(lease)}) ` : ''}` +
-      `INSERT INTO ${this.names.table} AS mark (key, version, expires_at, used_at) ` +
+      `INSERT INTO ${this.names.table} AS done (key, version, expires_at, used_at) ` +
       `SELECT ${inHex(row)}, ${began}, ${until}, ${until} ${lease ? 'FROM held ' : ''}ON CONFLICT (key) DO UPDATE ` +
-      `SET version = greatest(mark.version, ${began}), expires_at = ${until}, used_at = ${until}`
+      `SET version = greatest(done.version, ${began}), expires_at = ${until}, used_at = ${until}`
     );
   }
 

@@ -17,7 +17,7 @@ interface Sharing {
 }
 
 /** Warns about methods with `once` that share a key: what one of them has done counts as done by all. */
-export function warnOfSharedKeys(modules: ModulesContainer, ref: LockServiceRef): void {
+export function warnOfSameKeys(modules: ModulesContainer, ref: LockServiceRef): void {
   const methods = new Map<string, Sharing>();
   const leaders = new Map<string, string>();
   for (const prototype of classesWith(modules, ref)) {

@@ -8,12 +8,12 @@ import type { TransactionGrant } from '../transaction/transaction-grant';
 import { statementsIn } from '../within/application-transaction';
 
 /** For any client, so without parameters and question marks. Times in µs, as text. */
-export interface MarkStatements {
-  /** Selects the time as `now`, when the work began as `began`, and when the mark ends as `ends`. */
+export interface DoneStatements {
+  /** Selects the time as `now`, when the work began as `began`, and when the record ends as `ends`. */
   find(row: string): string;
-  /** Adds the mark or, if there is one, changes it to the later beginning. With a lease, only while that is held. */
+  /** Adds the record or, if there is one, changes it to the later beginning. With a lease, only while that is held. */
   set(row: string, began: string, ms: number, lease?: RowClaim): string;
-  /** Removes the mark unless it was changed after `find` has answered with `began`. */
+  /** Removes the record unless it was changed after `find` has answered with `began`. */
   remove(row: string, began: string): string;
 }
 
@@ -21,11 +21,11 @@ export interface MarkStatements {
  * Which work was done: a row of its own for each key. `version` says when the work began. The other two times lie in the future, so that
  * no purge deletes the row too early, not even that of an older version.
  */
-export class Marks {
-  constructor(private readonly context: StrategyContext<MarkStatements>) {}
+export class DoneWork {
+  constructor(private readonly context: StrategyContext<DoneStatements>) {}
 
   async recall(key: string, holding?: Holding): Promise<Recollection> {
-    const find = (statements: MarkStatements): string => statements.find(rowName('done', key));
+    const find = (statements: DoneStatements): string => statements.find(rowName('done', key));
     const { now, began } = (await this.#run(key, find, holding)).rows[0]!;
     return { now: Number(now) / 1_000, began: began === null ? undefined : Number(began) / 1_000 };
   }
@@ -34,7 +34,7 @@ export class Marks {
     const { claim: lease } = ('grant' in holding ? holding.grant : {}) as Partial<LeaseGrant>;
     const micros = String(Math.round(began * 1_000));
     try {
-      const set = (statements: MarkStatements): string =>
+      const set = (statements: DoneStatements): string =>
         statements.set(rowName('done', key), micros, Math.ceil(ms), lease);
       const { count } = await this.#run(key, set, holding);
       if (lease && count === 0) throw new LockLostError(key, { reason: 'stolen' });
@@ -43,7 +43,7 @@ export class Marks {
     }
   }
 
-  /** Never removes a later mark, though the database may wait for a transaction that sets one, and go on after the timeout. */
+  /** Never removes a later record, though the database may wait for a transaction that sets one, and go on after the timeout. */
   async forget(key: string): Promise<boolean> {
     const row = rowName('done', key);
     const { now, began, ends } = (await this.#run(key, (statements) => statements.find(row))).rows[0]!;
@@ -52,7 +52,7 @@ export class Marks {
     try {
       await this.#run(key, (statements) => statements.remove(row, String(began)));
     } catch (error) {
-      if (isRemembered) throw error; // otherwise a transaction is replacing an old mark
+      if (isRemembered) throw error; // otherwise a transaction is replacing an old record
     }
     return isRemembered;
   }
@@ -60,7 +60,7 @@ export class Marks {
   /** In the transaction that holds the lock, if there is one. @throws LockLostError if that has ended */
   async #run(
     key: string,
-    make: (statements: MarkStatements) => string,
+    make: (statements: DoneStatements) => string,
     holding?: Holding,
   ): Promise<Pick<Result, 'rows' | 'count'>> {
     const { context } = this;

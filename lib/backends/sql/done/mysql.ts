@@ -1,13 +1,13 @@
 import { inHex, NOW } from '../database/mysql/sql';
 import { literal, type RowClaim } from '../database/names';
-import type { MarkStatements } from './marks';
+import type { DoneStatements } from './done-work';
 
-export class MysqlMarks implements MarkStatements {
+export class MysqlDone implements DoneStatements {
   constructor(private readonly names: { readonly table: string }) {}
 
   find(row: string): string {
-    const mark = `(SELECT 1 AS one) one LEFT JOIN ${this.names.table} ON \`key\` = ${inHex(row)}`;
-    return `SELECT ${NOW} AS now, version AS began, expires_at AS ends FROM ${mark}`;
+    const record = `(SELECT 1 AS one) one LEFT JOIN ${this.names.table} ON \`key\` = ${inHex(row)}`;
+    return `SELECT ${NOW} AS now, version AS began, expires_at AS ends FROM ${record}`;
   }
 
   set(row: string, began: string, ms: number, lease?: RowClaim): string {

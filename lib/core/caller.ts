@@ -3,7 +3,7 @@ import type { Lease } from './lease';
 import type { ResolvedOptions } from './options';
 
 /** One caller that wants to acquire a key. It is granted or refused once, which also removes its timer and listener. */
-export class Waiter {
+export class Caller {
   /** Its position among all callers of the key in this process. */
   arrival = 0;
   /** Whether `nestlock:contended` was published for it, and `waitTimeout` counts. */

@@ -1,0 +1,42 @@
+import type { Recollection } from '../../core/backend';
+import type { Clock } from '../../core/clock';
+
+interface DoneRecord {
+  readonly began: number;
+  readonly until: number;
+}
+
+/** Old records are removed only when there are this many, or twice as many as were left the last time. */
+const SWEEP_AT = 512;
+
+/** Which work was done, by key. */
+export class DoneWork {
+  #records = new Map<string, DoneRecord>();
+  #sweepAt = SWEEP_AT;
+
+  constructor(private readonly clock: Clock) {}
+
+  recall(key: string): Recollection {
+    const now = this.clock.now();
+    const record = this.#records.get(key);
+    return { now, began: record && now < record.until ? record.began : undefined };
+  }
+
+  remember(key: string, { began, ms }: { readonly began: number; readonly ms: number }): void {
+    if (this.#records.size >= this.#sweepAt) this.#sweep();
+    const last = this.#records.get(key)?.began ?? began;
+    this.#records.set(key, { began: Math.max(began, last), until: this.clock.now() + ms });
+  }
+
+  forget(key: string): boolean {
+    const isKnown = this.recall(key).began !== undefined;
+    this.#records.delete(key);
+    return isKnown;
+  }
+
+  #sweep(): void {
+    const now = this.clock.now();
+    this.#records = new Map([...this.#records].filter(([, { until }]) => now < until));
+    this.#sweepAt = Math.max(SWEEP_AT, 2 * this.#records.size);
+  }
+}
