@@ -11,6 +11,9 @@ const onlyImports = (name, { from, fromNot, lib, npm = [] }) => ({
   to: { dependencyTypesNot: ['core'], pathNot: [...lib, ...(npm.length > 0 ? [packages(...npm)] : [])] },
 });
 
+/** The folders of the core, from the ground up. Each imports only those before it. */
+const floors = ['runtime', 'input', 'holding', 'shutdown', 'waiting', 'sections', 'transactions'];
+
 /** @type {import('dependency-cruiser').IConfiguration} */
 module.exports = {
   forbidden: [
@@ -22,6 +25,12 @@ module.exports = {
       to: { circular: true },
     },
     onlyImports('core-stands-alone', { from: '^lib/core/', lib: ['^lib/core/'], npm: ['ms'] }),
+    ...floors.slice(0, -1).map((folder, floor) => ({
+      name: `core-${folder}-imports-only-lower-floors`,
+      severity: 'error',
+      from: { path: `^lib/core/${folder}/` },
+      to: { path: `^lib/core/(${floors.slice(floor + 1).join('|')}|lock-engine|lock-service)[/.]` },
+    })),
     onlyImports('memory-imports-core', {
       from: '^lib/backends/memory/',
       lib: ['^lib/core/', '^lib/backends/memory/'],

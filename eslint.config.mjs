@@ -16,7 +16,7 @@ const noClock = [
   ['Date', 'now'],
   ['performance', 'now'],
   ['process', 'hrtime'],
-].map(([object, property]) => ({ object, property, message: 'Only lib/core/clock.ts reads the time.' }));
+].map(([object, property]) => ({ object, property, message: 'Only lib/core/runtime/clock.ts reads the time.' }));
 
 export default defineConfig(
   globalIgnores(['dist', 'dist-sample', 'coverage', '**/node_modules', 'bench/**/*.mjs']),
@@ -70,13 +70,13 @@ export default defineConfig(
         'error',
         {
           selector: 'NewExpression[callee.name="Date"][arguments.length=0]',
-          message: 'Only lib/core/clock.ts reads the time.',
+          message: 'Only lib/core/runtime/clock.ts reads the time.',
         },
       ],
     },
   },
   {
-    files: ['lib/core/clock.ts'],
+    files: ['lib/core/runtime/clock.ts'],
     rules: { 'no-restricted-properties': ['error', noProcessExit, noRandom], 'no-restricted-syntax': 'off' },
   },
   {

@@ -15,8 +15,8 @@ export type {
   ReleaseAnswer,
 } from './core/backend';
 export { provableUntil } from './core/backend';
-export type { Clock, Timer } from './core/clock';
-export { systemClock } from './core/clock';
+export type { Clock, Timer } from './core/runtime/clock';
+export { systemClock } from './core/runtime/clock';
 export {
   LockConfigError,
   LockConflictError,
@@ -31,8 +31,8 @@ export {
   LockUnavailableError,
 } from './core/errors';
 export type { LockErrorCode, LockLostReason } from './core/errors';
-export type { LockEvent, LockTrace } from './core/events';
-export type { LockKey } from './core/key';
+export type { LockEvent, LockTrace } from './core/holding/events';
+export type { LockKey } from './core/input/key';
 export type { Leadership } from './core/leadership';
 export type { Lock } from './core/lock';
 export { LockService } from './core/lock-service';
@@ -49,4 +49,4 @@ export type {
   Transactions,
   TryAcquireOptions,
   WithinOptions,
-} from './core/options';
+} from './core/input/options';

@@ -1,9 +1,9 @@
 import { parseArgs } from 'node:util';
 import type { LockBackend } from '../core/backend';
-import { butGot, show, unwrapped, warnOfMistake } from '../core/checks';
-import { duration } from '../core/duration';
+import { butGot, show, unwrapped, warnOfMistake } from '../core/input/checks';
+import { duration } from '../core/input/duration';
 import { LockConfigError } from '../core/errors';
-import { CALL_OPTIONS, repeatsAfter, SERVICE_OPTIONS } from '../core/options';
+import { CALL_OPTIONS, repeatsAfter, SERVICE_OPTIONS } from '../core/input/options';
 import type { Command } from './command';
 import { storeOf } from './store';
 import { refuseStrangers } from './strangers';

@@ -1,6 +1,6 @@
 import { subscribe, unsubscribe } from 'node:diagnostics_channel';
-import { Alarm } from '../core/alarm';
-import { machineNow, systemClock } from '../core/clock';
+import { Alarm } from '../core/runtime/alarm';
+import { machineNow, systemClock } from '../core/runtime/clock';
 import type { LockLostError } from '../core/errors';
 import type { Lock } from '../core/lock';
 import { END_WITHIN, type Guard } from './guard';

@@ -1,8 +1,8 @@
 // A process of its own beside `nestlock`. It gives signals to all that the command has started, and ends all of it when the lock ends,
 // even if `nestlock` is stopped or was killed.
 import { setTimeout as sleep } from 'node:timers/promises';
-import { Alarm } from '../core/alarm';
-import { machineNow, systemClock } from '../core/clock';
+import { Alarm } from '../core/runtime/alarm';
+import { machineNow, systemClock } from '../core/runtime/clock';
 import { Family } from './family';
 import { END_WITHIN, type Order, type Report } from './guard';
 import { complain } from './output';

@@ -10,7 +10,7 @@ import { fileOf } from '../backends/sqlite/sqlite.backend';
 import { SqliteStore } from '../backends/sqlite/store';
 import { zookeeperBackend } from '../backends/zookeeper';
 import type { LockBackend } from '../core/backend';
-import { expected, unwrapped } from '../core/checks';
+import { expected, unwrapped } from '../core/input/checks';
 import { LockConfigError } from '../core/errors';
 
 /** How long a file may be blocked, in ms. */

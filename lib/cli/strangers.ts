@@ -1,7 +1,7 @@
 import { parseArgs } from 'node:util';
-import { butGot, show } from '../core/checks';
+import { butGot, show } from '../core/input/checks';
 import { LockConfigError } from '../core/errors';
-import { meantBy } from '../core/option-names';
+import { meantBy } from '../core/input/option-names';
 import { EXAMPLES, OPTIONS } from './usage';
 
 /** All words before the first "--", also those that are wrong. */

@@ -1,4 +1,4 @@
-import { sameInAllCopies } from './copies';
+import { sameInAllCopies } from './runtime/copies';
 
 /** Identifies the kind of a `LockError`. */
 export type LockErrorCode =

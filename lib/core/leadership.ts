@@ -1,6 +1,6 @@
 import { once } from 'node:events';
 import { inspect } from 'node:util';
-import type { Clock } from './clock';
+import type { Clock } from './runtime/clock';
 import { LockLostError } from './errors';
 import type { Lock } from './lock';
 

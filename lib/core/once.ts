@@ -1,7 +1,7 @@
 import type { Holding, LockBackend, Recollection } from './backend';
-import { type Clock, sleep } from './clock';
+import { type Clock, sleep } from './runtime/clock';
 import { LockLostError, LockUnavailableError } from './errors';
-import type { Hold } from './hold';
+import type { Hold } from './holding/hold';
 
 /** How much longer work is remembered than asked for, in ms: callers who came in time may still wait for the lock. */
 const FOR_WAITERS = 600_000;

@@ -1,4 +1,4 @@
-import { show, warnOfSurplus } from '../core/checks';
+import { show, warnOfSurplus } from '../core/input/checks';
 import { LockConfigError } from '../core/errors';
 import type { AnyMethod } from './method-key';
 

@@ -2,8 +2,8 @@ import 'reflect-metadata';
 import { types } from 'node:util';
 import { Observable } from 'rxjs';
 import { LockConfigError } from '../core/errors';
-import { checkNames, defaultsOf, expected } from '../core/checks';
-import { CALL_OPTIONS, type OrUndefined, repeatsAfter, resolveCall, SERVICE_OPTIONS } from '../core/options';
+import { checkNames, defaultsOf, expected } from '../core/input/checks';
+import { CALL_OPTIONS, type OrUndefined, repeatsAfter, resolveCall, SERVICE_OPTIONS } from '../core/input/options';
 import { LOCKED_BY, checkInstance, getServiceRefKey } from './lock.tokens';
 import { injectRef } from './lock-service-ref';
 import type {

@@ -1,8 +1,8 @@
 import type { LockBackend } from '../core/backend';
-import { checkNames, expected, flag } from '../core/checks';
+import { checkNames, expected, flag } from '../core/input/checks';
 import { LockConfigError } from '../core/errors';
-import type { LockServiceOptions, OrUndefined } from '../core/options';
-import { SERVICE_OPTIONS, checkBackend, checkNamesBesideBackend, resolveSettings } from '../core/options';
+import type { LockServiceOptions, OrUndefined } from '../core/input/options';
+import { SERVICE_OPTIONS, checkBackend, checkNamesBesideBackend, resolveSettings } from '../core/input/options';
 import { checkInstance } from './lock.tokens';
 
 /** Options of `LockModule.forRoot()`, and what the factories of `forRootAsync()` return. */

@@ -1,6 +1,6 @@
 import { Inject, Optional } from '@nestjs/common';
 import { memoryBackend } from '../backends/memory/memory.backend';
-import { sameInAllCopies, inAllCopies } from '../core/copies';
+import { sameInAllCopies, inAllCopies } from '../core/runtime/copies';
 import { LockNotReadyError } from '../core/errors';
 import { LockService } from '../core/lock-service';
 import { getServiceRefKey, getServiceRefToken, importAdvice } from './lock.tokens';

@@ -1,9 +1,9 @@
 import type { BeforeApplicationShutdown, DynamicModule, OnApplicationShutdown, OnModuleInit } from '@nestjs/common';
 import { Inject, Module, Optional } from '@nestjs/common';
 import type { ModulesContainer } from '@nestjs/core';
-import { warnOfSurplus } from '../core/checks';
+import { warnOfSurplus } from '../core/input/checks';
 import { LockConfigError } from '../core/errors';
-import type { OrUndefined } from '../core/options';
+import type { OrUndefined } from '../core/input/options';
 import { closeRef, type Locks, LockServiceRef, openRef } from './lock-service-ref';
 import type { LockModuleExtras, LockModuleOptions } from './lock-module.options';
 import { checkAsyncOptions, checkModuleOptions } from './lock-module.options';

@@ -1,6 +1,6 @@
 import { Inject } from '@nestjs/common';
-import { nonEmptyText, warnOfSurplus } from '../core/checks';
-import { inAllCopies } from '../core/copies';
+import { nonEmptyText, warnOfSurplus } from '../core/input/checks';
+import { inAllCopies } from '../core/runtime/copies';
 import { LockService } from '../core/lock-service';
 
 /** @internal Checks the `instance` option, the name of a set-up. @throws LockConfigError */

@@ -1,7 +1,7 @@
 import { AsyncResource } from 'node:async_hooks';
 import { isObservable, Observable, Subject, type Subscriber, takeUntil } from 'rxjs';
-import { Alarm } from '../core/alarm';
-import type { Clock } from '../core/clock';
+import { Alarm } from '../core/runtime/alarm';
+import type { Clock } from '../core/runtime/clock';
 import { LockConfigError } from '../core/errors';
 import type { Lock } from '../core/lock';
 

@@ -1,5 +1,5 @@
-import { forgetCommand } from '../core/command-advice';
-import { inAllCopies } from '../core/copies';
+import { forgetCommand } from '../core/input/command-advice';
+import { inAllCopies } from '../core/runtime/copies';
 import type { Locks } from './lock-service-ref';
 import { isDebugEnabled, loggerOf } from './nest-copies';
 

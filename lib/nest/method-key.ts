@@ -1,6 +1,6 @@
-import { show, warnOfMistake } from '../core/checks';
+import { show, warnOfMistake } from '../core/input/checks';
 import { LockConfigError, LockKeyError } from '../core/errors';
-import { type LockKey, mistakeIn } from '../core/key';
+import { type LockKey, mistakeIn } from '../core/input/key';
 import { declaredParametersOf, type Parameter, parametersOf } from './parameter-names';
 import { otherPlaceholder } from './other-placeholders';
 import { RequestContext } from './request-context';

@@ -1,6 +1,6 @@
 import { Logger, type Provider } from '@nestjs/common';
 import * as core from '@nestjs/core';
-import { inAllCopies } from '../core/copies';
+import { inAllCopies } from '../core/runtime/copies';
 import { LockConfigError } from '../core/errors';
 
 /** The classes of `@nestjs/core` that are injection tokens. */

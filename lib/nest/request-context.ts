@@ -1,5 +1,5 @@
 import { type ExecutionContext, HttpException } from '@nestjs/common';
-import { contextOf } from '../core/contexts';
+import { contextOf } from '../core/sections/contexts';
 import { LockKeyError } from '../core/errors';
 
 /** The part of Node's `ServerResponse` that shows whether the client has disconnected. */

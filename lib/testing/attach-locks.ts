@@ -1,4 +1,4 @@
-import { expected, warnOfSurplus } from '../core/checks';
+import { expected, warnOfSurplus } from '../core/input/checks';
 import { checkInstance } from '../nest/lock.tokens';
 import { attachRef, type Locks, LockServiceRef } from '../nest/lock-service-ref';
 

@@ -1,5 +1,5 @@
-import type { Clock, Timer } from '../core/clock';
-import { duration } from '../core/duration';
+import type { Clock, Timer } from '../core/runtime/clock';
+import { duration } from '../core/input/duration';
 
 interface FakeTimer extends Timer {
   readonly at: number;

@@ -1,6 +1,6 @@
 import type { Claim, Grant, Holding, LockBackend, Loss, Outcome, ReleaseAnswer } from '../core/backend';
-import { checkNames, warnOfSurplus } from '../core/checks';
-import { type Clock, systemClock } from '../core/clock';
+import { checkNames, warnOfSurplus } from '../core/input/checks';
+import { type Clock, systemClock } from '../core/runtime/clock';
 import { LockUnavailableError } from '../core/errors';
 import { deriveClaim } from './derive-claim';
 

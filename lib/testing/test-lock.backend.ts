@@ -12,12 +12,12 @@ import type {
   Recollection,
   ReleaseAnswer,
 } from '../core/backend';
-import { clock, option, resolveOptions } from '../core/checks';
-import { type Clock, MAX_TIMER_MS, systemClock } from '../core/clock';
-import { duration } from '../core/duration';
+import { clock, option, resolveOptions } from '../core/input/checks';
+import { type Clock, MAX_TIMER_MS, systemClock } from '../core/runtime/clock';
+import { duration } from '../core/input/duration';
 import { LockUnavailableError } from '../core/errors';
-import { checkKey } from '../core/key';
-import { CALL_OPTIONS, type OrUndefined, SERVICE_OPTIONS } from '../core/options';
+import { checkKey } from '../core/input/key';
+import { CALL_OPTIONS, type OrUndefined, SERVICE_OPTIONS } from '../core/input/options';
 import { deriveClaim } from './derive-claim';
 
 /** Options of `TestLockBackend`. */

@@ -1,6 +1,6 @@
 import { Redis } from 'ioredis';
 import { type Claim, type Grant, type LockBackend, provableUntil, type ReleaseAnswer } from '../../lib/core/backend';
-import { systemClock } from '../../lib/core/clock';
+import { systemClock } from '../../lib/core/runtime/clock';
 import type { BrokenChoice } from './plan';
 
 const POLL = 10;

@@ -1,5 +1,5 @@
 import { execFileSync } from 'node:child_process';
-import { forgetCommand } from '../../lib/core/command-advice';
+import { forgetCommand } from '../../lib/core/input/command-advice';
 
 /** The arguments that a shell passes on. */
 function typed(command: string): string[] {

@@ -1,5 +1,5 @@
 import { type Grant, type LockBackend, provableUntil, type ReleaseAnswer } from '../../lib/core/backend';
-import { MAX_TIMER_MS } from '../../lib/core/clock';
+import { MAX_TIMER_MS } from '../../lib/core/runtime/clock';
 import { LockConfigError } from '../../lib/core/errors';
 import { memoryBackend } from '../../lib/backends/memory/memory.backend';
 import type { BackendFaults, LockBackendCapability, LockBackendHarness } from '../../lib/testing';

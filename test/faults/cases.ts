@@ -1,4 +1,4 @@
-import { systemClock } from '../../lib/core/clock';
+import { systemClock } from '../../lib/core/runtime/clock';
 import { checkStays } from '../processes/stays';
 import { wrongClock } from '../servers/clock';
 import { until } from '../servers/until';

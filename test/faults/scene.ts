@@ -1,5 +1,5 @@
 import { subscribe, unsubscribe } from 'node:diagnostics_channel';
-import type { LockEvent } from '../../lib/core/events';
+import type { LockEvent } from '../../lib/core/holding/events';
 import { LockService, type LockServiceInit } from '../../lib/core/lock-service';
 import { makeBackend } from '../processes/backend-choice';
 import { Worker } from '../processes/worker';

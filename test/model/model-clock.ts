@@ -1,4 +1,4 @@
-import type { Timer } from '../../lib/core/clock';
+import type { Timer } from '../../lib/core/runtime/clock';
 import { FakeClock } from '../../lib/testing/fake-clock';
 
 /** More timers than any program has at one time. */

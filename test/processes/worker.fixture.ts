@@ -1,10 +1,10 @@
 // Run by worker.ts in a process of its own: a LockService that does what the test says.
 import { subscribe } from 'node:diagnostics_channel';
 import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises';
-import type { LockEvent } from '../../lib/core/events';
+import type { LockEvent } from '../../lib/core/holding/events';
 import type { Lock } from '../../lib/core/lock';
 import { LockService } from '../../lib/core/lock-service';
-import type { AcquireOptions, LockServiceOptions } from '../../lib/core/options';
+import type { AcquireOptions, LockServiceOptions } from '../../lib/core/input/options';
 import { type BackendChoice, makeBackend, transactionOf } from './backend-choice';
 import { bustle } from './bustle';
 

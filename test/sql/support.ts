@@ -1,6 +1,6 @@
 import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import type { SqlStrategy } from '../../lib/backends/sql/database/options';
-import type { LockEvent } from '../../lib/core/events';
+import type { LockEvent } from '../../lib/core/holding/events';
 import type { Lock } from '../../lib/core/lock';
 import { LockService, type LockServiceInit } from '../../lib/core/lock-service';
 import { Worker } from '../processes/worker';

@@ -1,6 +1,6 @@
 import { AsyncLocalStorage } from 'node:async_hooks';
-import { Alarm } from '../../lib/core/alarm';
-import { type Clock, MAX_TIMER_MS, systemClock } from '../../lib/core/clock';
+import { Alarm } from '../../lib/core/runtime/alarm';
+import { type Clock, MAX_TIMER_MS, systemClock } from '../../lib/core/runtime/clock';
 import { FakeClock } from '../../lib/testing';
 
 test('an alarm rings once, for the last time that it was set for, and not after it was stopped', async () => {

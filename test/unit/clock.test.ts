@@ -1,5 +1,5 @@
 import { memoryBackend } from '../../lib/backends/memory/memory.backend';
-import { createClock } from '../../lib/core/clock';
+import { createClock } from '../../lib/core/runtime/clock';
 import { LockService } from '../../lib/core/lock-service';
 import { FakeClock } from '../../lib/testing/fake-clock';
 

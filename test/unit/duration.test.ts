@@ -1,4 +1,4 @@
-import { duration } from '../../lib/core/duration';
+import { duration } from '../../lib/core/input/duration';
 import { LockConfigError } from '../../lib/core/errors';
 
 const read = (value: unknown): number => duration(0, Infinity)('time', value);

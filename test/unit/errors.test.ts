@@ -1,5 +1,5 @@
 import { transformFileSync } from '@swc/core';
-import * as copies from '../../lib/core/copies';
+import * as copies from '../../lib/core/runtime/copies';
 import type * as errors from '../../lib/core/errors';
 import {
   LockConfigError,

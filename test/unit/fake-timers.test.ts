@@ -1,7 +1,7 @@
 import { memoryBackend } from '../../lib/backends/memory/memory.backend';
 import { unavailable } from '../../lib/backends/redis/failures';
-import type * as clock from '../../lib/core/clock';
-import { callerClock } from '../../lib/core/clock';
+import type * as clock from '../../lib/core/runtime/clock';
+import { callerClock } from '../../lib/core/runtime/clock';
 import { LockTimeoutError } from '../../lib/core/errors';
 import { LockService } from '../../lib/core/lock-service';
 
@@ -113,7 +113,7 @@ describe('a tool that wraps functions of Node to trace calls is not taken for fa
 test('nestlock can be loaded while timers are faked', async () => {
   modern();
   jest.resetModules();
-  const { nextTick, systemClock } = jest.requireActual<typeof clock>('../../lib/core/clock');
+  const { nextTick, systemClock } = jest.requireActual<typeof clock>('../../lib/core/runtime/clock');
   const before = systemClock.now();
   jest.advanceTimersByTime(TEN_YEARS);
   expect(systemClock.now() - before).toBeLessThan(TEN_YEARS / 2);

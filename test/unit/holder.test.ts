@@ -1,5 +1,5 @@
 import type { LockBackend, LockState } from '../../lib/core/backend';
-import { sleep } from '../../lib/core/clock';
+import { sleep } from '../../lib/core/runtime/clock';
 import { LockTimeoutError } from '../../lib/core/errors';
 import { begin, track, withMemory } from './support';
 

@@ -1,4 +1,4 @@
-import { type Indexed, IndexedSet } from '../../lib/core/indexed-set';
+import { type Indexed, IndexedSet } from '../../lib/core/runtime/indexed-set';
 
 class Thing implements Indexed {
   setIndex = -1;

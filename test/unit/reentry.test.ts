@@ -1,9 +1,9 @@
 import { LockLostError, LockReentryError } from '../../lib/core/errors';
-import type * as heldLocks from '../../lib/core/sections';
-import { runApart } from '../../lib/core/sections';
-import type { LockKey } from '../../lib/core/key';
+import type * as heldLocks from '../../lib/core/sections/sections';
+import { runApart } from '../../lib/core/sections/sections';
+import type { LockKey } from '../../lib/core/input/key';
 import type { Lock } from '../../lib/core/lock';
-import type { RunOptions } from '../../lib/core/options';
+import type { RunOptions } from '../../lib/core/input/options';
 import { TTL, begin, gate, track, withMemory, withScript } from './support';
 
 describe('a call for a key inside of its own section', () => {
@@ -81,7 +81,7 @@ test('a call without waiting is told that the lock is held, also by its own sect
 test('another copy of nestlock in the process knows the sections of the first', async () => {
   const { locks } = withMemory();
   jest.resetModules();
-  const { isWithin } = jest.requireActual<typeof heldLocks>('../../lib/core/sections');
+  const { isWithin } = jest.requireActual<typeof heldLocks>('../../lib/core/sections/sections');
   const body = (): boolean => isWithin((each) => each === body);
   expect([await locks.run('k', body), body()]).toEqual([true, false]);
 });

@@ -1,5 +1,5 @@
 import { AsyncLocalStorage } from 'node:async_hooks';
-import type { Clock, Timer } from '../../lib/core/clock';
+import type { Clock, Timer } from '../../lib/core/runtime/clock';
 import { FakeClock } from '../../lib/testing/fake-clock';
 import { memoryBackend } from '../../lib/backends/memory/memory.backend';
 import { LockService } from '../../lib/core/lock-service';

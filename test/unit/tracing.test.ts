@@ -1,7 +1,7 @@
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { tracingChannel } from 'node:diagnostics_channel';
 import { LockReentryError, LockTimeoutError, LockUnavailableError } from '../../lib/core/errors';
-import type { LockTrace } from '../../lib/core/events';
+import type { LockTrace } from '../../lib/core/holding/events';
 import { begin, track, withMemory, withScript } from './support';
 
 const NAMES = ['acquire', 'hold'] as const;

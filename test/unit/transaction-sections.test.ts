@@ -1,6 +1,6 @@
 import { AsyncLocalStorage } from 'node:async_hooks';
-import { HomeContext } from '../../lib/core/contexts';
-import type { Transactions } from '../../lib/core/options';
+import { HomeContext } from '../../lib/core/sections/contexts';
+import type { Transactions } from '../../lib/core/input/options';
 import { LockService } from '../../lib/core/lock-service';
 import { FakeClock, TestLockBackend } from '../../lib/testing';
 import { load } from '../mappers/install';

@@ -1,5 +1,5 @@
 import { LockConfigError, LockKeyError } from '../../lib/core/errors';
-import { MAX_KEY_LENGTH } from '../../lib/core/key';
+import { MAX_KEY_LENGTH } from '../../lib/core/input/key';
 import { LockService } from '../../lib/core/lock-service';
 import { withMemory, withScript } from './support';
 

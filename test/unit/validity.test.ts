@@ -2,9 +2,9 @@ import { inspect } from 'node:util';
 import { type Grant, type Loss, provableUntil } from '../../lib/core/backend';
 import { OwnClaim } from '../../lib/core/claim';
 import { LockLostError } from '../../lib/core/errors';
-import { defaultsOf } from '../../lib/core/checks';
-import { Lease, type LeaseOwner } from '../../lib/core/lease';
-import { SERVICE_OPTIONS, resolveCall } from '../../lib/core/options';
+import { defaultsOf } from '../../lib/core/input/checks';
+import { Lease, type LeaseOwner } from '../../lib/core/holding/lease';
+import { SERVICE_OPTIONS, resolveCall } from '../../lib/core/input/options';
 import { FakeClock } from '../../lib/testing/fake-clock';
 import { TTL, begin, track, validity, withMemory, withScript } from './support';
 

@@ -1,5 +1,5 @@
 import { setTimeout as sleep } from 'node:timers/promises';
-import { systemClock } from '../../lib/core/clock';
+import { systemClock } from '../../lib/core/runtime/clock';
 import { zookeeperBackend } from '../../lib/backends/zookeeper';
 import { LockService } from '../../lib/core/lock-service';
 import { until } from '../servers/until';

@@ -1,5 +1,5 @@
 import { setTimeout as sleep } from 'node:timers/promises';
-import { systemClock } from '../../lib/core/clock';
+import { systemClock } from '../../lib/core/runtime/clock';
 import type { Lock } from '../../lib/core/lock';
 import type { LockService } from '../../lib/core/lock-service';
 import { until } from '../servers/until';

@@ -1,4 +1,4 @@
-import { butGot, type Check, expected, unwrapped } from '../../core/checks';
+import { butGot, type Check, expected, unwrapped } from '../../core/input/checks';
 import { LockConfigError } from '../../core/errors';
 import { type Advice, worded } from './advice';
 

@@ -1,6 +1,6 @@
 import { randomUUID } from 'node:crypto';
-import { Alarm } from '../../core/alarm';
-import type { Clock } from '../../core/clock';
+import { Alarm } from '../../core/runtime/alarm';
+import type { Clock } from '../../core/runtime/clock';
 import { messageOf } from './unavailable';
 import type { Timeouts } from './timeouts';
 

@@ -1,6 +1,6 @@
 import type { Claim, Grant } from '../../core/backend';
 import { OwnClaim } from '../../core/claim';
-import { apart } from '../../core/clock';
+import { apart } from '../../core/runtime/clock';
 
 /** A claim that the store has not answered yet. Settles once: by the backend, or when the claim is withdrawn. */
 export class PendingClaim {

@@ -1,4 +1,4 @@
-import { setImmediate } from '../../core/clock';
+import { setImmediate } from '../../core/runtime/clock';
 
 /** Counts the background tasks of a connection, which must end before the connection is closed. */
 export class PendingTasks {

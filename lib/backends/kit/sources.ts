@@ -1,4 +1,4 @@
-import type { Check, Option } from '../../core/checks';
+import type { Check, Option } from '../../core/input/checks';
 import { LockConfigError } from '../../core/errors';
 
 /** An option that says where to connect. An explicit `undefined` may come from an environment variable that is not set. */

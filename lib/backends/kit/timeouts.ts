@@ -1,7 +1,7 @@
 import { AsyncResource } from 'node:async_hooks';
-import { type Indexed, IndexedSet } from '../../core/indexed-set';
-import { Alarm } from '../../core/alarm';
-import type { Clock } from '../../core/clock';
+import { type Indexed, IndexedSet } from '../../core/runtime/indexed-set';
+import { Alarm } from '../../core/runtime/alarm';
+import type { Clock } from '../../core/runtime/clock';
 
 /** A timer that fires later than this, in ms, shows that the process was blocked and could not receive answers. */
 const BLOCKED_MS = 100;

@@ -1,5 +1,5 @@
 import type { Recollection } from '../../core/backend';
-import type { Clock } from '../../core/clock';
+import type { Clock } from '../../core/runtime/clock';
 
 interface DoneRecord {
   readonly began: number;

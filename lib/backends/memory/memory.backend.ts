@@ -1,10 +1,10 @@
 import type { Claim, Grant, Holding, LockBackend, LockState, Recollection, ReleaseAnswer } from '../../core/backend';
 import { familyOf, provableUntil } from '../../core/backend';
-import { clock, option, resolveOptions, warnOfSecond } from '../../core/checks';
-import { Alarm } from '../../core/alarm';
-import { type Clock, epochMicros, systemClock } from '../../core/clock';
+import { clock, option, resolveOptions, warnOfSecond } from '../../core/input/checks';
+import { Alarm } from '../../core/runtime/alarm';
+import { type Clock, epochMicros, systemClock } from '../../core/runtime/clock';
 import { LockLostError } from '../../core/errors';
-import type { OrUndefined } from '../../core/options';
+import type { OrUndefined } from '../../core/input/options';
 import { DoneWork } from './done-work';
 
 /** Options of `memoryBackend`. */

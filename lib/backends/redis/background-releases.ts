@@ -1,4 +1,4 @@
-import { type Clock, sleepUnref } from '../../core/clock';
+import { type Clock, sleepUnref } from '../../core/runtime/clock';
 import { PendingTasks } from '../kit/pending-tasks';
 import type { Batcher } from './batcher';
 import { keysOf } from './keys';

@@ -1,6 +1,6 @@
 import { createHash, randomInt } from 'node:crypto';
 import { types } from 'node:util';
-import { nextTick, systemClock } from '../../core/clock';
+import { nextTick, systemClock } from '../../core/runtime/clock';
 import { type Timeout, Timeouts } from '../kit/timeouts';
 import { explainHost, located, messageOf } from '../kit/unavailable';
 import { isCluster, type OwnRedisClient, statusOf } from './client';

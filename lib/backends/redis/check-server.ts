@@ -1,4 +1,4 @@
-import { systemClock } from '../../core/clock';
+import { systemClock } from '../../core/runtime/clock';
 import { LockConfigError } from '../../core/errors';
 import { worded } from '../kit/advice';
 import { Timeouts } from '../kit/timeouts';

@@ -1,4 +1,4 @@
-import type { Clock } from '../../core/clock';
+import type { Clock } from '../../core/runtime/clock';
 
 /**
  * Converts the server's time to local time, for grants that arrive as notifications. `value` is a lower bound of

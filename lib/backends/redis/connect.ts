@@ -1,6 +1,6 @@
-import { warnOfMistake } from '../../core/checks';
+import { warnOfMistake } from '../../core/input/checks';
 import { LockConfigError } from '../../core/errors';
-import { adviceOn } from '../../core/option-names';
+import { adviceOn } from '../../core/input/option-names';
 import { takeParameters } from '../kit/connection-url';
 import { loadDriver } from '../kit/driver';
 import { isCluster, only, type OwnRedisClient, type RedisClient, retryStrategy } from './client';

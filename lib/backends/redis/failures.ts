@@ -1,4 +1,4 @@
-import { isFake } from '../../core/clock';
+import { isFake } from '../../core/runtime/clock';
 import { LockUnavailableError } from '../../core/errors';
 import { type Advice, worded } from '../kit/advice';
 import { adviceForTls, capitalized, messageOf, tooSlow, unavailable as describe } from '../kit/unavailable';

@@ -1,6 +1,6 @@
 import type { Loss, ReleaseAnswer } from '../../core/backend';
-import { systemClock } from '../../core/clock';
-import { type Indexed, IndexedSet } from '../../core/indexed-set';
+import { systemClock } from '../../core/runtime/clock';
+import { type Indexed, IndexedSet } from '../../core/runtime/indexed-set';
 import { type Attempt, RedisGrant } from './attempt';
 import type { Batcher } from './batcher';
 import { isPermanent } from './failures';

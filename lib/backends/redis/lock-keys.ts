@@ -1,4 +1,4 @@
-import { sleep, systemClock } from '../../core/clock';
+import { sleep, systemClock } from '../../core/runtime/clock';
 import { LockUnavailableError } from '../../core/errors';
 import { Timeouts } from '../kit/timeouts';
 import { isCluster, type OwnRedisClient, type RedisClient } from './client';

@@ -1,8 +1,8 @@
 import { randomInt, randomUUID } from 'node:crypto';
 import type { Claim } from '../../core/backend';
-import { sleepUnref, systemClock } from '../../core/clock';
+import { sleepUnref, systemClock } from '../../core/runtime/clock';
 import { LockUnavailableError } from '../../core/errors';
-import { atExit } from '../../core/process-exit';
+import { atExit } from '../../core/shutdown/process-exit';
 import { messageOf } from '../kit/unavailable';
 import { type OwnRedisClient, statusOf } from './client';
 import { isPermanent, isTemporary } from './failures';

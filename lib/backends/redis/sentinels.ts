@@ -1,4 +1,4 @@
-import { sleepUnref, systemClock } from '../../core/clock';
+import { sleepUnref, systemClock } from '../../core/runtime/clock';
 import type { OwnRedisClient } from './client';
 import { isDeserted } from './failures';
 

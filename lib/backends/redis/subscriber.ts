@@ -1,5 +1,5 @@
 import { randomUUID } from 'node:crypto';
-import { systemClock } from '../../core/clock';
+import { systemClock } from '../../core/runtime/clock';
 import { worded } from '../kit/advice';
 import { type Line, NoEcho, Notifications, Silence } from '../kit/notifications';
 import { Timeouts } from '../kit/timeouts';

@@ -1,5 +1,5 @@
-import { type Check, nonEmptyText, option, resolveOptions, show, unwrapped } from '../../core/checks';
-import { duration } from '../../core/duration';
+import { type Check, nonEmptyText, option, resolveOptions, show, unwrapped } from '../../core/input/checks';
+import { duration } from '../../core/input/duration';
 import { LockConfigError } from '../../core/errors';
 import { connectionUrl, takeParameters } from '../kit/connection-url';
 import { takeTls } from '../kit/url-tls';

@@ -1,6 +1,6 @@
 import { accessSync, constants, existsSync, realpathSync, statfsSync, statSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { machineNow } from '../../core/clock';
+import { machineNow } from '../../core/runtime/clock';
 import { LockConfigError } from '../../core/errors';
 
 /** What node:sqlite and better-sqlite3 have in common. */

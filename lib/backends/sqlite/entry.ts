@@ -1,6 +1,6 @@
 import { readFileSync, readlinkSync } from 'node:fs';
 import type { Claim, LockMode, LockState } from '../../core/backend';
-import { machineNow, systemClock } from '../../core/clock';
+import { machineNow, systemClock } from '../../core/runtime/clock';
 
 /** How long the first waiter may take to react when the lock is free, in ms. Then it loses its position. */
 const PATIENCE = 1_000;

@@ -1,5 +1,5 @@
 import { type FSWatcher, statSync, utimesSync, watch } from 'node:fs';
-import { apart, epochMicros, machineNow, setImmediate, sleep, systemClock } from '../../core/clock';
+import { apart, epochMicros, machineNow, setImmediate, sleep, systemClock } from '../../core/runtime/clock';
 import { LockConfigError, LockLostError } from '../../core/errors';
 import { messageOf, unavailable } from '../kit/unavailable';
 import { type Database, openDatabase, type Statement } from './database';

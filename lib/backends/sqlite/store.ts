@@ -1,7 +1,7 @@
 import { type Claim, familyOf, type Grant, type Holding, type LockBackend } from '../../core/backend';
 import { type LockState, type Loss, provableUntil, type Recollection, type ReleaseAnswer } from '../../core/backend';
-import { Alarm } from '../../core/alarm';
-import { epochMicros, systemClock } from '../../core/clock';
+import { Alarm } from '../../core/runtime/alarm';
+import { epochMicros, systemClock } from '../../core/runtime/clock';
 import { LockConfigError, LockLostError } from '../../core/errors';
 import type { LockStore } from '../kit/connecting-backend';
 import { PendingClaim } from '../kit/pending-claim';

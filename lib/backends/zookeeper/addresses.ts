@@ -1,6 +1,6 @@
 import { randomInt } from 'node:crypto';
 import { lookup } from 'node:dns/promises';
-import { type Clock, sleepUnref } from '../../core/clock';
+import { type Clock, sleepUnref } from '../../core/runtime/clock';
 import type { ZooKeeperSettings } from './options';
 
 /** How long the DNS may take to answer, in ms. */

@@ -1,4 +1,4 @@
-import { setImmediate } from '../../core/clock';
+import { setImmediate } from '../../core/runtime/clock';
 
 // eslint-disable-next-line @typescript-eslint/no-explicit-any -- as in Node's EventEmitter: no other type fits a client
 type Listener = (...args: any[]) => void;

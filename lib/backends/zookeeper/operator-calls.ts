@@ -1,5 +1,5 @@
 import type { LockBackend, LockHolder, LockState } from '../../core/backend';
-import { type Clock, sleep } from '../../core/clock';
+import { type Clock, sleep } from '../../core/runtime/clock';
 import type { Timeouts } from '../kit/timeouts';
 import { firstSession } from './check-server';
 import { Code } from './client';

@@ -8,10 +8,10 @@ import {
   plainObject,
   resolveOptions,
   show,
-} from '../../core/checks';
-import { duration } from '../../core/duration';
+} from '../../core/input/checks';
+import { duration } from '../../core/input/duration';
 import { LockConfigError } from '../../core/errors';
-import type { Duration, OrUndefined } from '../../core/options';
+import type { Duration, OrUndefined } from '../../core/input/options';
 import { takeParameters, withoutPassword } from '../kit/connection-url';
 import { type Recipe, RECIPES } from './contenders';
 import { faultOf } from './paths';

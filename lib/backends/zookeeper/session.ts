@@ -1,6 +1,6 @@
 import type { Loss } from '../../core/backend';
-import { Alarm } from '../../core/alarm';
-import type { Clock } from '../../core/clock';
+import { Alarm } from '../../core/runtime/alarm';
+import type { Clock } from '../../core/runtime/clock';
 import { Addresses } from './addresses';
 import { Code, Flags } from './client';
 import { Connection, type Credentials } from './connection';

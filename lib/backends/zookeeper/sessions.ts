@@ -1,4 +1,4 @@
-import type { Clock } from '../../core/clock';
+import type { Clock } from '../../core/runtime/clock';
 import type { Driver } from './driver';
 import type { ZooKeeperSettings } from './options';
 import { Session } from './session';

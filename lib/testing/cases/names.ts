@@ -1,4 +1,4 @@
-import { MAX_KEY_LENGTH } from '../../core/key';
+import { MAX_KEY_LENGTH } from '../../core/input/key';
 import type { CaseDefinition, CaseContext } from './case-context';
 
 /** Keys that some stores confuse with each other. All keys of a group must be different locks. */

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { systemClock } from '../../core/clock';
+import { systemClock } from '../../core/runtime/clock';
 import { LockConfigError } from '../../core/errors';
 import type { CaseDefinition } from './case-context';
 

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { type Clock, systemClock } from '../../core/clock';
+import { type Clock, systemClock } from '../../core/runtime/clock';
 import type { LockBackendHarness } from '../backend-harness';
 
 /** @internal How long a case waits for something that must happen, in multiples of the ttl. */

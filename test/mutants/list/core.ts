@@ -4,7 +4,7 @@ export const core: readonly Mutant[] = [
   {
     name: 'suspension-not-counted',
     breaks: 'The time during which a machine is suspended counts against its locks.',
-    file: 'core/clock.ts',
+    file: 'core/runtime/clock.ts',
     from: 'return ticks + gained;',
     to: 'return ticks;',
     suspects: ['unit/clock.test.ts'],
@@ -12,7 +12,7 @@ export const core: readonly Mutant[] = [
   {
     name: 'held-waits-for-timer',
     breaks: 'A lock is not held after its deadline, even if every timer is late.',
-    file: 'core/hold.ts',
+    file: 'core/holding/hold.ts',
     from: 'else if (!this.#lease.isValid(now))',
     to: 'else if (this.#lease.loss)',
     suspects: ['unit/validity.test.ts'],
@@ -20,7 +20,7 @@ export const core: readonly Mutant[] = [
   {
     name: 'unanswered-renewal-is-loss',
     breaks: 'A renewal without an answer is repeated, and is no loss.',
-    file: 'core/lease-keeper.ts',
+    file: 'core/holding/lease-keeper.ts',
     from: 'answer === null',
     to: 'answer == null',
     suspects: ['unit/renewal.test.ts'],
@@ -28,7 +28,7 @@ export const core: readonly Mutant[] = [
   {
     name: 'try-overtakes-caller',
     breaks: 'A single attempt does not overtake an earlier caller of its process.',
-    file: 'core/key-queue.ts',
+    file: 'core/waiting/key-queue.ts',
     from: 'first.arrival > caller.arrival',
     to: 'first.arrival > 0',
     suspects: ['unit/waiting.test.ts'],
@@ -36,7 +36,7 @@ export const core: readonly Mutant[] = [
   {
     name: 'hand-off-beyond-tokens',
     breaks: 'A grant is handed off only as long as it has fencing tokens.',
-    file: 'core/key-queue.ts',
+    file: 'core/waiting/key-queue.ts',
     from: 'lease.handoffs + 1 >= lease.grant.fences',
     to: 'lease.handoffs + 1 > lease.grant.fences',
     suspects: ['unit/hand-off.test.ts'],
@@ -44,7 +44,7 @@ export const core: readonly Mutant[] = [
   {
     name: 'hand-off-ignores-kept-until',
     breaks: 'A lock that was handed off lasts for its minHold, even if its process ends.',
-    file: 'core/key-queue.ts',
+    file: 'core/waiting/key-queue.ts',
     from: '(lease.grant.keptUntil ?? lease.validUntil)',
     to: 'lease.validUntil',
     suspects: ['unit/hold-limits.test.ts'],
@@ -52,7 +52,7 @@ export const core: readonly Mutant[] = [
   {
     name: 'silent-store-is-busy',
     breaks: 'A store that does not answer is never mistaken for a lock that is held.',
-    file: 'core/key-queue.ts',
+    file: 'core/waiting/key-queue.ts',
     from: 'if (claim.isContended) return true;',
     to: 'if (claim.wait) return true;',
     suspects: ['unit/waiting.test.ts'],
@@ -60,7 +60,7 @@ export const core: readonly Mutant[] = [
   {
     name: 'wait-timeout-starts-again',
     breaks: 'waitTimeout counts from the call, for all of its keys together.',
-    file: 'core/caller.ts',
+    file: 'core/waiting/caller.ts',
     from: 'this.since + waitTimeout - clock.now()',
     to: 'waitTimeout',
     suspects: ['unit/waiting.test.ts', 'unit/several-keys.test.ts'],
@@ -68,7 +68,7 @@ export const core: readonly Mutant[] = [
   {
     name: 'exclusive-joins-shared',
     breaks: 'An exclusive call cannot join a shared lock.',
-    file: 'core/sections.ts',
+    file: 'core/sections/sections.ts',
     from: " && (hold.mode === 'exclusive' || mode === 'shared')",
     to: '',
     suspects: ['unit/reentry.test.ts'],
@@ -76,7 +76,7 @@ export const core: readonly Mutant[] = [
   {
     name: 'joined-section-not-awaited',
     breaks: 'A lock is held until all sections that have joined it have ended.',
-    file: 'core/sections.ts',
+    file: 'core/sections/sections.ts',
     from: 'for (let busy = own.find(isEntered); busy; busy = own.find(isEntered)) await busy.empty();',
     to: '',
     suspects: ['unit/reentry.test.ts'],
@@ -84,7 +84,7 @@ export const core: readonly Mutant[] = [
   {
     name: 'shutdown-refuses-inner-calls',
     breaks: 'During a shutdown, running sections still get the locks that they need.',
-    file: 'core/shutdown.ts',
+    file: 'core/shutdown/shutdown.ts',
     from: '(this.hasEnded && !isInside)',
     to: 'this.hasEnded',
     suspects: ['unit/shutdown.test.ts'],
@@ -100,7 +100,7 @@ export const core: readonly Mutant[] = [
   {
     name: 'ttl-shorter-than-min-hold',
     breaks: 'A lock lasts for its minHold without renewals.',
-    file: 'core/options.ts',
+    file: 'core/input/options.ts',
     from: 'Math.max(minHold, ttl)',
     to: 'ttl',
     suspects: ['unit/hold-limits.test.ts'],
@@ -108,7 +108,7 @@ export const core: readonly Mutant[] = [
   {
     name: 'max-hold-frees-at-once',
     breaks: 'After maxHold, a section has one ttl to end before its lock is free.',
-    file: 'core/hold.ts',
+    file: 'core/holding/hold.ts',
     from: 'this.#after(this.#options.ttl,',
     to: 'this.#after(0,',
     suspects: ['unit/hold-limits.test.ts'],
@@ -124,7 +124,7 @@ export const core: readonly Mutant[] = [
   {
     name: 'detach-overtakes-renewal',
     breaks: 'A late renewal does not shorten a lock that was detached.',
-    file: 'core/key-queue.ts',
+    file: 'core/waiting/key-queue.ts',
     from: 'await lease.renewal;',
     to: '',
     suspects: ['unit/ticket.test.ts'],
@@ -132,7 +132,7 @@ export const core: readonly Mutant[] = [
   {
     name: 'failed-resume-releases',
     breaks: 'A try that fails at a later key leaves the ticket as it was.',
-    file: 'core/hold.ts',
+    file: 'core/holding/hold.ts',
     from: 'if (this.#options.detached && !(error instanceof LockLostError)) return this.handOver();',
     to: '',
     suspects: ['unit/ticket.test.ts'],
@@ -156,7 +156,7 @@ export const core: readonly Mutant[] = [
   {
     name: 'aborted-transaction-succeeds',
     breaks: 'A section fails if another one has made their transaction unusable.',
-    file: 'core/transaction-sections.ts',
+    file: 'core/transactions/transaction-sections.ts',
     from: 'if (around?.within) around.within.failure ??= error;',
     to: '',
     suspects: ['sql/transactions/failures.test.ts'],

@@ -1,4 +1,4 @@
-import { systemClock } from '../../../core/clock';
+import { systemClock } from '../../../core/runtime/clock';
 import { Timeouts } from '../../kit/timeouts';
 import { only } from '../client';
 

@@ -1,5 +1,5 @@
 import { randomInt } from 'node:crypto';
-import { systemClock } from '../../../core/clock';
+import { systemClock } from '../../../core/runtime/clock';
 import { messageOf } from '../../kit/unavailable';
 import { type OwnRedisClient, type RedisClusterClient, retryStrategy } from '../client';
 import { patienceAfter } from '../patience';

@@ -1,4 +1,4 @@
-import type { Clock } from '../../../core/clock';
+import type { Clock } from '../../../core/runtime/clock';
 import type { Fault } from './failures';
 
 /** The rows from one name to before another. */

@@ -1,5 +1,5 @@
-import { Alarm } from '../../../core/alarm';
-import { sleepUnref, systemClock } from '../../../core/clock';
+import { Alarm } from '../../../core/runtime/alarm';
+import { sleepUnref, systemClock } from '../../../core/runtime/clock';
 import type { Timeouts } from '../../kit/timeouts';
 import { explainHost, located, tooSlow } from '../../kit/unavailable';
 import { poolBehind } from './data-source';

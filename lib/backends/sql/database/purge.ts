@@ -1,4 +1,4 @@
-import { type Clock, sleepUnref } from '../../../core/clock';
+import { type Clock, sleepUnref } from '../../../core/runtime/clock';
 import { messageOf } from '../../kit/unavailable';
 import type { Database } from './database';
 import type { Dialect } from './dialect';

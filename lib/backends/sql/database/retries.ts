@@ -6,7 +6,7 @@
 // 2. `Outage`: the database is away, and a caller waits. Repeated for `commandTimeout`, since a restart or a failover is often over by then.
 // 3. `untilExpired`: a release, for which nobody has to wait. Repeated until the lock has ended anyway, since others wait for it so long.
 import { randomInt } from 'node:crypto';
-import { type Clock, sleep, sleepUnref } from '../../../core/clock';
+import { type Clock, sleep, sleepUnref } from '../../../core/runtime/clock';
 import { LockConfigError, LockUnavailableError } from '../../../core/errors';
 import type { Dialect } from './dialect';
 import { type Fault, isStale } from './failures';

@@ -1,5 +1,5 @@
-import { Alarm } from '../../../core/alarm';
-import type { Clock } from '../../../core/clock';
+import { Alarm } from '../../../core/runtime/alarm';
+import type { Clock } from '../../../core/runtime/clock';
 import { worded } from '../../kit/advice';
 import { type Line, NoEcho, Notifications } from '../../kit/notifications';
 import { PendingTasks } from '../../kit/pending-tasks';

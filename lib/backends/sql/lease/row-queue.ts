@@ -1,5 +1,5 @@
 import { randomInt } from 'node:crypto';
-import { Alarm } from '../../../core/alarm';
+import { Alarm } from '../../../core/runtime/alarm';
 import type { LeaseContext } from './statements';
 
 /** The pause between two tries without notifications, in ms: at least the first value, and less than the second. */

@@ -1,6 +1,6 @@
 import type { LockBackend } from '../../../core/backend';
-import { warnOfSecond } from '../../../core/checks';
-import type { OrUndefined } from '../../../core/options';
+import { warnOfSecond } from '../../../core/input/checks';
+import type { OrUndefined } from '../../../core/input/options';
 import { isDataSource, type TypeOrmDataSource } from '../database/data-source';
 import type { Dialect } from '../database/dialect';
 import { isCallbackPool, isPromisePool, type MysqlPool } from '../database/mysql/client';

@@ -1,8 +1,8 @@
 import type { LockBackend } from '../../../core/backend';
-import { flag, option, warnOfSecond } from '../../../core/checks';
-import { systemClock } from '../../../core/clock';
+import { flag, option, warnOfSecond } from '../../../core/input/checks';
+import { systemClock } from '../../../core/runtime/clock';
 import { LockConfigError } from '../../../core/errors';
-import type { OrUndefined } from '../../../core/options';
+import type { OrUndefined } from '../../../core/input/options';
 import { isDataSource, type TypeOrmDataSource } from '../database/data-source';
 import type { Dialect } from '../database/dialect';
 import { resolveSqlOptions, type SqlBackendOptions, type SqlFamily } from '../database/options';

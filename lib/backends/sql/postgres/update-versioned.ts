@@ -1,4 +1,4 @@
-import { warnOfSurplus } from '../../../core/checks';
+import { warnOfSurplus } from '../../../core/input/checks';
 import { statementsIn } from '../within/application-transaction';
 import { checkUpdated, type Notation, versionedUpdate, type VersionedUpdate } from '../within/update-versioned';
 

@@ -1,4 +1,4 @@
-import { Alarm } from '../../../core/alarm';
+import { Alarm } from '../../../core/runtime/alarm';
 import { LockConfigError } from '../../../core/errors';
 import { unavailable } from '../../kit/unavailable';
 import type { Connection } from '../database/database';

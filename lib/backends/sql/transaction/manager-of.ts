@@ -1,4 +1,4 @@
-import { expected, warnOfSurplus } from '../../../core/checks';
+import { expected, warnOfSurplus } from '../../../core/input/checks';
 import { LockConfigError } from '../../../core/errors';
 import type { Lock } from '../../../core/lock';
 import { isDataSource } from '../database/data-source';

@@ -1,7 +1,7 @@
 import type { Grant, LockBackend, Loss, Outcome, ReleaseAnswer } from '../../../core/backend';
 import { provableUntil } from '../../../core/backend';
-import { Alarm } from '../../../core/alarm';
-import { sameInAllCopies } from '../../../core/copies';
+import { Alarm } from '../../../core/runtime/alarm';
+import { sameInAllCopies } from '../../../core/runtime/copies';
 import { LockLostError, LockTransactionError } from '../../../core/errors';
 import type { Lock } from '../../../core/lock';
 import { messageOf, unavailable } from '../../kit/unavailable';

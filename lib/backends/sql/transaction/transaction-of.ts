@@ -1,5 +1,5 @@
 import { LockConfigError } from '../../../core/errors';
-import { grantOf, HoldSet } from '../../../core/hold-set';
+import { grantOf, HoldSet } from '../../../core/holding/hold-set';
 import type { Lock } from '../../../core/lock';
 import { TransactionGrant } from './transaction-grant';
 

@@ -1,4 +1,4 @@
-import { Alarm } from '../../../core/alarm';
+import { Alarm } from '../../../core/runtime/alarm';
 import type { Connection } from '../database/database';
 import { asUnavailable } from '../database/failures';
 import type { RowClaim } from '../database/names';

@@ -1,5 +1,5 @@
-import { checkNames, expected, show } from '../../../core/checks';
-import { sameInAllCopies } from '../../../core/copies';
+import { checkNames, expected, show } from '../../../core/input/checks';
+import { sameInAllCopies } from '../../../core/runtime/copies';
 import { LockConfigError, LockConflictError } from '../../../core/errors';
 
 /** A value for the column with the default name, or values by column. */

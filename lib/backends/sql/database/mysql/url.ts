@@ -1,4 +1,4 @@
-import { show } from '../../../../core/checks';
+import { show } from '../../../../core/input/checks';
 import { LockConfigError } from '../../../../core/errors';
 import { worded } from '../../../kit/advice';
 import { takeTls } from '../../../kit/url-tls';

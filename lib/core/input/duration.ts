@@ -1,7 +1,7 @@
 import ms from 'ms';
 import { type Check, expected, show, unwrapped } from './checks';
-import { MAX_TIMER_MS } from './clock';
-import { LockConfigError } from './errors';
+import { MAX_TIMER_MS } from '../runtime/clock';
+import { LockConfigError } from '../errors';
 
 /** A text with a smaller number, in ms, must name its unit: whoever writes `'10'` means seconds. */
 const MIN_WITHOUT_UNIT = 30;

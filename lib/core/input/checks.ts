@@ -1,6 +1,6 @@
 import { types } from 'node:util';
-import type { Clock } from './clock';
-import { LockConfigError } from './errors';
+import type { Clock } from '../runtime/clock';
+import { LockConfigError } from '../errors';
 import { adviceOn } from './option-names';
 
 /** Checks a value and converts it to its final form. @throws LockConfigError */

@@ -1,8 +1,8 @@
-import type { Grant, Loss, Outcome, ReleaseAnswer } from './backend';
-import type { OwnClaim } from './claim';
-import type { Clock } from './clock';
-import type { Indexed } from './indexed-set';
-import type { ResolvedOptions } from './options';
+import type { Grant, Loss, Outcome, ReleaseAnswer } from '../backend';
+import type { OwnClaim } from '../claim';
+import type { Clock } from '../runtime/clock';
+import type { Indexed } from '../runtime/indexed-set';
+import type { ResolvedOptions } from '../input/options';
 
 /** The longest time for which one grant is handed off within a process, in ms. Then other processes come first. */
 const HANDOFF_MS = 1_000;

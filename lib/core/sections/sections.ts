@@ -1,11 +1,11 @@
 import { awaiting, type Frame, nameInTraces, OUTERMOST, SECTION } from './awaiting';
-import type { LockMode, Outcome } from './backend';
+import type { LockMode, Outcome } from '../backend';
 import { contextOf } from './contexts';
-import type { Hold } from './hold';
-import { type HoldSet, lockOf } from './hold-set';
-import type { Lock } from './lock';
-import type { LockedBy } from './options';
-import type { Turn } from './section-turns';
+import type { Hold } from '../holding/hold';
+import { type HoldSet, lockOf } from '../holding/hold-set';
+import type { Lock } from '../lock';
+import type { LockedBy } from '../input/options';
+import type { Turn } from '../waiting/section-turns';
 
 /** How stack traces show `Promise.all`. */
 const PROMISE_ALL = 'Function.all';

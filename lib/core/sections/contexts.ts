@@ -1,5 +1,5 @@
 import { AsyncLocalStorage } from 'node:async_hooks';
-import { inAllCopies } from './copies';
+import { inAllCopies } from '../runtime/copies';
 
 /** All async contexts of nestlock. */
 const own = inAllCopies('contexts', () => new Set<AsyncLocalStorage<unknown>>());

@@ -1,10 +1,10 @@
 import { hostname } from 'node:os';
-import type { Grant, LockBackend, LockMode } from './backend';
+import type { Grant, LockBackend, LockMode } from '../backend';
 import { backendFor, backendForOption } from './backend-advice';
 import type { Check, Resolved } from './checks';
 import { checkNames, defaultsOf, expected, flag, integer, oneOf, option, resolveOptions, show, text } from './checks';
 import { duration } from './duration';
-import { LockConfigError } from './errors';
+import { LockConfigError } from '../errors';
 import { mistakeIn } from './key';
 import type { Detached } from './ticket';
 

@@ -1,13 +1,13 @@
-import { Alarm } from './alarm';
-import { type Grant, type LockBackend, type Loss, type Outcome, provableUntil, type ReleaseAnswer } from './backend';
-import { NO_CALLERS, OwnClaim } from './claim';
-import type { Clock } from './clock';
-import { LockShutdownError, LockUnavailableError } from './errors';
-import type { LockEvents } from './events';
-import { Lease, type LeaseOwner } from './lease';
-import type { LeaseKeeper } from './lease-keeper';
-import { areAlike, type ResolvedOptions } from './options';
-import { memberOf } from './ticket';
+import { Alarm } from '../runtime/alarm';
+import { type Grant, type LockBackend, type Loss, type Outcome, provableUntil, type ReleaseAnswer } from '../backend';
+import { NO_CALLERS, OwnClaim } from '../claim';
+import type { Clock } from '../runtime/clock';
+import { LockShutdownError, LockUnavailableError } from '../errors';
+import type { LockEvents } from '../holding/events';
+import { Lease, type LeaseOwner } from '../holding/lease';
+import type { LeaseKeeper } from '../holding/lease-keeper';
+import { areAlike, type ResolvedOptions } from '../input/options';
+import { memberOf } from '../input/ticket';
 import type { Caller } from './caller';
 
 /** The same for all queues of a service. */

@@ -1,5 +1,5 @@
 import type { Hold } from './hold';
-import { type Detached, ticketFor } from './ticket';
+import { type Detached, ticketFor } from '../input/ticket';
 
 /** Leaves the locks in the store for `ttl` ms, all or none. Resolves with the text that resumes them. @throws as `Hold.extend` */
 export async function detach(holds: readonly Hold[], ttl: number): Promise<string> {

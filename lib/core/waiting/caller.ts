@@ -1,6 +1,6 @@
-import type { Clock } from './clock';
-import type { Lease } from './lease';
-import type { ResolvedOptions } from './options';
+import type { Clock } from '../runtime/clock';
+import type { Lease } from '../holding/lease';
+import type { ResolvedOptions } from '../input/options';
 
 /** One caller that wants to acquire a key. It is granted or refused once, which also removes its timer and listener. */
 export class Caller {

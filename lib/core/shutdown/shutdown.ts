@@ -1,7 +1,7 @@
-import { Alarm } from './alarm';
-import type { Clock } from './clock';
-import type { Hold } from './hold';
-import type { IndexedSet } from './indexed-set';
+import { Alarm } from '../runtime/alarm';
+import type { Clock } from '../runtime/clock';
+import type { Hold } from '../holding/hold';
+import type { IndexedSet } from '../runtime/indexed-set';
 
 /** How long after `shutdownTimeout` the locks of sections that end late are still released, in ms. */
 const GRACE_MS = 1_000;

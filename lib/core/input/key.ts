@@ -1,4 +1,4 @@
-import { LockKeyError } from './errors';
+import { LockKeyError } from '../errors';
 import { show, warnOfMistake } from './checks';
 
 /** The longest key, in UTF-16 code units. */

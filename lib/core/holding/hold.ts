@@ -1,16 +1,16 @@
 import { AsyncResource } from 'node:async_hooks';
 import { setMaxListeners } from 'node:events';
-import { Alarm } from './alarm';
-import { familyOf, type Grant, type Loss, type Outcome, type ReleaseAnswer } from './backend';
-import { type Clock, epochMicros } from './clock';
-import { sameInAllCopies } from './copies';
-import { LockConfigError, LockLostError, LockTransactionError } from './errors';
+import { Alarm } from '../runtime/alarm';
+import { familyOf, type Grant, type Loss, type Outcome, type ReleaseAnswer } from '../backend';
+import { type Clock, epochMicros } from '../runtime/clock';
+import { sameInAllCopies } from '../runtime/copies';
+import { LockConfigError, LockLostError, LockTransactionError } from '../errors';
 import type { LockEvents } from './events';
-import type { Indexed, IndexedSet } from './indexed-set';
+import type { Indexed, IndexedSet } from '../runtime/indexed-set';
 import type { Lease } from './lease';
-import type { Lock } from './lock';
-import type { ResolvedOptions } from './options';
-import type { Detached } from './ticket';
+import type { Lock } from '../lock';
+import type { ResolvedOptions } from '../input/options';
+import type { Detached } from '../input/ticket';
 
 /** The same for all holds of a service. */
 export interface HoldContext {

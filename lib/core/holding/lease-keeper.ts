@@ -1,8 +1,8 @@
 import { AsyncResource } from 'node:async_hooks';
-import { Alarm } from './alarm';
-import type { LockBackend } from './backend';
-import { IndexedSet } from './indexed-set';
-import type { Clock } from './clock';
+import { Alarm } from '../runtime/alarm';
+import type { LockBackend } from '../backend';
+import { IndexedSet } from '../runtime/indexed-set';
+import type { Clock } from '../runtime/clock';
 import type { LockEvents } from './events';
 import type { Lease } from './lease';
 

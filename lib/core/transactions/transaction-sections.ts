@@ -1,13 +1,13 @@
-import { type Frame, callers } from './awaiting';
+import { type Frame, callers } from '../sections/awaiting';
 import { AwaitedCalls } from './awaited-calls';
-import type { Outcome } from './backend';
-import { home } from './contexts';
-import { LockReentryError, LockTimeoutError, LockTransactionError } from './errors';
-import type { Hold } from './hold';
-import type { Lock } from './lock';
-import type { LockEngine, Order } from './lock-engine';
-import type { ResolvedOptions, Transactions } from './options';
-import { type Around, findAwaiting, runApart, type Sections, type WithinTransaction } from './sections';
+import type { Outcome } from '../backend';
+import { home } from '../sections/contexts';
+import { LockReentryError, LockTimeoutError, LockTransactionError } from '../errors';
+import type { Hold } from '../holding/hold';
+import type { Lock } from '../lock';
+import type { LockEngine, Order } from '../lock-engine';
+import type { ResolvedOptions, Transactions } from '../input/options';
+import { type Around, findAwaiting, runApart, type Sections, type WithinTransaction } from '../sections/sections';
 import { hasEnded, idOf, isUsedAgain, transactionId } from './transaction-id';
 
 /** How long calls can be left over by a `Promise.all` in a section that has failed, in ms. Later ones are those of a job in the background. */

@@ -1,7 +1,7 @@
 import { randomUUID } from 'node:crypto';
 import { show } from './checks';
-import { epochMicros } from './clock';
-import { LockConfigError } from './errors';
+import { epochMicros } from '../runtime/clock';
+import { LockConfigError } from '../errors';
 
 /** What a ticket says of one lock. */
 export interface Detached {

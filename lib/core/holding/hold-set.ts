@@ -1,11 +1,11 @@
 import { setMaxListeners } from 'node:events';
-import type { Grant, Loss, Outcome } from './backend';
-import { show } from './checks';
-import { sameInAllCopies } from './copies';
-import { LockConfigError, type LockLostError } from './errors';
+import type { Grant, Loss, Outcome } from '../backend';
+import { show } from '../input/checks';
+import { sameInAllCopies } from '../runtime/copies';
+import { LockConfigError, type LockLostError } from '../errors';
 import { type EndAnswer, Hold } from './hold';
-import type { Lock } from './lock';
-import { abortWith } from './signals';
+import type { Lock } from '../lock';
+import { abortWith } from '../runtime/signals';
 
 /** Several holds as one `Lock`. */
 export class HoldSet implements Lock {

@@ -1,5 +1,5 @@
-import type { LockBackend } from './backend';
-import { inAllCopies } from './copies';
+import type { LockBackend } from '../backend';
+import { inAllCopies } from '../runtime/copies';
 
 /** The state of one backend. Several services can share it, even in different applications of one process. */
 interface BackendState {

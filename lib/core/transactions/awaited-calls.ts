@@ -1,6 +1,6 @@
-import { type Frame, siteOf } from './awaiting';
-import { type Clock, sleepUnref } from './clock';
-import { type Around, findAwaiting } from './sections';
+import { type Frame, siteOf } from '../sections/awaiting';
+import { type Clock, sleepUnref } from '../runtime/clock';
+import { type Around, findAwaiting } from '../sections/sections';
 
 /** How long a section may go on until it is taken to await a call that somebody awaits, in ms. */
 const PATIENCE = 1_000;

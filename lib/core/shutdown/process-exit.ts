@@ -1,7 +1,7 @@
-import { Alarm } from './alarm';
-import { MAX_TIMER_MS, systemClock } from './clock';
-import type { Hold } from './hold';
-import type { IndexedSet } from './indexed-set';
+import { Alarm } from '../runtime/alarm';
+import { MAX_TIMER_MS, systemClock } from '../runtime/clock';
+import type { Hold } from '../holding/hold';
+import type { IndexedSet } from '../runtime/indexed-set';
 
 /** The locks of each service. Weak references, since some services are never closed. */
 const services = new Set<WeakRef<IndexedSet<Hold>>>();

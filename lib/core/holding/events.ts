@@ -1,8 +1,8 @@
 import { channel, tracingChannel } from 'node:diagnostics_channel';
-import type { LockMode, Loss } from './backend';
-import type { Clock } from './clock';
+import type { LockMode, Loss } from '../backend';
+import type { Clock } from '../runtime/clock';
 import type { Lease } from './lease';
-import type { ResolvedOptions } from './options';
+import type { ResolvedOptions } from '../input/options';
 
 /**
  * The message on these channels of `node:diagnostics_channel`: `nestlock:acquire`, `nestlock:contended`, `nestlock:renew`,
