@@ -1,4 +1,4 @@
-// `node scripts/build.mjs lib`: lib -> dist; `sample`: sample-app -> dist-sample.
+// `node scripts/build.mjs lib`: lib -> dist; `sample`: sample-app -> dist-sample. Types are left to `npm run typecheck`: that halves the time.
 import { createHash } from 'node:crypto';
 import { existsSync, mkdirSync, readFileSync, readdirSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -21,7 +21,7 @@ const targets = {
     ],
     async build() {
       rmSync(join(root, 'dist'), { recursive: true, force: true });
-      if ((await node(tool('typescript/bin/tsc'), '-p', 'tsconfig.build.json')) !== 0) return false;
+      if ((await node(tool('typescript/bin/tsc'), '-p', 'tsconfig.build.json', '--noCheck')) !== 0) return false;
       await removeInternals();
       return true;
     },
@@ -33,7 +33,7 @@ const targets = {
     sources: ['sample-app', 'test/servers', 'lib', 'tsconfig.base.json', 'package.json', 'test/package-lock.json'],
     async build() {
       rmSync(join(root, 'dist-sample'), { recursive: true, force: true });
-      return (await node(tool('typescript/bin/tsc'), '-p', 'sample-app')) === 0;
+      return (await node(tool('typescript/bin/tsc'), '-p', 'sample-app', '--noCheck')) === 0;
     },
   },
 };
