@@ -357,3 +357,14 @@ test('with a file, works like an application that uses it, and list, free and fo
     rmSync(folder, { recursive: true, force: true });
   }
 });
+
+test('run does not begin the command if its lock has ended before', async () => {
+  const NODE_OPTIONS = '--require ./scripts/typescript.cjs --require ./test/cli/blocked.fixture.ts';
+  const env = { NESTLOCK_URL: redis.url, NODE_OPTIONS, BLOCKED_MS: '3000' };
+  const { code, out, told } = await new Command(
+    ['run', 'ended', '--ttl', '3s', '--wait', '1s', '--', 'echo', 'begun'],
+    env,
+  ).ended;
+  expect([code, out]).toEqual([75, '']);
+  expect(told).toMatch(/The lock ended before the command began|The lock was granted, but/);
+});

@@ -28,10 +28,13 @@ export class Copy {
   private constructor(private readonly folder: string) {}
 
   static async into(folder: string): Promise<Copy> {
-    const { stdout } = await exec('git', ['ls-files', '-z', '--cached', '--others', '--exclude-standard'], { cwd: ROOT });
+    const { stdout } = await exec('git', ['ls-files', '-z', '--cached', '--others', '--exclude-standard'], {
+      cwd: ROOT,
+    });
     const paths = stdout.split('\0').filter((path) => path !== '' && existsSync(join(ROOT, path)));
     for (const path of paths) cpSync(join(ROOT, path), join(folder, path));
-    for (const path of ['node_modules', 'test/node_modules']) symlinkSync(join(ROOT, path), join(folder, path), 'junction');
+    for (const path of ['node_modules', 'test/node_modules'])
+      symlinkSync(join(ROOT, path), join(folder, path), 'junction');
     return new Copy(folder);
   }
 

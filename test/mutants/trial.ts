@@ -17,7 +17,10 @@ export async function tryOut(mutant: Mutant, copy: Tests, depth: Depth): Promise
     const others = async () => (await copy.reaching(mutant.file)).filter((file) => !suspects.includes(file));
     if (depth === 'all') return copy.test([...suspects, ...(await others())]);
     const found = await copy.test(suspects, { first: true });
-    return (found.length > 0 || depth === 'suspects' ? found : await copy.test(await others(), { first: true })).slice(0, 1);
+    return (found.length > 0 || depth === 'suspects' ? found : await copy.test(await others(), { first: true })).slice(
+      0,
+      1,
+    );
   });
   for (const { file, test } of new Map(failures.map((each) => [each.file, each])).values()) {
     const [broken] = await copy.test([file], { first: true, only: test });

@@ -1,10 +1,11 @@
+import { setTimeout as sleep } from 'node:timers/promises';
 import { createClient } from 'redis';
 import { LockUnavailableError } from '../../lib/core/errors';
 import type { Lock } from '../../lib/core/lock';
 import type { LockService } from '../../lib/core/lock-service';
 import { type RedisServer, startRedis } from '../servers/redis';
-import { until } from '../servers/until';
-import { clientOf, follow, proxyOf, serviceOn, timed, useRedis, workerOn } from './support';
+import { until, untilRenewed } from '../servers/until';
+import { clientOf, follow, proxyOf, queued, serviceOn, SHORT, timed, useRedis, workerOn } from './support';
 
 const redis = useRedis();
 const MEMBERS = '{nestlock:}:members';
@@ -72,6 +73,60 @@ describe('a server that has lost its latest writes', () => {
       return granted;
     });
     await expectKept(lock, other, () => proxy.restore());
+  });
+
+  it('grants a lock neither to a reader, nor to a waiter when the release of an earlier holder is repeated', async () => {
+    const { server } = redis;
+    const proxy = await proxyOf(server);
+    const [holder, other] = [await protectedOn(proxy.url), await protectedOn(server.url)];
+    const waiter = await serviceOn(
+      { url: server.url, grace: LONG, commandTimeout, notifications: false },
+      { ttl: LONG },
+    );
+    const earlier = await other.acquire('k');
+    const holderOfK = (): Promise<unknown> => server.command('get', '{nestlock:k}');
+    const released = await holderOfK();
+    const granted = holder.acquire('k');
+    await queued(server, 'k');
+    const waiting = waiter.run('k', () => undefined, { waitTimeout: Infinity });
+    await queued(server, 'k', 2);
+    const lock = await withoutTraceOf(server, async () => {
+      await earlier.release();
+      return granted.finally(() => proxy.cut());
+    });
+    const [next] = await until('the release', () => holderOfK().then((id) => id !== released && [id]));
+    expect(next).toBeNull();
+    await expect(other.tryAcquire('k', { mode: 'shared' })).rejects.toThrow(LockUnavailableError);
+    await expectKept(lock, other, () => proxy.restore());
+    await waiting;
+  });
+
+  it('does not keep a lock that a newer holder has had meanwhile', async () => {
+    const { server } = redis;
+    const proxy = await proxyOf(server);
+    const [holder, other] = [await protectedOn(proxy.url), await serviceOn(server.url)];
+    const lock = await holder.acquire('k');
+    proxy.cut();
+    await server.command('del', '{nestlock:k}');
+    await other.run('k', () => undefined); // without `grace`, it does not wait for the holder
+    await proxy.restore();
+    await until('the loss', () => !lock.held);
+    expect(lock.signal.reason).toMatchObject({ reason: 'stolen' });
+  });
+
+  it('keeps a lock that is older than its ttl', async () => {
+    const ttl = 3 * SHORT; // outlasts the restart on a busy machine
+    const { server } = redis;
+    const [holder, other] = [await protectedOn(server.url), await protectedOn(server.url)];
+    const lock = await withoutTraceOf(server, async () => {
+      const granted = await holder.acquire('k', { ttl });
+      await sleep(ttl);
+      await untilRenewed(granted);
+      return granted;
+    });
+    await other.run('free', () => undefined, { waitTimeout: '60s' });
+    expect([await other.tryAcquire('k'), lock.held]).toEqual([null, true]);
+    await lock.release();
   });
 
   it('keeps shared locks and their limits', async () => {

@@ -1,5 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { LockUnavailableError } from '../../lib/core/errors';
+import { expectDeadlinesFromRequests } from '../faults/slow-answers';
 import { subscribers, type Connection } from '../servers/proxy';
 import type { RedisServer } from '../servers/redis';
 import { until } from '../servers/until';
@@ -15,7 +16,25 @@ async function listening(server: RedisServer, count = 1): Promise<void> {
   await told(server, 'k');
 }
 
+it('the deadline of a lock counts from the request, however slow the answer is', async () => {
+  const proxy = await proxyOf(redis.server);
+  await expectDeadlinesFromRequests(await serviceOn(proxy.url), proxy);
+});
+
 describe('when requests or replies are lost', () => {
+  it('a release that is sent again does not take its own effect for a loss', async () => {
+    const { server } = redis;
+    const proxy = await proxyOf(server);
+    const warn = jest.fn();
+    const locks = await serviceOn(proxy.url, { warn });
+    const running = locks.run('k', () => (proxy.drop('replies'), 'done'));
+    await until('a reply that is lost', () => proxy.dropped > 0);
+    proxy.cut(() => true);
+    await proxy.restore();
+    await expect(running).resolves.toBe('done');
+    expect(warn).not.toHaveBeenCalledWith(expect.stringContaining('was lost while held'));
+  });
+
   it('a lock whose reply comes after its caller was refused is free soon', async () => {
     const { server } = redis;
     const proxy = await proxyOf(server);

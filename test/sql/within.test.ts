@@ -219,6 +219,24 @@ describe.each(DATABASES)('acquireWithin in $name', (database) => {
       await expect(transaction((run) => other.acquireWithin(run, 'k'))).rejects.toThrow(/strategy 'transaction'/);
   });
 
+  it('refuses a transaction that has read before the row of the lock was there', async () => {
+    const locks = await transactional();
+    const late = transaction(
+      async (run) => {
+        await run('SELECT * FROM writes');
+        await locks.run('new', (lock) => at().write(lock, 'unseen'));
+        await locks.acquireWithin(run, 'new');
+      },
+      {
+        begin:
+          database.name === 'PostgreSQL'
+            ? 'BEGIN ISOLATION LEVEL REPEATABLE READ'
+            : 'SET TRANSACTION ISOLATION LEVEL REPEATABLE READ; START TRANSACTION',
+      },
+    );
+    await expect(late).rejects.toMatchObject({ code: expect.stringMatching(/^LOCK_(CONFLICT|CONFIG)$/) });
+  });
+
   it('never lets a transaction read old data under the lock', async () => {
     const locks = await transactional();
     await at().query("INSERT INTO counters VALUES ('n', 0)");

@@ -224,3 +224,19 @@ it('work that one process has done is not repeated by others, even after all hav
   expect(await locks.forget('k')).toBe(true);
   expect(await locks.once('k', work, { remember: '1d' })).toMatchObject({ ran: true });
 });
+
+it('a process of another user, which must not be sent signals, keeps its lock', async () => {
+  const file = newFile();
+  const [holder, locks] = [await workerOn(file), serviceOn(file)];
+  await holder.ask('acquire', 'k', {});
+  const kill = jest.spyOn(process, 'kill').mockImplementation(() => {
+    throw Object.assign(new Error('kill EPERM'), { code: 'EPERM' }); // root, who runs the tests, would never get it
+  });
+  try {
+    expect(await locks.tryAcquire('k')).toBeNull();
+    expect(kill).toHaveBeenCalled();
+  } finally {
+    kill.mockRestore();
+  }
+  await holder.ask('release', 'k');
+});

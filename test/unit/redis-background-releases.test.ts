@@ -74,3 +74,16 @@ test('an error about several addresses is described by the first of them', () =>
     'Redis did not answer: connect ECONNREFUSED ::1:6379.',
   );
 });
+
+test('a claim is released only after its last request, which would otherwise acquire the lock', async () => {
+  const clock = new FakeClock();
+  const request = jest.fn().mockResolvedValue({});
+  const releases = new BackgroundReleases({ request } as Partial<Batcher> as Batcher, clock);
+  let fail!: (error: Error) => void;
+  releases.add({ key: 'k', id: 'h', ttl: TTL }, new Promise((_, reject) => (fail = reject)));
+  await clock.advance(1_000);
+  expect(request).not.toHaveBeenCalled();
+  fail(new Error('the connection has ended'));
+  await clock.advance(0);
+  expect(request.mock.calls).toEqual([[expect.anything(), ['release', 'h']]]);
+});

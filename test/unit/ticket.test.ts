@@ -209,3 +209,21 @@ test('only exclusive locks of acquire can be detached, where locks outlive their
   await new Promise((resolve) => setImmediate(resolve));
   expect(refused.error).toMatchObject({ message: expect.stringContaining('end with their session or transaction') });
 });
+
+test('detach waits for a renewal that is on its way, which would shorten the lock again', async () => {
+  const clock = new FakeClock();
+  const backend = memoryBackend({ clock });
+  const [renew, resume] = [backend.renew.bind(backend), jest.spyOn(backend, 'resume')];
+  let arrive!: () => void;
+  const arrived = new Promise<void>((resolve) => (arrive = resolve));
+  backend.renew = (grants) => arrived.then(() => renew(grants));
+  const locks = new LockService({ backend, ttl: TTL });
+  const lock = await locks.acquire('export');
+  await clock.advance(TTL / 2);
+  const detaching = track(locks.detach(lock, { ttl: '10m' }));
+  await clock.advance(1);
+  expect(resume).not.toHaveBeenCalled();
+  arrive();
+  await clock.advance(1);
+  expect([detaching.state, resume.mock.calls.length]).toEqual(['fulfilled', 1]);
+});

@@ -1,6 +1,9 @@
 import { setTimeout as sleep } from 'node:timers/promises';
+import { Code } from '../../lib/backends/zookeeper/client';
+import { ZooKeeperError } from '../../lib/backends/zookeeper/failures';
+import { Requests } from '../../lib/backends/zookeeper/requests';
 import { until } from '../servers/until';
-import { lined, operatorOn, proxyOf, serviceOn, SESSION, sessionsOn, timed, useZooKeeper } from './support';
+import { lined, nodesOn, operatorOn, proxyOf, serviceOn, SESSION, sessionsOn, timed, useZooKeeper } from './support';
 
 const zookeeper = useZooKeeper();
 const ANY = -1;
@@ -138,4 +141,21 @@ describe('when an operator', () => {
     await lock.release();
     await locks.run('k', () => undefined);
   });
+});
+
+it('free() whose answer was lost does not end the lock of the next holder when it is repeated', async () => {
+  const { server } = zookeeper;
+  const connect = { connect: server.connectString };
+  const [holder, next, operator] = [await serviceOn(connect), await serviceOn(connect), await serviceOn(connect)];
+  const stuck = await holder.acquire('k');
+  const waiting = next.acquire('k');
+  const [, second] = await lined(server, 'k', 2);
+  const { remove } = Requests.prototype;
+  const spy = jest.spyOn(Requests.prototype, 'remove').mockImplementationOnce(async function (this: Requests, path) {
+    await remove.call(this, path);
+    throw new ZooKeeperError(Code.connectionLoss, 'delete', path);
+  });
+  await expect(operator.free('k').finally(() => spy.mockRestore())).resolves.toBe(true);
+  expect(await nodesOn(server, 'k')).toEqual([second]);
+  await Promise.all([stuck.release(), (await waiting).release()]);
 });

@@ -161,4 +161,12 @@ export const core: readonly Mutant[] = [
     to: '',
     suspects: ['sql/transactions/failures.test.ts'],
   },
+  {
+    name: 'alarm-rings-twice',
+    breaks: 'A timer that is set again does not ring for its old time.',
+    file: 'core/runtime/alarm.ts',
+    from: '    this.stop();\n',
+    to: '',
+    suspects: ['unit/alarm.test.ts'],
+  },
 ];

@@ -23,7 +23,7 @@ export const oneMachine: readonly Mutant[] = [
     file: 'backends/sqlite/entry.ts',
     from: ".code === 'ESRCH'",
     to: '.code !== undefined',
-    suspects: [],
+    suspects: ['sqlite/processes.test.ts'],
   },
   {
     name: 'sqlite-tokens-start-again',
@@ -71,7 +71,7 @@ export const oneMachine: readonly Mutant[] = [
     file: 'cli/run.ts',
     from: 'if (!lock.held) throw',
     to: 'if (false) throw',
-    suspects: [],
+    suspects: ['cli/command.test.ts'],
   },
   {
     name: 'cli-kills-after-lock',

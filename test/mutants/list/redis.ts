@@ -23,7 +23,7 @@ export const redis: readonly Mutant[] = [
     file: 'backends/redis/script.ts',
     from: 'if known <= last then',
     to: 'if known <= last or not holder then',
-    suspects: ['redis/grace.test.ts', 'model/failover/failover.test.ts'],
+    suspects: ['redis/grace.test.ts'],
   },
   {
     name: 'redis-ignores-holders-permits',
@@ -39,7 +39,7 @@ export const redis: readonly Mutant[] = [
     file: 'backends/redis/attempt.ts',
     from: 'provableUntil(sentAt, claim.ttl)',
     to: 'provableUntil(systemClock.now(), claim.ttl)',
-    suspects: [],
+    suspects: ['redis/lost-messages.test.ts'],
   },
   {
     name: 'redis-repeated-release-is-loss',
@@ -55,7 +55,7 @@ export const redis: readonly Mutant[] = [
     file: 'backends/redis/membership.ts',
     from: "'acquireShared', ",
     to: '',
-    suspects: ['redis/grace.test.ts', 'model/failover/failover.test.ts'],
+    suspects: ['redis/grace.test.ts'],
   },
   {
     name: 'redis-release-grants-during-grace',
@@ -63,7 +63,7 @@ export const redis: readonly Mutant[] = [
     file: 'backends/redis/batcher.ts',
     from: 'operation.isRelease && this.membership?.obstacle !== undefined',
     to: 'false',
-    suspects: ['redis/grace.test.ts', 'model/failover/failover.test.ts'],
+    suspects: ['redis/grace.test.ts'],
   },
   {
     name: 'redis-renewed-lock-not-recorded',
@@ -71,7 +71,7 @@ export const redis: readonly Mutant[] = [
     file: 'backends/redis/store.ts',
     from: 'this.heldLocks?.prolong(grant, validUntil);',
     to: '',
-    suspects: ['redis/grace.test.ts', 'model/failover/failover.test.ts'],
+    suspects: ['redis/grace.test.ts'],
   },
   {
     name: 'redis-one-replica-is-majority',
@@ -111,6 +111,14 @@ export const redis: readonly Mutant[] = [
     file: 'backends/redis/background-releases.ts',
     from: 'if (request) await request.catch(() => undefined);',
     to: '',
-    suspects: ['redis/cluster-releases.test.ts', 'redis/lost-messages.test.ts'],
+    suspects: ['unit/redis-background-releases.test.ts'],
+  },
+  {
+    name: 'notifications-not-tested',
+    breaks: 'Notifications are relied on only after one has arrived.',
+    file: 'backends/kit/notifications.ts',
+    from: 'if (text === this.#test?.text) this.#test.onEcho?.();',
+    to: 'this.#test?.onEcho?.();',
+    suspects: ['unit/notifications.test.ts'],
   },
 ];

@@ -31,7 +31,7 @@ export const sql: readonly Mutant[] = [
     file: 'backends/sql/lease/lease.strategy.ts',
     from: 'answers.set(grant, provableUntil(sentAt, ttl))',
     to: 'answers.set(grant, provableUntil(this.context.clock.now(), ttl))',
-    suspects: [],
+    suspects: ['sql/deadlines.test.ts'],
   },
   {
     name: 'postgres-releases-any-holder',
@@ -47,7 +47,7 @@ export const sql: readonly Mutant[] = [
     file: 'backends/sql/lease/mysql.ts',
     from: ' AND expires_at = ${before.expiresAt}',
     to: '',
-    suspects: [],
+    suspects: ['sql/deadlines.test.ts'],
   },
   {
     name: 'mysql-locked-row-is-loss',
@@ -120,5 +120,21 @@ export const sql: readonly Mutant[] = [
     from: ' AND expires_at < ${before}',
     to: '',
     suspects: ['sql/unused-rows.test.ts'],
+  },
+  {
+    name: 'sql-waiter-gives-up-at-once',
+    breaks: 'A waiter bears with an outage for commandTimeout, however long it has waited.',
+    file: 'backends/sql/lease/lease.strategy.ts',
+    from: 'this.#outage.onWait();',
+    to: '',
+    suspects: ['sql/restart.test.ts'],
+  },
+  {
+    name: 'sql-release-not-repeated',
+    breaks: 'A release that fails is sent again until the lock has expired.',
+    file: 'backends/sql/lease/lease.strategy.ts',
+    from: '!this.#isClosing && untilExpired',
+    to: 'this.#isClosing && untilExpired',
+    suspects: ['unit/sql-release.test.ts'],
   },
 ];

@@ -47,7 +47,7 @@ export const zookeeper: readonly Mutant[] = [
     file: 'backends/zookeeper/operator-calls.ts',
     from: 'holders ??=',
     to: 'holders =',
-    suspects: ['zookeeper/foreign-nodes.test.ts'],
+    suspects: ['zookeeper/operators.test.ts'],
   },
   {
     name: 'zookeeper-token-blocks-overlap',
