@@ -5,7 +5,6 @@ import { text } from 'node:stream/consumers';
 import { memoryBackend } from '../../lib/backends/memory/memory.backend';
 import { LockService } from '../../lib/core/lock-service';
 import { whereNetworksWork } from '../servers/network';
-import { PLACES } from './places';
 
 /** How many at once: more would only wait for each other's processes. */
 const PERMITS = 3;
@@ -30,11 +29,12 @@ async function keepsItsPromises(backend: string): Promise<void> {
   expect(/^faults +(.+)$/m.exec(said)![1]!.split(',').length).toBeGreaterThan(2);
 }
 
-const isParted = (place: string): boolean => place.includes('parted');
-const places = Object.keys(PLACES);
+// Each store, each SQL strategy and each kind of fault at least once. A place whose network is cut has the other faults, too.
+const WHOLE = ['redis-cluster', 'sqlite', 'postgres-transaction', 'mysql-lease', 'mysql-optimistic'];
+const PARTED = ['redis-sentinel-parted', 'zookeeper-parted', 'postgres-lease-parted'];
 const NAME = '%s keeps its promises under random faults';
-test.concurrent.each(places.filter((place) => !isParted(place)))(NAME, keepsItsPromises);
-whereNetworksWork(test.concurrent).each(places.filter(isParted))(NAME, keepsItsPromises);
+test.concurrent.each(WHOLE)(NAME, keepsItsPromises);
+whereNetworksWork(test.concurrent).each(PARTED)(NAME, keepsItsPromises);
 
 test.concurrent('"nestlock run" keeps its promises under random faults', async () => {
   const args = ['--command', '--backend', 'redis', '--minutes', '0.3', '--seed', '47'];

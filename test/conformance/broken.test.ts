@@ -1,5 +1,6 @@
 import { AssertionError } from 'node:assert';
 import { type FakeClock, type LockBackendCapability, lockBackendCases } from '../../lib/testing';
+import { ESSENTIAL } from '../variants/samples';
 import { BROKEN } from './broken-backends';
 import { CASE_NAMES } from './case-names';
 import { EVERYTHING, memoryHarness } from './memory-harness';
@@ -17,6 +18,10 @@ describe('the conformance kit', () => {
   test('no released case has changed its name', () => {
     const without = EVERYTHING.flatMap((missing) => lockBackendCases(allBut(missing)));
     expect([...cases, ...without].map(({ name }) => name)).toEqual(expect.arrayContaining([...CASE_NAMES]));
+  });
+
+  test('has all cases that the variants choose by their names', () => {
+    expect(cases.map(({ name }) => name)).toEqual(expect.arrayContaining([...ESSENTIAL]));
   });
 
   test.each(allBut('fair', 'reacquire'))('has a case about backends without %p', (missing) => {

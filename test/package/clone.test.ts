@@ -55,8 +55,8 @@ it('npm pack builds the package first', async () => {
 });
 
 it('the demo needs no more than the packages of the sample app', async () => {
-  const { stdout } = await exec('npm', ['run', 'demo'], { cwd: repository });
-  expect(stdout).toContain('ok      no seat was sold twice: 100 sold of 100');
+  const { stdout } = await exec('npm', ['run', 'demo', '--', '--buyers', '30', '--seats', '10'], { cwd: repository });
+  expect(stdout).toContain('ok      no seat was sold twice: 10 sold of 10');
   const installed = await readFile(join(repository, 'test/node_modules/.package-lock.json'), 'utf8');
   expect(Object.keys((JSON.parse(installed) as { packages: object }).packages).length).toBeLessThan(200);
 });

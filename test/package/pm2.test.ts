@@ -35,10 +35,10 @@ function program(file: string): string {
   return compiled(changed + fixture('worker'), ts.ModuleKind.CommonJS);
 }
 
-it.concurrent.each(['22', '24', '26'] as const)('four workers of PM2 run a job once, on Node.js %s', async (major) => {
-  const node = await nodeOf(major);
-  const script = join(project.dir, `main-${major}.cjs`);
-  await writeFile(script, program(join(project.dir, `${major}.db`)));
+it('four workers of PM2 run a job once', async () => {
+  const node = await nodeOf('24'); // sqlite.test.ts has the other versions
+  const script = join(project.dir, 'main.cjs');
+  await writeFile(script, program(join(project.dir, 'locks.db')));
   const command = (home: string, name: string, ...args: string[]): readonly string[] => {
     const env = ['env', '-u', 'NODE_OPTIONS', 'NO_COLOR=1', `PM2_HOME=${home}`];
     return [...env, node, join(bin, name), ...args];

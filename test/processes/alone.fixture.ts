@@ -1,6 +1,7 @@
 // Run by alone.test.ts in a process of its own, which has nothing else to do.
-import { Cluster, Redis } from 'ioredis';
-import { createClient, createCluster } from 'redis';
+import { createRequire } from 'node:module';
+import type * as IoRedis from 'ioredis';
+import type * as NodeRedis from 'redis';
 import { redisBackend, type RedisBackendOptions } from '../../lib/backends/redis';
 import type { LockBackend } from '../../lib/core/backend';
 import { LockService } from '../../lib/core/lock-service';
@@ -9,16 +10,21 @@ import { type BackendChoice, makeBackend, PATIENT } from './backend-choice';
 type ClientWay = 'node-redis' | 'node-redis-cluster' | 'client' | 'cluster client';
 export type Way = BackendChoice | [ClientWay, url: string, options?: RedisBackendOptions];
 
+// Only when they are needed: to load them takes longer than all else.
+const load = createRequire(__filename);
+const ioredis = () => load('ioredis') as typeof IoRedis;
+const nodeRedis = () => load('redis') as typeof NodeRedis;
+
 function backendOf(way: Way): LockBackend {
   switch (way[0]) {
     case 'node-redis':
-      return redisBackend({ client: createClient({ url: way[1] }), ...PATIENT, ...way[2] });
+      return redisBackend({ client: nodeRedis().createClient({ url: way[1] }), ...PATIENT, ...way[2] });
     case 'node-redis-cluster':
-      return redisBackend({ client: createCluster({ rootNodes: [{ url: way[1] }] }), ...PATIENT });
+      return redisBackend({ client: nodeRedis().createCluster({ rootNodes: [{ url: way[1] }] }), ...PATIENT });
     case 'client':
-      return redisBackend({ client: new Redis(way[1], { lazyConnect: true }), ...PATIENT });
+      return redisBackend({ client: new (ioredis().Redis)(way[1], { lazyConnect: true }), ...PATIENT });
     case 'cluster client':
-      return redisBackend({ client: new Cluster([way[1]], { lazyConnect: true }), ...PATIENT });
+      return redisBackend({ client: new (ioredis().Cluster)([way[1]], { lazyConnect: true }), ...PATIENT });
     default:
       return makeBackend(way);
   }

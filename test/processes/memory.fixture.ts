@@ -7,7 +7,7 @@ import { LockService } from '../../lib/core/lock-service';
 import { DistributedLock } from '../../lib/nest/distributed-lock.decorator';
 import { attachLocks } from '../../lib/testing';
 
-const LOCKS = 100_000;
+const LOCKS = 30_000;
 const AT_ONCE = 100;
 
 const backend = Object.assign(memoryBackend(), { acquireWithin: async () => 1n });

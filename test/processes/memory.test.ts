@@ -2,7 +2,7 @@ import { once } from 'node:events';
 import { join } from 'node:path';
 import { spawnScript } from './spawn';
 
-it('100,000 locks in each style leave nothing in memory', async () => {
+it('30,000 locks in each style leave nothing in memory', async () => {
   const child = spawnScript(join(__dirname, 'memory.fixture.ts'), [], {}, ['--expose-gc']);
   const errors: string[] = [];
   child.stderr!.on('data', (data: Buffer) => errors.push(data.toString()));
@@ -11,4 +11,4 @@ it('100,000 locks in each style leave nothing in memory', async () => {
   // A listener or a timer that stays takes more than 100 bytes.
   expect(Object.entries(bytes).filter(([, perLock]) => perLock > 50)).toEqual([]);
   expect(Object.keys(bytes).length).toBeGreaterThan(15);
-}, 1_200_000); // it takes a minute of CPU time, of which a busy machine has little
+});

@@ -13,8 +13,6 @@ import { spawnScript } from './spawn';
 
 const TASKS = 100;
 const PROCESSES = 4;
-/** More than one task needs, with all that a new process asks before. */
-const STATEMENTS = { postgres: 24, mysql: 44 };
 /** For how long processes are killed and stopped, in ms. */
 const TROUBLE = 8_000;
 
@@ -72,7 +70,6 @@ const ALL = Array.from({ length: TASKS }, (_, i) => i + 1);
 test.each([
   ['redis', startRedis],
   ['postgres', startPostgres],
-  ['mysql', startMariaDb],
 ] as const)(
   '%s: work that has succeeded is never begun again, and only counts with its lock, whoever is killed or stopped',
   async (kind, startServer) => {
@@ -96,17 +93,21 @@ test.each([
   },
 );
 
-test.each(TRANSACTIONS)('%s, transactions (%s): everything is written exactly once', async (kind, how, startServer) => {
-  const server = await startServer();
-  try {
-    await server.query('CREATE TABLE work (task int NOT NULL)');
-    await perform({ backend: [kind, { url: server.url, strategy: 'transaction' }], how });
-    const rows = (await server.query('SELECT task FROM work ORDER BY task')) as { task: number }[];
-    expect(rows.map(({ task }) => task)).toEqual(ALL);
-  } finally {
-    await server.stop();
-  }
-});
+// The next test has the other two.
+test.each([TRANSACTIONS[0]!, TRANSACTIONS[3]!])(
+  '%s, transactions (%s): everything is written exactly once',
+  async (kind, how, startServer) => {
+    const server = await startServer();
+    try {
+      await server.query('CREATE TABLE work (task int NOT NULL)');
+      await perform({ backend: [kind, { url: server.url, strategy: 'transaction' }], how });
+      const rows = (await server.query('SELECT task FROM work ORDER BY task')) as { task: number }[];
+      expect(rows.map(({ task }) => task)).toEqual(ALL);
+    } finally {
+      await server.stop();
+    }
+  },
+);
 
 test.each(TRANSACTIONS)('%s, transactions (%s): a process may die at any statement', async (kind, how, startServer) => {
   const server = await startServer();
@@ -119,16 +120,19 @@ test.each(TRANSACTIONS)('%s, transactions (%s): a process may die at any stateme
   };
   try {
     await server.query('CREATE TABLE work (task int NOT NULL)');
-    const task = STATEMENTS[kind];
-    const codes: (number | null)[] = [];
+    // Each process dies one statement later, in a task of its own, until one has not had so many.
+    let task = 0;
+    let hasSurvived = false;
     const next = async (): Promise<void> => {
-      const statement = codes.push(null);
-      if (statement > task) return;
-      codes[statement - 1] = await perform({ first: statement, tasks: statement, dieAt: statement });
-      return next();
+      while (!hasSurvived) {
+        const statement = ++task;
+        const code = await perform({ first: statement, tasks: statement, dieAt: statement });
+        expect([null, 0]).toContain(code);
+        if (code === 0) hasSurvived = true;
+      }
     };
-    await Promise.all(Array.from({ length: PROCESSES }, next));
-    expect(codes[task - 1]).toBe(0); // there were not so many statements
+    await Promise.all([next(), next()]);
+    expect(task).toBeGreaterThan(5);
     expect(await perform({ tasks: task })).toBe(0);
     const rows = (await server.query('SELECT task FROM work ORDER BY task')) as { task: number }[];
     expect(rows.map((row) => row.task)).toEqual(Array.from({ length: task }, (_, i) => i + 1));

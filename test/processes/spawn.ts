@@ -15,7 +15,9 @@ export function spawnScript(
   flags: readonly string[] = [],
   before: readonly string[] = [],
 ): ChildProcess {
-  const { NODE_OPTIONS: _, ...env } = { ...process.env, ...more };
+  // To read further certificates would be half of the time that Node.js needs to start.
+  const { NODE_OPTIONS: _, NODE_EXTRA_CA_CERTS: __, ...ours } = process.env;
+  const env = { ...ours, ...more };
   const command = [
     ...before,
     process.execPath,

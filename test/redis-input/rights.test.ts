@@ -5,6 +5,7 @@ import { lockBackendCases } from '../../lib/testing';
 import { EVERYTHING, expectNothingLeft, playOn, type RedisPlace } from '../conformance/redis-harness';
 import { type RedisServer, startRedis } from '../servers/redis';
 import { RIGHTS } from './rights';
+import { essentials } from '../variants/samples';
 
 const sorted = (commands: Iterable<string>): string[] => [...new Set(commands)].sort();
 
@@ -32,6 +33,7 @@ describe('a user with the rights of the first release', () => {
   });
   afterAll(() => server?.stop());
 
-  for (const { name, run } of lockBackendCases(EVERYTHING)) test.concurrent(name, () => playOn(place(), run));
+  for (const { name, run } of essentials(lockBackendCases(EVERYTHING)))
+    test.concurrent(name, () => playOn(place(), run));
   test('no key and no connection is left', () => expectNothingLeft(place()));
 });

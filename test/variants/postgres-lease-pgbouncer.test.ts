@@ -2,7 +2,7 @@ import { lockBackendCases } from '../../lib/testing';
 import { type PgBouncerServer, startPgBouncer } from '../servers/pgbouncer';
 import { startPostgres, type PostgresServer } from '../servers/postgres';
 import { expectNothingLeft, playOn, POSTGRES } from '../conformance/sql-harness';
-import { everyThird } from './every-third';
+import { essentials } from './samples';
 
 describe('postgres, strategy lease, through PgBouncer in transaction mode', () => {
   let postgres: PostgresServer;
@@ -25,7 +25,7 @@ describe('postgres, strategy lease, through PgBouncer in transaction mode', () =
     query: (sql: string) => postgres.query(sql),
   });
 
-  for (const { name, run } of everyThird(lockBackendCases(POSTGRES.capabilities.lease))) {
+  for (const { name, run } of essentials(lockBackendCases(POSTGRES.capabilities.lease))) {
     test.concurrent(name, () => playOn(POSTGRES, server(), 'lease', run, { notifications: false }));
   }
 

@@ -1,5 +1,6 @@
 import { lockBackendCases } from '../../lib/testing';
 import { EVERYTHING } from '../conformance/redis-harness';
 import { clusterPlays } from '../conformance/redis-suites';
+import { essentials } from './samples';
 
-describe('redis cluster', () => clusterPlays(lockBackendCases(EVERYTHING)));
+describe('redis cluster', () => clusterPlays(essentials(lockBackendCases(EVERYTHING))));

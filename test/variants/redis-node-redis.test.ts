@@ -4,7 +4,7 @@ import { lockBackendCases } from '../../lib/testing';
 import { clusterBy, oneServerBy, sentinelBy } from '../conformance/node-redis-places';
 import { EVERYTHING } from '../conformance/redis-harness';
 import { clusterPlays, oneServerPlays, sentinelPlays } from '../conformance/redis-suites';
-import { every } from './every-third';
+import { every } from './samples';
 
 // Few behind sentinels: node-redis computes for 0.1 s each time that it asks them.
 const cases = lockBackendCases(EVERYTHING);

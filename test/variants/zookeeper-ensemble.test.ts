@@ -1,7 +1,7 @@
 import { lockBackendCases } from '../../lib/testing';
 import { startZooKeeperEnsemble, type ZooKeeperEnsemble } from '../servers/zookeeper-ensemble';
 import { expectNothingLeft, placeAt, playOn, SESSIONS, type ZooKeeperPlace } from '../conformance/zookeeper-harness';
-import { everyThird } from './every-third';
+import { essentials } from './samples';
 
 describe('zookeeper, an ensemble of three', () => {
   let ensemble: ZooKeeperEnsemble;
@@ -16,7 +16,7 @@ describe('zookeeper, an ensemble of three', () => {
     await ensemble?.stop();
   });
 
-  for (const { name, run } of everyThird(lockBackendCases(SESSIONS))) {
+  for (const { name, run } of essentials(lockBackendCases(SESSIONS))) {
     test.concurrent(name, () => playOn(place, run));
   }
 

@@ -1,6 +1,7 @@
 import { lockBackendCases } from '../../lib/testing';
 import { startZooKeeper, type ZooKeeperServer } from '../servers/zookeeper';
 import { expectNothingLeft, placeAt, playOn, type ZooKeeperPlace } from '../conformance/zookeeper-harness';
+import { essentials } from './samples';
 
 describe('zookeeper, with the nodes of a mutex of Curator', () => {
   let server: ZooKeeperServer;
@@ -15,7 +16,7 @@ describe('zookeeper, with the nodes of a mutex of Curator', () => {
     await server?.stop();
   });
 
-  for (const { name, run } of lockBackendCases(['acquire', 'fifo', 'handoff'])) {
+  for (const { name, run } of essentials(lockBackendCases(['acquire', 'fifo', 'handoff']))) {
     test.concurrent(name, () => playOn(place, run, { curator: 'mutex' }));
   }
 

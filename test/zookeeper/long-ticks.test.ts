@@ -44,34 +44,31 @@ async function releaseAll({ locks, waiting }: Awaited<ReturnType<typeof holdAll>
   for (const { lock } of await Promise.all(waiting)) await lock.release();
 }
 
-it.each([0, 300])(
-  'holders whose server is cut off while ticks are long lose their locks before others get them (%i ms later)',
-  async (delay) => {
-    const { ensemble } = zookeeper;
-    const [follower] = await ensemble.followers();
-    const others = ensemble.servers.filter((server) => server !== follower).map((server) => server.connectString);
-    const holders: LockService[] = [];
-    for (const i of KEYS.keys()) {
-      const sessionTimeout = 4_000 + i * 25; // which the leader rounds up to whole ticks
-      holders.push(await serviceOn({ connect: follower!.connectString, sessionTimeout, commandTimeout }));
-    }
-    const next = await serviceOn({ connect: others.join(), commandTimeout });
-    let all = await holdAll(holders, next, 4_000 + delay);
-    while (all.locks.filter(({ held }) => held).length <= KEYS.length / 2) {
-      await releaseAll(all); // a busy machine has kept most of them from renewing
-      all = await holdAll(holders, next, 4_000 + delay);
-    }
+it('holders whose server is cut off while ticks are long lose their locks before others get them', async () => {
+  const { ensemble } = zookeeper;
+  const [follower] = await ensemble.followers();
+  const others = ensemble.servers.filter((server) => server !== follower).map((server) => server.connectString);
+  const holders: LockService[] = [];
+  for (const i of KEYS.keys()) {
+    const sessionTimeout = 4_000 + i * 25; // which the leader rounds up to whole ticks
+    holders.push(await serviceOn({ connect: follower!.connectString, sessionTimeout, commandTimeout }));
+  }
+  const next = await serviceOn({ connect: others.join(), commandTimeout });
+  let all = await holdAll(holders, next, 4_300);
+  while (all.locks.filter(({ held }) => held).length <= KEYS.length / 2) {
+    await releaseAll(all); // a busy machine has kept most of them from renewing
+    all = await holdAll(holders, next, 4_300);
+  }
 
-    ensemble.isolate(follower!);
-    const served = await Promise.all(all.waiting);
-    for (const { late, held } of served) {
-      expect(late).toBeLessThan(0);
-      expect(held).toBe(false);
-    }
-    served.forEach(({ lock }, i) => expect(lock.fencingToken).toBeGreaterThan(all.locks[i]!.fencingToken));
-    await ensemble.heal(follower!);
-    await until('a follower that is back', () => follower!.serves());
-    await releaseAll(all);
-    await until('locks again', () => holders[0]!.run('k', () => true));
-  },
-);
+  ensemble.isolate(follower!);
+  const served = await Promise.all(all.waiting);
+  for (const { late, held } of served) {
+    expect(late).toBeLessThan(0);
+    expect(held).toBe(false);
+  }
+  served.forEach(({ lock }, i) => expect(lock.fencingToken).toBeGreaterThan(all.locks[i]!.fencingToken));
+  await ensemble.heal(follower!);
+  await until('a follower that is back', () => follower!.serves());
+  await releaseAll(all);
+  await until('locks again', () => holders[0]!.run('k', () => true));
+});

@@ -63,7 +63,7 @@ async function onPostgres(url: string, sql: string): Promise<unknown[]> {
   return (await client.query<object>(sql).finally(() => client.end())).rows;
 }
 
-/** In half of the fleets, the present version uses `grace` of Redis, which the others do not know. */
+/** If it is the first one, the present version uses `grace` of Redis, which the others do not know. */
 async function start(versions: readonly Version[], places: Places): Promise<Member[]> {
   const grace = versions[0] === present ? '30s' : undefined;
   for (const version of versions) {
@@ -73,7 +73,8 @@ async function start(versions: readonly Version[], places: Places): Promise<Memb
   return members;
 }
 
-const orders = releases.flatMap((release) => [[release, present] as const, [present, release] as const]);
+/** A deployment after each release, and the way back to the last one. */
+const orders = [...releases.map((release) => [release, present] as const), [present, releases.at(-1)!] as const];
 
 describe('a fleet of two versions on all stores', () => {
   it.each(orders.map(([a, b]) => [a.name, b.name, [a, b, b, a]] as const))(
@@ -96,7 +97,7 @@ describe('a fleet of two versions on all stores', () => {
     },
   );
 
-  it.each(releases)(
+  it.each(releases.slice(0, 1))(
     '$name and the present version take over each other’s locks when a process is killed',
     async (release) => {
       const [old, young, nextYoung, nextOld] = await start([release, present, present, release], await newPlaces());

@@ -50,7 +50,8 @@ export function describeCalls(libraries: readonly (keyof typeof LIBRARIES)[]): v
     const at = useDatabase(database);
     // With leases, V8 must see who awaits a call, which these two hide.
     const isHidden = (library: string): boolean => library === 'typeorm-transactional' || library === 'MikroORM';
-    const setups = libraries.flatMap((library) =>
+    // The libraries do the same in both databases, and the rule does the same with all libraries.
+    const setups = (database.name === 'PostgreSQL' ? libraries : libraries.slice(0, 1)).flatMap((library) =>
       (isHidden(library) ? [false] : [true, false]).map((leases) => ({ library, leases })),
     );
 
