@@ -80,7 +80,7 @@ export default defineConfig(
     rules: { 'no-restricted-properties': ['error', noProcessExit, noRandom], 'no-restricted-syntax': 'off' },
   },
   {
-    files: ['test/**'],
+    files: ['test/**/*.ts'],
     plugins: { jest },
     rules: {
       'jest/no-focused-tests': 'error',

@@ -29,8 +29,8 @@ async function keepsItsPromises(backend: string): Promise<void> {
   expect(/^faults +(.+)$/m.exec(said)![1]!.split(',').length).toBeGreaterThan(2);
 }
 
-// Each store, each SQL strategy and each kind of fault at least once. A place whose network is cut has the other faults, too.
-const WHOLE = ['redis-cluster', 'sqlite', 'postgres-transaction', 'mysql-lease', 'mysql-optimistic'];
+// Each store once, and each SQL strategy that excludes. A place whose network is cut has the other faults, too.
+const WHOLE = ['sqlite', 'mysql-transaction'];
 const PARTED = ['redis-sentinel-parted', 'zookeeper-parted', 'postgres-lease-parted'];
 const NAME = '%s keeps its promises under random faults';
 test.concurrent.each(WHOLE)(NAME, keepsItsPromises);

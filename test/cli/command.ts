@@ -2,6 +2,7 @@ import { type ChildProcessWithoutNullStreams, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { join } from 'node:path';
 import { until } from '../servers/until';
+import { ownEnv } from '../processes/own-env';
 
 export const ROOT = join(__dirname, '../..');
 /** Arguments of Node for the command, from its source. */
@@ -22,7 +23,7 @@ export class Command {
   private readonly child: ChildProcessWithoutNullStreams;
 
   constructor(args: readonly string[], env: NodeJS.ProcessEnv) {
-    this.child = spawn(process.execPath, [...MAIN, ...args], { cwd: ROOT, env: { ...process.env, ...env } });
+    this.child = spawn(process.execPath, [...MAIN, ...args], { cwd: ROOT, env: ownEnv(env) });
     this.child.stdout.on('data', (data: Buffer) => (this.out += data.toString()));
     this.child.stderr.on('data', (data: Buffer) => (this.told += data.toString()));
     this.ended = once(this.child, 'close').then(([code]) => ({ code, out: this.out, told: this.told }));

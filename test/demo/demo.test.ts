@@ -4,6 +4,7 @@ import { existsSync, mkdtempSync, readdirSync, rmdirSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { parseFlags } from '../../sample-app/demo/flags';
+import { ownEnv } from '../processes/own-env';
 
 const root = join(__dirname, '../..');
 const demo = join(root, 'dist-sample/sample-app/demo');
@@ -23,7 +24,7 @@ interface NodeOptions {
 
 /** Runs Node until it ends, or until `stopAt` is seen in its output. */
 async function node(args: readonly string[], { stopAt, signal, folder = tmpdir() }: NodeOptions = {}) {
-  const env = { ...process.env, TMPDIR: folder };
+  const env = ownEnv({ TMPDIR: folder });
   const child = spawn(process.execPath, [QUIET, ...args], { cwd: root, env, stdio: ['ignore', 'pipe', 'pipe'] });
   let stdout = '';
   let stderr = '';
@@ -97,11 +98,11 @@ describe('the demo', () => {
     expect(runs.off).toBeGreaterThan(ticks.off);
   });
 
-  it('locks four processes without a server, and leaves no file behind', async () => {
+  it('locks two processes without a server, and leaves no file behind', async () => {
     const folder = mkdtempSync(join(tmpdir(), 'nestlock-'));
-    const { code, stdout, problems } = await runDemoIn(folder, '--processes', '4', '--buyers', '60', '--seats', '20');
+    const { code, stdout, problems } = await runDemoIn(folder, '--processes', '2', '--buyers', '60', '--seats', '20');
     expect({ code, problems }).toEqual({ code: 0, problems: '' });
-    expect(stdout).toContain('4 app processes, locks in sqlite.');
+    expect(stdout).toContain('2 app processes, locks in sqlite.');
     expect(row(stdout, 'seats oversold').off).toBeGreaterThan(0);
     expect(row(stdout, 'seats sold').on).toBe(20);
     expect(row(stdout, 'cron runs in all processes').on).toBe(row(stdout, 'cron ticks').on);

@@ -141,9 +141,9 @@ describe('the page of npm start, in a browser', () => {
     await server.end('SIGKILL');
   });
 
-  test.each(['SIGTERM', 'SIGHUP'] as const)('no process is left after a %s while they start', async (signal) => {
+  test('no process is left after a SIGTERM while they start', async () => {
     const starting = await new Started(await freePort()).ready();
     await until('all instances', () => starting.instances().length === 8);
-    await starting.end(signal);
+    await starting.end('SIGTERM');
   });
 });

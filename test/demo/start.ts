@@ -5,6 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { family, isGone } from '../servers/family';
 import { until } from '../servers/until';
+import { ownEnv } from '../processes/own-env';
 
 const root = join(__dirname, '../..');
 const main = join(root, 'dist-sample/sample-app/main.js');
@@ -21,7 +22,7 @@ export class Started {
 
   constructor(readonly port: number) {
     if (!existsSync(main)) throw new Error('The sample app is not built. Run: npm run build:sample');
-    const env = { ...process.env, PORT: String(port), TMPDIR: this.#folder };
+    const env = ownEnv({ PORT: String(port), TMPDIR: this.#folder });
     this.#child = spawn(process.execPath, [main], { cwd: root, env, stdio: ['ignore', 'pipe', 'pipe'] });
     for (const stream of [this.#child.stdout!, this.#child.stderr!]) {
       stream.on('data', (chunk: Buffer) => (this.output += chunk.toString()));

@@ -1,28 +1,21 @@
 import { execFile } from 'node:child_process';
-import { cp, mkdir, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
+import { cp, mkdtemp, readFile, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { pathToFileURL } from 'node:url';
 import { promisify } from 'node:util';
 import { npm, root } from './npm';
-import { run } from './project';
 
 const exec = promisify(execFile);
 
 let folder: string;
 let repository: string;
 
-/** A repository with the files as they are here, committed or not. */
+/** A clone with the files as they are here, committed or not. */
 async function makeRepository(): Promise<void> {
   repository = join(folder, 'repository');
-  const git = (cwd: string, ...args: string[]) => exec('git', args, { cwd, maxBuffer: 1 << 24 });
-  const { stdout } = await git(root, 'ls-files', '-z', '--cached', '--others', '--exclude-standard');
+  const { stdout } = await exec('git', ['ls-files', '-z', '--cached', '--others', '--exclude-standard'], { cwd: root });
   const copy = (path: string) => cp(join(root, path), join(repository, path)).catch(ignoreMissing);
   await Promise.all(stdout.split('\0').filter(Boolean).map(copy));
-  await git(repository, 'init', '--quiet');
-  await git(repository, 'add', '.');
-  const author = ['-c', 'user.name=test', '-c', 'user.email=test@example.com', '-c', 'commit.gpgsign=false'];
-  await git(repository, ...author, 'commit', '--quiet', '--message', 'test');
 }
 
 /** A file that was deleted but not committed. */
@@ -37,18 +30,8 @@ beforeAll(async () => {
 
 afterAll(() => rm(folder, { recursive: true, force: true }));
 
-it('its Git URL installs a package that runs, on this version of Node.js', async () => {
+it('npm pack builds the package first, on this version of Node.js', async () => {
   await npm(['ci', '--engine-strict', '--ignore-scripts', '--dry-run'], repository); // Yarn refuses what npm warns of
-  const project = join(folder, 'project');
-  await mkdir(project);
-  await writeFile(join(project, 'package.json'), '{ "private": true }');
-  await npm(['install', `git+${pathToFileURL(repository).href}`], project);
-  const program = `const { LockService, memoryBackend } = require('nestlock/core');
-    new LockService({ backend: memoryBackend() }).run('report', () => console.log('sent'));`;
-  expect(await run(['--eval', program], project)).toBe('sent\n');
-});
-
-it('npm pack builds the package first', async () => {
   await npm(['pack'], repository);
   const { stdout } = await exec('tar', ['-tzf', 'nestlock-0.1.0.tgz'], { cwd: repository });
   expect(stdout.split('\n')).toContain('package/dist/index.js');

@@ -36,7 +36,7 @@ function program(file: string): string {
 }
 
 it('four workers of PM2 run a job once', async () => {
-  const node = await nodeOf('24'); // sqlite.test.ts has the other versions
+  const node = await nodeOf('24'); // sqlite.test.ts has the others
   const script = join(project.dir, 'main.cjs');
   await writeFile(script, program(join(project.dir, 'locks.db')));
   const command = (home: string, name: string, ...args: string[]): readonly string[] => {

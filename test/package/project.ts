@@ -6,6 +6,7 @@ import { promisify } from 'node:util';
 import { copyPackages, installed } from './copies';
 import { npm } from './npm';
 import { pack, unpack } from './pack';
+import { ownEnv } from '../processes/own-env';
 
 const exec = promisify(execFile);
 
@@ -57,7 +58,7 @@ export async function makeProject({ nest, packages = [], byNpm }: ProjectOptions
 
 /** What a program prints. Only what is installed around it counts, not how jest runs us. */
 export async function run(args: readonly string[], cwd: string, node = process.execPath): Promise<string> {
-  const { NODE_OPTIONS: _, JEST_WORKER_ID: __, NODE_ENV: ___, ...env } = process.env;
+  const { JEST_WORKER_ID: _, NODE_ENV: __, ...env } = ownEnv();
   const { stdout } = await exec(node, args, { cwd, env });
   return stdout;
 }

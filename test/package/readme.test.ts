@@ -91,8 +91,8 @@ function command(line: string, nest: string, manager: Manager): string {
 }
 
 it.concurrent.each<[string, Manager]>([
-  ['10', 'pnpm'],
-  ['12', 'npm'],
+  ['10', 'npm'],
+  ['12', 'pnpm'],
 ])('the README starts a new project of Nest %s with %s', async (nest, manager) => {
   const project = await newProject(nest, manager);
   for (const line of install) await run(command(line, nest, manager), project);

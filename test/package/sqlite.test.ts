@@ -32,7 +32,7 @@ const PROGRAM = `
   Promise.all(cases.map(play)).then((failed) => console.log(JSON.stringify({ played: cases.length, failed: failed.flat() })));
 `;
 
-it.each(['22', '24', '26'] as const)('the SQLite of Node.js %s keeps locks as every store does', async (major) => {
+it.each(['22', '26'] as const)('the SQLite of Node.js %s keeps locks as every store does', async (major) => {
   const { played, failed } = JSON.parse(await project.run('cases.cjs', PROGRAM, await nodeOf(major))) as {
     played: number;
     failed: string[];

@@ -93,7 +93,7 @@ test.each([
   },
 );
 
-// The next test has the other two.
+// Each database and each way once, here and in the next test.
 test.each([TRANSACTIONS[0]!, TRANSACTIONS[3]!])(
   '%s, transactions (%s): everything is written exactly once',
   async (kind, how, startServer) => {
@@ -109,34 +109,37 @@ test.each([TRANSACTIONS[0]!, TRANSACTIONS[3]!])(
   },
 );
 
-test.each(TRANSACTIONS)('%s, transactions (%s): a process may die at any statement', async (kind, how, startServer) => {
-  const server = await startServer();
-  const backend: Duty['backend'] = [kind, { url: server.url, strategy: 'transaction' }];
-  const perform = async (more: Pick<Duty, 'tasks'> & Partial<Duty>): Promise<number | null> => {
-    const duty: Duty = { backend, how, history: '/dev/null', ...more };
-    const child = spawnScript(join(__dirname, 'once.fixture.ts'), [JSON.stringify(duty)]);
-    const [code] = (await once(child, 'exit')) as [number | null];
-    return code;
-  };
-  try {
-    await server.query('CREATE TABLE work (task int NOT NULL)');
-    // Each process dies one statement later, in a task of its own, until one has not had so many.
-    let task = 0;
-    let hasSurvived = false;
-    const next = async (): Promise<void> => {
-      while (!hasSurvived) {
-        const statement = ++task;
-        const code = await perform({ first: statement, tasks: statement, dieAt: statement });
-        expect([null, 0]).toContain(code);
-        if (code === 0) hasSurvived = true;
-      }
+test.each([TRANSACTIONS[1]!, TRANSACTIONS[2]!])(
+  '%s, transactions (%s): a process may die at any statement',
+  async (kind, how, startServer) => {
+    const server = await startServer();
+    const backend: Duty['backend'] = [kind, { url: server.url, strategy: 'transaction' }];
+    const perform = async (more: Pick<Duty, 'tasks'> & Partial<Duty>): Promise<number | null> => {
+      const duty: Duty = { backend, how, history: '/dev/null', ...more };
+      const child = spawnScript(join(__dirname, 'once.fixture.ts'), [JSON.stringify(duty)]);
+      const [code] = (await once(child, 'exit')) as [number | null];
+      return code;
     };
-    await Promise.all([next(), next()]);
-    expect(task).toBeGreaterThan(5);
-    expect(await perform({ tasks: task })).toBe(0);
-    const rows = (await server.query('SELECT task FROM work ORDER BY task')) as { task: number }[];
-    expect(rows.map((row) => row.task)).toEqual(Array.from({ length: task }, (_, i) => i + 1));
-  } finally {
-    await server.stop();
-  }
-});
+    try {
+      await server.query('CREATE TABLE work (task int NOT NULL)');
+      // Each process dies one statement later, in a task of its own, until one has not had so many.
+      let task = 0;
+      let hasSurvived = false;
+      const next = async (): Promise<void> => {
+        while (!hasSurvived) {
+          const statement = ++task;
+          const code = await perform({ first: statement, tasks: statement, dieAt: statement });
+          expect([null, 0]).toContain(code);
+          if (code === 0) hasSurvived = true;
+        }
+      };
+      await Promise.all([next(), next()]);
+      expect(task).toBeGreaterThan(5);
+      expect(await perform({ tasks: task })).toBe(0);
+      const rows = (await server.query('SELECT task FROM work ORDER BY task')) as { task: number }[];
+      expect(rows.map((row) => row.task)).toEqual(Array.from({ length: task }, (_, i) => i + 1));
+    } finally {
+      await server.stop();
+    }
+  },
+);

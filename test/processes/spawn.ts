@@ -1,6 +1,7 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { join } from 'node:path';
 import { lettingGo } from '../servers/letting-go';
+import { ownEnv } from './own-env';
 
 /**
  * Runs a file in TypeScript in a process of its own, which has a channel to us and nothing else of ours.
@@ -15,9 +16,7 @@ export function spawnScript(
   flags: readonly string[] = [],
   before: readonly string[] = [],
 ): ChildProcess {
-  // To read further certificates would be half of the time that Node.js needs to start.
-  const { NODE_OPTIONS: _, NODE_EXTRA_CA_CERTS: __, ...ours } = process.env;
-  const env = { ...ours, ...more };
+  const env = ownEnv(more);
   const command = [
     ...before,
     process.execPath,

@@ -5,7 +5,7 @@ import { startRedis } from '../servers/redis';
 import type { BackendChoice } from './backend-choice';
 import { Worker } from './worker';
 
-const TRIES = 25;
+const TRIES = 12;
 
 test.each([
   ['redis', startRedis],

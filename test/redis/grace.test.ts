@@ -114,18 +114,18 @@ describe('a server that has lost its latest writes', () => {
     expect(lock.signal.reason).toMatchObject({ reason: 'stolen' });
   });
 
-  it('keeps a lock that is older than its ttl', async () => {
-    const ttl = 3 * SHORT; // outlasts the restart on a busy machine
+  it('is told again of a lock that is older than its ttl', async () => {
     const { server } = redis;
-    const [holder, other] = [await protectedOn(server.url), await protectedOn(server.url)];
-    const lock = await withoutTraceOf(server, async () => {
-      const granted = await holder.acquire('k', { ttl });
-      await sleep(ttl);
-      await untilRenewed(granted);
-      return granted;
-    });
-    await other.run('free', () => undefined, { waitTimeout: '60s' });
-    expect([await other.tryAcquire('k'), lock.held]).toEqual([null, true]);
+    const ttl = 2 * SHORT;
+    const lock = await (await protectedOn(server.url)).acquire('k', { ttl });
+    await sleep(ttl);
+    await untilRenewed(lock);
+    await server.restartEmpty();
+    await until(
+      'the lock, or its loss',
+      async () => !lock.held || (await server.command('exists', '{nestlock:k}')) === 1,
+    );
+    expect(lock.held).toBe(true);
     await lock.release();
   });
 

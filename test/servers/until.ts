@@ -10,7 +10,7 @@ export async function until<T>(
   ask: () => T | Promise<T>,
   timeout = 120_000,
 ): Promise<Exclude<T, false | null | undefined>> {
-  const deadline = performance.now() + timeout;
+  const start = performance.now();
   for (;;) {
     let cause: unknown;
     try {
@@ -19,12 +19,12 @@ export async function until<T>(
     } catch (error) {
       cause = error;
     }
-    if (performance.now() > deadline) {
+    if (performance.now() > start + timeout) {
       throw new Error(`Waited ${timeout} ms for this, in vain: ${what}${cause ? ` (${String(cause)})` : ''}`, {
         cause,
       });
     }
-    await sleep(20);
+    await sleep(Math.min(200, 20 + (performance.now() - start) / 20)); // many questions cost a server a new connection
   }
 }
 

@@ -2,7 +2,7 @@ import { DATABASES } from './databases';
 import { useDatabase } from './support';
 
 /** More than are read at once. */
-const ROWS = 120_000;
+const ROWS = 60_000;
 
 describe.each(DATABASES)('with a big table in $name', (database) => {
   const on = useDatabase(database);

@@ -4,10 +4,10 @@ import { EXCLUSIVE, STRATEGIES, useDatabase } from './support';
 describe.each(DATABASES)('$name', (database) => {
   const on = useDatabase(database);
 
-  it.each(STRATEGIES)('%s: ten backends and three processes create the table at the same time', async (strategy) => {
-    const table = `made_for_${strategy}`;
+  it('ten backends of all strategies and three processes create the table at the same time', async () => {
+    const table = 'made_by_all';
     const workers = await Promise.all([1, 2, 3].map(() => on().worker({ strategy: 'lease', table })));
-    const services = Array.from({ length: 10 }, () => on().unopened({ strategy, table }));
+    const services = Array.from({ length: 10 }, (_, i) => on().unopened({ strategy: STRATEGIES[i % 3]!, table }));
     const all = await Promise.all([
       ...services.map((locks, i) => locks.run(`k${i}`, () => 'done')),
       ...workers.map(async (worker, i) => {

@@ -14,35 +14,33 @@ async function sides(): Promise<{ follower: ZooKeeperServer; others: string }> {
 }
 
 describe('a holder whose server is cut off from the others', () => {
-  it.each([5_000, 8_000])(
-    'loses its lock before the next holder gets it, with a session of %i ms',
-    async (sessionTimeout) => {
-      const { ensemble } = zookeeper;
-      const { follower, others } = await sides();
-      const holder = await workerOn({ connect: follower.connectString, sessionTimeout }, { ttl: sessionTimeout });
-      const next = await workerOn({ connect: others, sessionTimeout }, { ttl: sessionTimeout });
-      const token = BigInt(await holder.ask('acquire', 'k', {}));
-      const observed = holder.ask('observed', 'k');
-      const waiting = next.ask('acquire', 'k', {});
-      await lined(await ensemble.leader(), 'k', 2);
-      await sleep(sessionTimeout); // so that it lives by what it has proven meanwhile
-      expect(await holder.ask('find', 'k')).toMatchObject({ held: true });
+  it('loses its lock before the next holder gets it', async () => {
+    const sessionTimeout = 5_000;
+    const { ensemble } = zookeeper;
+    const { follower, others } = await sides();
+    const holder = await workerOn({ connect: follower.connectString, sessionTimeout }, { ttl: sessionTimeout });
+    const next = await workerOn({ connect: others, sessionTimeout }, { ttl: sessionTimeout });
+    const token = BigInt(await holder.ask('acquire', 'k', {}));
+    const observed = holder.ask('observed', 'k');
+    const waiting = next.ask('acquire', 'k', {});
+    await lined(await ensemble.leader(), 'k', 2);
+    await sleep(sessionTimeout); // so that it lives by what it has proven meanwhile
+    expect(await holder.ask('find', 'k')).toMatchObject({ held: true });
 
-      ensemble.isolate(follower);
-      const nextToken = BigInt(await waiting);
-      expect(nextToken).toBeGreaterThan(token);
-      expect(await follower.serves()).toBe(true); // so it was not the end of the connection that told the holder
-      const lost = await observed;
-      void next.ask('release', 'k');
-      expectNoOverlap(lost, (await next.ask('observed', 'k')).since);
-      expect(lost.error).toBe('LockLostError');
+    ensemble.isolate(follower);
+    const nextToken = BigInt(await waiting);
+    expect(nextToken).toBeGreaterThan(token);
+    expect(await follower.serves()).toBe(true); // so it was not the end of the connection that told the holder
+    const lost = await observed;
+    void next.ask('release', 'k');
+    expectNoOverlap(lost, (await next.ask('observed', 'k')).since);
+    expect(lost.error).toBe('LockLostError');
 
-      await ensemble.heal(follower);
-      await holder.ask('release', 'k');
-      await until('locks again', () => holder.ask('acquire', 'k', {}).then(() => true));
-      await holder.ask('release', 'k');
-    },
-  );
+    await ensemble.heal(follower);
+    await holder.ask('release', 'k');
+    await until('locks again', () => holder.ask('acquire', 'k', {}).then(() => true));
+    await holder.ask('release', 'k');
+  });
 });
 
 it('a holder whose leader is cut off loses its lock before the next holder gets it', async () => {

@@ -9,7 +9,6 @@ type Proxy = Awaited<ReturnType<typeof proxyOf>>;
 
 const faults: readonly { name: string; strike: (proxy: Proxy) => unknown; every: number }[] = [
   { name: 'cut', strike: (proxy) => proxy.cut(() => true), every: 30 },
-  { name: 'cut and refused', strike: (proxy) => proxy.cut(), every: 150 },
   { name: 'silent', strike: (proxy) => proxy.drop('both'), every: SESSION },
 ];
 

@@ -73,8 +73,10 @@ async function start(versions: readonly Version[], places: Places): Promise<Memb
   return members;
 }
 
-/** A deployment after each release, and the way back to the last one. */
-const orders = [...releases.map((release) => [release, present] as const), [present, releases.at(-1)!] as const];
+/** Each release once: before the present version, as in a deployment, and the last one after it, as on the way back. */
+const orders = releases.map((release) =>
+  release === releases.at(-1) ? ([present, release] as const) : ([release, present] as const),
+);
 
 describe('a fleet of two versions on all stores', () => {
   it.each(orders.map(([a, b]) => [a.name, b.name, [a, b, b, a]] as const))(

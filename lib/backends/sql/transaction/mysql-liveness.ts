@@ -43,7 +43,9 @@ export class Liveness {
     if (stamp === NOT_LOCKED) return true;
     if (stamp === SHARED) return this.#isLocked(database, row);
     // A locked row would prove nothing, since another transaction may hold it by now.
-    return (await this.#fenceOf(database, row, UNCOMMITTED)) === stamp && (await this.#fenceOf(database, row)) !== stamp;
+    return (
+      (await this.#fenceOf(database, row, UNCOMMITTED)) === stamp && (await this.#fenceOf(database, row)) !== stamp
+    );
   }
 
   async #fenceOf(database: Pick<Database, 'query'>, row: string, before?: string): Promise<string | undefined> {
