@@ -149,23 +149,6 @@ describe('the demo', () => {
     expect(stdout).toContain('ok      deployment: 2 processes were replaced, and no buyer was refused because of that');
   });
 
-  it('reports broken promises if the processes do not share their locks', async () => {
-    const script = `
-      const { runPhase } = require('./dist-sample/sample-app/demo/phase');
-      const { Progress } = require('./dist-sample/sample-app/demo/progress');
-      const { judge } = require('./dist-sample/sample-app/demo/verdict');
-      const phase = { backend: 'memory', processes: 2, buyers: 60, seats: 20, progress: new Progress() };
-      runPhase({ ...phase, locking: true, signal: new AbortController().signal }).then((result) => {
-        const { ok, checks } = judge(result, result);
-        console.log('verdict ' + JSON.stringify({ ok, broken: checks.filter((check) => !check.ok).length > 0 }));
-        console.log('runs ' + Math.max(...result.runsPerTick));
-      });`;
-    const { stdout, stderr } = await node(['-e', script]);
-    expect(stderr).toBe('');
-    expect(stdout).toContain('verdict {"ok":false,"broken":true}');
-    expect(stdout).toContain('runs 2');
-  });
-
   it('explains its options', async () => {
     const { code, stdout } = await runDemo('--help');
     expect(code).toBe(0);

@@ -127,6 +127,7 @@ describe('a server that has lost its latest writes', () => {
     );
     expect(lock.held).toBe(true);
     await lock.release();
+    await server.command('del', '{nestlock:}:missing');
   });
 
   it('keeps shared locks and their limits', async () => {

@@ -1,6 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { DATABASES } from './databases';
-import { closeLater, gate, transactionOn, useDatabase } from './support';
+import { closeLater, EXCLUSIVE, gate, transactionOn, useDatabase, waited } from './support';
 
 /** How long the database cannot be reached, in ms. */
 const AWAY = 500;
@@ -44,6 +44,21 @@ describe.each(DATABASES)('while $name is away for a moment', (database) => {
     expect(names).toContain('a');
     expect(free.held).toBe(true); // it learns that with its next renewal
     await on().query('DELETE FROM nestlock');
+  });
+
+  it.each(EXCLUSIVE)('so does a waiter, however long it has waited before: %s', async (strategy) => {
+    const proxy = await on().proxy();
+    const commandTimeout = 8_000;
+    const lock = await (await on().service({ strategy })).acquire('k');
+    const waiter = await on().service({ url: proxy.url, strategy, commandTimeout }, { waitTimeout: Infinity });
+    const waiting = waiter.run('k', () => 'served').catch((error: unknown) => error);
+    await waited('k');
+    await sleep(commandTimeout);
+    proxy.cut();
+    await sleep(AWAY);
+    await proxy.restore();
+    await lock.release();
+    expect(await waiting).toBe('served');
   });
 
   it('so does acquireWithin, which has to add a row', async () => {

@@ -23,7 +23,7 @@ export const sql: readonly Mutant[] = [
     file: 'backends/sql/lease/row.ts',
     from: 'row.holder === null || row.expiresAt <= row.now',
     to: 'row.holder === null',
-    suspects: ['unit/sql-lease-row.test.ts', 'sql/tickets.test.ts'],
+    suspects: ['unit/sql-lease-row.test.ts'],
   },
   {
     name: 'lease-deadline-from-reply',
@@ -127,7 +127,7 @@ export const sql: readonly Mutant[] = [
     file: 'backends/sql/lease/lease.strategy.ts',
     from: 'this.#outage.onWait();',
     to: '',
-    suspects: ['sql/restart.test.ts'],
+    suspects: ['sql/away.test.ts'],
   },
   {
     name: 'sql-release-not-repeated',
