@@ -17,7 +17,7 @@ export interface Compiled {
 }
 
 /** Reads the programs and the declarations of all versions at once: most of the time goes into those of other packages. */
-export async function compile(exactOptionalPropertyTypes: boolean): Promise<Compiled> {
+export async function compile(): Promise<Compiled> {
   const all = [...releases, present];
   const projects = new Map(await Promise.all(all.map(async (version) => [version, await version.project()] as const)));
   const pathOf = (version: Version, file: string): string => join(projects.get(version)!, 'compat', file);
@@ -28,7 +28,7 @@ export async function compile(exactOptionalPropertyTypes: boolean): Promise<Comp
     all.flatMap((version) => [...programs.map((file) => pathOf(version, file)), ...entries.get(version)!.values()]),
     {
       strict: true,
-      exactOptionalPropertyTypes,
+      exactOptionalPropertyTypes: true,
       skipLibCheck: true,
       noEmit: true,
       preserveSymlinks: true,

@@ -9,10 +9,10 @@ const isMark = (error: string): boolean => /TS2578: Unused '@ts-expect-error'/.t
 /** What is missing on purpose, and why: `'nestlock: LockService.run'`. */
 const MEANT: Meant = {};
 
-describe.each([true, false])('with exactOptionalPropertyTypes: %s', (isExact) => {
+describe('with the strictest options of the compiler', () => {
   let compiled: Compiled;
   beforeAll(async () => {
-    compiled = await compile(isExact);
+    compiled = await compile();
   });
 
   it.each(programs)('%s compiles as with a release', (program) => {

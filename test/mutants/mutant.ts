@@ -10,6 +10,6 @@ export interface Mutant {
   readonly from: string;
   /** What replaces it, literally. */
   readonly to: string;
-  /** Up to two test files that are tried first, relative to `test/`. */
+  /** Test files that are tried first, relative to `test/`. */
   readonly suspects: readonly string[];
 }
