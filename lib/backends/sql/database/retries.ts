@@ -2,7 +2,7 @@
 // compares what it has read. For the same reason, a claim is repeated as the same claim, and undone only when it is given up: to undo the
 // first request at once could take away what the second one has got. There are three rules, from the inside out:
 //
-// 1. `disturbed`: the database works, but something was in the way of one statement. Repeated at once, and invisible to the others.
+// 1. `disturbed`: the database works, but something was in the way of one statement. Repeated at once, unseen by the other two.
 // 2. `Outage`: the database is away, and a caller waits. Repeated for `commandTimeout`, since a restart or a failover is often over by then.
 // 3. `untilExpired`: a release, for which nobody has to wait. Repeated until the lock has ended anyway, since others wait for it so long.
 import { randomInt } from 'node:crypto';
