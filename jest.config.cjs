@@ -37,7 +37,7 @@ module.exports = {
   reporters: [['default', { summaryThreshold: Infinity }]], // scripts/test.mjs lists the failures
   // Most tests wait most of the time: two cores serve several workers.
   maxConcurrency: 20,
-  maxWorkers: 6,
+  maxWorkers: 7,
   workerGracefulExitTimeout: 10_000, // Node.js needs longer than the usual 500 ms to free the memory of many test files
   testTimeout: 900_000, // far more than `until` waits, which can say what for
 };

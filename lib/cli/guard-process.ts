@@ -43,10 +43,15 @@ async function pass(name: NodeJS.Signals, hasGroupHeard: boolean): Promise<void>
   family.signal(isStop ? 'SIGSTOP' : name, hasGroupHeard ? process.ppid : undefined); // without a terminal, nobody obeys SIGTSTP
 }
 
+/** If `nestlock` has died unnoticed, an error must not end this process, which is needed just then. */
+function say(news: Report): void {
+  if (process.connected) process.send!(news, () => undefined);
+}
+
 async function report(): Promise<void> {
   for (let ms = 10; ; ms = Math.min(2 * ms, 200)) {
     const left = family.findSome().map(({ name, pid }) => `${name} (${pid})`);
-    if (process.connected && (left.length === 0 || ms > 100)) process.send!({ left } satisfies Report);
+    if (left.length === 0 || ms > 100) say({ left });
     if (left.length === 0) return;
     await sleep(ms);
   }
@@ -75,4 +80,4 @@ process.title = 'lock-guard'; // so that `pkill -f nestlock` does not end this p
 signals.onSignal = (name) => void heard.set(name, machineNow());
 process.on('message', obey);
 process.on('disconnect', () => void succeed());
-process.send!({} satisfies Report);
+say({});

@@ -100,7 +100,8 @@ export class Guard {
   }
 
   #deliver(order: Order): void {
-    this.#process.send(order);
+    // It may have died unnoticed. That is no failure: the next one is told.
+    this.#process.send(order, (error) => error && (this.#state = { ...order, ...this.#state }));
     const { first, until, report } = this.#state;
     this.#state = { first, until, report };
   }

@@ -81,4 +81,12 @@ export const oneMachine: readonly Mutant[] = [
     to: 'left + Math.min(MARGIN, left / 6)',
     suspects: ['cli/processes.test.ts'],
   },
+  {
+    name: 'cli-fails-with-dead-guard',
+    breaks: 'A guard that dies does not end nestlock, nor its wait for the command.',
+    file: 'cli/guard.ts',
+    from: ', (error) => error && (this.#state = { ...order, ...this.#state }))',
+    to: ')',
+    suspects: ['cli/guard.test.ts'],
+  },
 ];
