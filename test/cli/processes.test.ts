@@ -139,14 +139,19 @@ test('with --once, does not repeat what was done while the store was away for th
   const proxy = await startProxy(redis);
   try {
     const once = ['run', 'once', '--once', '3s', '-c'];
-    const first = begin(...once, 'echo here; sleep 8');
-    await first.says('here');
+    // The second one calls before the first one, so that it is in time however slowly processes start.
+    const lock = await locks.acquire('once');
     const second = new Command([...once, 'echo again'], { NESTLOCK_URL: proxy.url });
     await second.says('waiting for the lock');
-    await sleep(3_000); // longer ago than --once
     proxy.cut();
     await second.says('waiting for the store');
+    await lock.release();
+    const first = begin(...once, 'echo here; read end');
+    await first.says('here');
+    await sleep(3_000); // longer ago than --once
     await proxy.restore();
+    await until('the second one, back in the queue', async () => (await locks.inspect('once')).waiters === 1);
+    first.tell('\n');
     await expect(second.ended).resolves.toMatchObject({
       code: 0,
       out: '',

@@ -89,4 +89,12 @@ export const oneMachine: readonly Mutant[] = [
     to: ')',
     suspects: ['cli/guard.test.ts'],
   },
+  {
+    name: 'cli-once-counts-from-last-try',
+    breaks: '--once does not repeat work that was done while the store was away.',
+    file: 'cli/run.ts',
+    from: '(first ??= now)',
+    to: '(first = now)',
+    suspects: ['cli/processes.test.ts'],
+  },
 ];
