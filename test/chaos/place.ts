@@ -30,8 +30,8 @@ export interface Place {
   readonly hasHandles?: boolean;
   readonly faults: Readonly<Record<string, ServerFault>>;
   link(): Promise<Link>;
-  /** Resolves when the servers can do what locks need, where that may take a while: a standstill of theirs is nobody's fault. */
-  ask?(): Promise<unknown>;
+  /** Resolves when the servers have answered. If that takes long, as on a busy machine, it explains the loss of a lock. */
+  ask(): Promise<unknown>;
   /** Where sections write through the transaction of their lock. */
   readonly table?: SharedTable;
   /** What is left of the locks when everybody has gone. */

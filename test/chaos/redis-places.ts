@@ -125,7 +125,7 @@ export async function clusterPlace(): Promise<Place> {
 function placeOn(
   place: RedisPlace,
   options: RedisBackendOptions = {},
-): Pick<Place, 'commandTimeout' | 'link' | 'leftovers'> {
+): Pick<Place, 'commandTimeout' | 'link' | 'ask' | 'leftovers'> {
   return {
     commandTimeout: COMMAND_TIMEOUT,
     async link() {
@@ -137,6 +137,7 @@ function placeOn(
         wires: [...own.values()],
       };
     },
+    ask: () => Promise.allSettled(place.nodes.map((node) => node.command('ping'))),
     async leftovers() {
       const running = place.nodes.filter((node) => node.running);
       return (await Promise.all(running.map(keysIn))).flat();

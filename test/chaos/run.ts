@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { check, type Verdict } from './checker';
 import { wrongWrites } from './committed';
-import { type Disturbance, type Entry, sectionsOf } from './history';
+import { type Disturbance, type Entry, now, sectionsOf } from './history';
 import type { Interval } from './intervals';
 import { counted, leftoversOf } from './outcome';
 import type { Place } from './place';
@@ -42,6 +42,8 @@ const KEYS = ['a', 'b', 'c', 'd', 'e', 'f'];
 const SHARED_KEYS = ['s', 't'];
 /** How soon nothing must be left when all members have ended, in ms: there was peace before, for longer than a ttl. */
 const TIDY = 1_000;
+/** The same if the machine or the servers stood still within this time: what could not be released then has to expire. */
+const TIDY_AFTER_STANDSTILL = 10_000;
 
 /** Has members take locks while things go wrong, and checks what they have seen. */
 export async function run({ place, seed, duration, members = 4, membersOnly, keep }: RunOptions): Promise<Report> {
@@ -53,7 +55,7 @@ export async function run({ place, seed, duration, members = 4, membersOnly, kee
   const standstills: Disturbance[] = [];
   const note = (interval: Interval): void => void standstills.push({ kind: STANDSTILL, ...interval });
   const stopLooking = onStandstill(note);
-  const stopAsking = place.ask && onSlowAnswer(() => place.ask!(), note);
+  const stopAsking = onSlowAnswer(() => place.ask(), note);
   try {
     await place.table?.create(KEYS);
     for (let i = 0; i < members; i++) slots.push(await slotOf(i));
@@ -63,11 +65,12 @@ export async function run({ place, seed, duration, members = 4, membersOnly, kee
     const plan = schedule({ seed, duration, ttl, members, serverFaults, longestServerFault: place.longestFault });
     await suffer(plan, { place, members: slots, seed, duration, disturbances });
     await Promise.all(slots.map((slot) => slot.end()));
-    await stopAsking?.();
-    const left = await leftoversOf(place, TIDY);
+    await stopAsking();
     const entries = slots.flatMap(({ histories }) => histories.flatMap(read));
     const sections = sectionsOf(entries);
     for (const entry of entries) if (entry.what === 'stood') standstills.push({ kind: STANDSTILL, ...entry });
+    const wasPeace = standstills.every(({ to }) => to < now() - TIDY_AFTER_STANDSTILL);
+    const left = await leftoversOf(place, wasPeace ? TIDY : TIDY_AFTER_STANDSTILL);
     const verdict = check(sections, [...disturbances, ...standstills], place.promises);
     const lostFenced = registers.lost('fenced');
     const violations = [
@@ -84,7 +87,7 @@ export async function run({ place, seed, duration, members = 4, membersOnly, kee
     throw error;
   } finally {
     stopLooking();
-    void stopAsking?.();
+    void stopAsking();
     if (keep !== undefined) {
       writeFileSync(join(folder, 'disturbances.json'), JSON.stringify([...disturbances, ...standstills]));
       cpSync(folder, keep, { recursive: true });

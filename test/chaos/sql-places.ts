@@ -19,6 +19,10 @@ const PROMISES: Readonly<Record<SqlStrategy, Promises>> = {
   optimistic: { ttl: TTL, frees: 'at once', excludes: false, isFair: false },
 };
 
+interface Queried {
+  query(sql: string): Promise<Record<string, unknown>[]>;
+}
+
 /** What the two databases call the same things. */
 interface Names {
   /** Options for a pool of this size. */
@@ -108,12 +112,13 @@ function placeOn(
       return { backend: reach(proxy.url), wires: [proxy] };
     },
     ...(strategy !== 'lease' && { table: tableOn(server) }),
+    ask: () => (server as Queried).query('SELECT 1').catch(() => undefined), // it is down only by a fault
     leftovers: left,
     stop: () => server.stop(),
   };
 }
 
-function tableOn(server: { query(sql: string): Promise<Record<string, unknown>[]> }): SharedTable {
+function tableOn(server: Queried): SharedTable {
   return {
     name: TABLE,
     async create(ids) {

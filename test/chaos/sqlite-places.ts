@@ -16,6 +16,7 @@ export async function sqlitePlace(): Promise<Place> {
       },
     },
     link: async () => ({ backend: ['sqlite', { file: database.url, commandTimeout: 1_000 }], wires: [] }),
+    ask: () => Promise.resolve(), // there is no server
     leftovers: async () => database.keys(),
     stop: () => database.stop(),
   };

@@ -1,6 +1,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { BackendChoice } from '../processes/backend-choice';
 import { startProxy, type Target } from '../servers/proxy';
+import { until } from '../servers/until';
 import type { ZooKeeperServer } from '../servers/zookeeper';
 import { startZooKeeperEnsemble } from '../servers/zookeeper-ensemble';
 import { type Hosts, partedPlace } from './parting';
@@ -19,6 +20,7 @@ export async function zookeeperPlace(hosts?: Hosts): Promise<Place> {
     ...{ tickTime: 200, syncLimit: 10 },
     ...(hosts && { hosts: hosts.servers }),
   });
+  const writers = ensemble.servers.map((server) => server.writer());
   const killed = async (server: ZooKeeperServer, ms: number): Promise<void> => {
     await server.kill();
     await sleep(ms);
@@ -52,16 +54,20 @@ export async function zookeeperPlace(hosts?: Hosts): Promise<Place> {
       const proxies = await Promise.all(ensemble.servers.map((server) => startProxy(server)));
       return { backend: connectTo(proxies), wires: proxies };
     },
-    // On hosts, each question takes processes of its own, which are slower than the servers.
-    ...(!hosts && {
-      ask: () => Promise.all(ensemble.servers.map((server) => server.beginSession().catch(() => undefined))),
-    }),
+    ask: () =>
+      until('writes through most servers', async () => {
+        const accepted = await Promise.all(writers.map((writer) => writer.write()));
+        return accepted.filter(Boolean).length > writers.length / 2;
+      }),
     async leftovers() {
       const leader = await ensemble.leader();
       const dump = await leader.fourLetter('dump');
       return dump.split('\n').filter((line) => line.includes('/nestlock/'));
     },
-    stop: () => ensemble.stop(),
+    stop() {
+      for (const writer of writers) writer.close();
+      return ensemble.stop();
+    },
   };
 }
 

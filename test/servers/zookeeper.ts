@@ -1,4 +1,3 @@
-import { once } from 'node:events';
 import { writeFileSync } from 'node:fs';
 import { connect } from 'node:net';
 import { join } from 'node:path';
@@ -7,6 +6,7 @@ import { text } from 'node:stream/consumers';
 import type { Host } from './network';
 import { file, program } from './program';
 import { Server, startOnFreePort } from './server';
+import { ZooKeeperWriter } from './zookeeper-writer';
 
 export interface ZooKeeperOptions {
   /** Its unit of time, in ms: sessions end at a multiple of it. Default: 100. */
@@ -105,19 +105,9 @@ export class ZooKeeperServer extends Server implements ZooKeeper {
     return /^Mode: (\w+)/m.exec(await this.fourLetter('srvr'))?.[1];
   }
 
-  /** Begins a session, which the servers must agree on as on a write, and leaves it to its end. */
-  async beginSession(): Promise<void> {
-    const request = Buffer.alloc(48); // its length, and the protocol's first message: all zero but for these
-    request.writeInt32BE(44);
-    request.writeInt32BE(1_000, 16); // for how long it lasts, in ms
-    request.writeInt32BE(16, 28); // the length of its password
-    const socket = this.call();
-    socket.write(request);
-    try {
-      await Promise.race([once(socket, 'data'), once(socket, 'close')]); // closed if it is not in its ensemble
-    } finally {
-      socket.destroy();
-    }
+  /** Close it when you are done. */
+  writer(): ZooKeeperWriter {
+    return new ZooKeeperWriter(() => this.call());
   }
 
   /** The answer to one of its four-letter words: `srvr`, `mntr`, `cons`, `dump`, `wchs`, `wchc`, `wchp`. */
