@@ -1,10 +1,29 @@
 import { once } from 'node:events';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { spawnScript } from '../processes/spawn';
+import { freeze, isGone, send } from '../servers/family';
+import { until } from '../servers/until';
 
 test.each(['is ended', 'is killed'])('a guard that %s just before it is sent an order does no harm', async (how) => {
   const child = spawnScript(join(__dirname, 'guard.fixture.ts'), [how]);
   const [told, [code]] = await Promise.all([text(child.stderr!), once(child, 'exit')]);
   expect([code, told]).toEqual([0, '']);
+});
+
+test('a guard that reports to a nestlock that has died unnoticed still ends the command', async () => {
+  const child = spawnScript(join(__dirname, 'guarded.fixture.ts'), []);
+  const [{ guard, command }] = (await once(child, 'message')) as [{ guard: number; command: number }];
+  try {
+    freeze(guard);
+    child.kill('SIGKILL');
+    await once(child, 'exit');
+    await sleep(250); // its next report is due, and timers come before the news of the channel
+    send('SIGCONT', [guard]);
+    await until('the end of the guard', () => isGone(guard));
+    expect(isGone(command)).toBe(true);
+  } finally {
+    if (!isGone(command)) send('SIGKILL', [command]);
+  }
 });

@@ -90,6 +90,14 @@ export const oneMachine: readonly Mutant[] = [
     suspects: ['cli/guard.test.ts'],
   },
   {
+    name: 'cli-guard-dies-with-nestlock',
+    breaks: 'If nestlock is killed, its guard ends the command.',
+    file: 'cli/guard-process.ts',
+    from: 'process.send!(news, () => undefined)',
+    to: 'process.send!(news)',
+    suspects: ['cli/guard.test.ts'],
+  },
+  {
     name: 'cli-once-counts-from-last-try',
     breaks: '--once does not repeat work that was done while the store was away.',
     file: 'cli/run.ts',
