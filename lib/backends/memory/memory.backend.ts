@@ -218,9 +218,8 @@ class MemoryBackend implements LockBackend {
     entry.alarm?.stop();
     if (entry.queue.size > 0 || (entry.isDetached && entry.holders.size > 0)) {
       const first = Math.min(...[...entry.holders.values()].map((holder) => holder.expiresAt));
-      entry.alarm = new Alarm(this.clock);
-      entry.alarm.setBy(first, () => this.#advance(key, entry));
-      if (entry.queue.size === 0) entry.alarm.unref();
+      const alarm = (entry.alarm ??= new Alarm(this.clock));
+      (entry.queue.size > 0 ? alarm.ref() : alarm.unref()).setBy(first, () => this.#advance(key, entry));
     } else if (entry.holders.size === 0 && this.#entries.get(key) === entry) {
       this.#entries.delete(key);
     }
