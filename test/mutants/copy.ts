@@ -1,8 +1,9 @@
 import { execFile, fork } from 'node:child_process';
 import { once } from 'node:events';
-import { cpSync, existsSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
+import { readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join, relative } from 'node:path';
 import { promisify } from 'node:util';
+import { copyWorkingTree } from '../package/working-tree';
 import type { Mutant } from './mutant';
 import { mutated } from './mutants';
 
@@ -28,11 +29,7 @@ export class Copy {
   private constructor(private readonly folder: string) {}
 
   static async into(folder: string): Promise<Copy> {
-    const { stdout } = await exec('git', ['ls-files', '-z', '--cached', '--others', '--exclude-standard'], {
-      cwd: ROOT,
-    });
-    const paths = stdout.split('\0').filter((path) => path !== '' && existsSync(join(ROOT, path)));
-    for (const path of paths) cpSync(join(ROOT, path), join(folder, path));
+    await copyWorkingTree(folder);
     for (const path of ['node_modules', 'test/node_modules'])
       symlinkSync(join(ROOT, path), join(folder, path), 'junction');
     return new Copy(folder);

@@ -4,6 +4,7 @@ import { mkdirSync, mkdtempSync, readdirSync, rmSync, symlinkSync, writeFileSync
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { promisify } from 'node:util';
+import { ownEnv } from '../processes/own-env';
 
 const root = join(__dirname, '../..');
 const FIXTURE = 'test/nest/exit.fixture.ts';
@@ -43,11 +44,10 @@ function sources(folder: string): string[] {
 }
 
 it('a closed application keeps neither the process alive nor memory for the keys that it has used', async () => {
-  const { NODE_OPTIONS: _, ...env } = process.env;
   // Resolves only when the process has ended by itself; a time-out rejects.
   const { stdout, stderr } = await promisify(execFile)(process.execPath, ['--expose-gc', 'main.mjs'], {
     cwd: dir,
-    env,
+    env: ownEnv(),
     timeout: 60_000,
   });
   expect(stderr).toBe('');

@@ -1,31 +1,20 @@
 import { execFile } from 'node:child_process';
-import { cp, mkdtemp, readFile, rm } from 'node:fs/promises';
+import { mkdtemp, readFile, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
-import { npm, root } from './npm';
+import { npm } from './npm';
+import { copyWorkingTree } from './working-tree';
 
 const exec = promisify(execFile);
 
 let folder: string;
 let repository: string;
 
-/** A clone with the files as they are here, committed or not. */
-async function makeRepository(): Promise<void> {
-  repository = join(folder, 'repository');
-  const { stdout } = await exec('git', ['ls-files', '-z', '--cached', '--others', '--exclude-standard'], { cwd: root });
-  const copy = (path: string) => cp(join(root, path), join(repository, path)).catch(ignoreMissing);
-  await Promise.all(stdout.split('\0').filter(Boolean).map(copy));
-}
-
-/** A file that was deleted but not committed. */
-function ignoreMissing(error: NodeJS.ErrnoException): void {
-  if (error.code !== 'ENOENT') throw error;
-}
-
 beforeAll(async () => {
   folder = await mkdtemp(join(tmpdir(), 'nestlock-clone-'));
-  await makeRepository();
+  repository = join(folder, 'repository');
+  await copyWorkingTree(repository);
 });
 
 afterAll(() => rm(folder, { recursive: true, force: true }));

@@ -99,7 +99,7 @@ describe('the packed package', () => {
 });
 
 describe('on Nest 12', () => {
-  describeTypes(() => project, { shop, zookeeper: users.zookeeper, sql: users.sql }, ['node10', 'nodenext']); // `npm run check:package` has bundlers
+  describeTypes(() => project, { shop, zookeeper: users.zookeeper, sql: users.sql }, ['node10', 'nodenext', 'bundler']);
   describe.each(NODES)('on %s', (_, node) => {
     describeShop(() => project, node);
     describeEntries(() => project, node);

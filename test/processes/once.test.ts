@@ -13,6 +13,8 @@ import { spawnScript } from './spawn';
 
 const TASKS = 100;
 const PROCESSES = 4;
+/** More than one task needs, with all that a new process asks before. */
+const STATEMENTS = { postgres: 24, mysql: 44 };
 /** For how long processes are killed and stopped, in ms. */
 const TROUBLE = 8_000;
 
@@ -58,12 +60,7 @@ interface Server {
   stop(): Promise<void>;
 }
 
-const TRANSACTIONS: ['postgres' | 'mysql', Duty['how'], () => Promise<Server>][] = [
-  ['postgres', 'section', startPostgres],
-  ['postgres', 'within', startPostgres],
-  ['mysql', 'section', startMariaDb],
-  ['mysql', 'within', startMariaDb],
-];
+const DATABASES: Record<'postgres' | 'mysql', () => Promise<Server>> = { postgres: startPostgres, mysql: startMariaDb };
 
 const ALL = Array.from({ length: TASKS }, (_, i) => i + 1);
 
@@ -93,53 +90,56 @@ test.each([
   },
 );
 
+/** Starts the database with an empty table, and expects it to have the tasks from 1 to the number that `work` resolves with. */
+async function expectEachTaskOnce(
+  kind: keyof typeof DATABASES,
+  work: (backend: Duty['backend']) => Promise<number>,
+): Promise<void> {
+  const server = await DATABASES[kind]();
+  try {
+    await server.query('CREATE TABLE work (task int NOT NULL)');
+    const length = await work([kind, { url: server.url, strategy: 'transaction' }]);
+    const rows = (await server.query('SELECT task FROM work ORDER BY task')) as { task: number }[];
+    expect(rows.map(({ task }) => task)).toEqual(Array.from({ length }, (_, i) => i + 1));
+  } finally {
+    await server.stop();
+  }
+}
+
 // Each database and each way once, here and in the next test.
-test.each([TRANSACTIONS[0]!, TRANSACTIONS[3]!])(
-  '%s, transactions (%s): everything is written exactly once',
-  async (kind, how, startServer) => {
-    const server = await startServer();
-    try {
-      await server.query('CREATE TABLE work (task int NOT NULL)');
-      await perform({ backend: [kind, { url: server.url, strategy: 'transaction' }], how });
-      const rows = (await server.query('SELECT task FROM work ORDER BY task')) as { task: number }[];
-      expect(rows.map(({ task }) => task)).toEqual(ALL);
-    } finally {
-      await server.stop();
-    }
-  },
+test.each([
+  ['postgres', 'section'],
+  ['mysql', 'within'],
+] as const)('%s, transactions (%s): everything is written exactly once', (kind, how) =>
+  expectEachTaskOnce(kind, (backend) => perform({ backend, how }).then(() => TASKS)),
 );
 
-test.each([TRANSACTIONS[1]!, TRANSACTIONS[2]!])(
-  '%s, transactions (%s): a process may die at any statement',
-  async (kind, how, startServer) => {
-    const server = await startServer();
-    const backend: Duty['backend'] = [kind, { url: server.url, strategy: 'transaction' }];
+test.each([
+  ['postgres', 'within'],
+  ['mysql', 'section'],
+] as const)('%s, transactions (%s): a process may die at any statement', (kind, how) =>
+  expectEachTaskOnce(kind, async (backend) => {
     const perform = async (more: Pick<Duty, 'tasks'> & Partial<Duty>): Promise<number | null> => {
       const duty: Duty = { backend, how, history: '/dev/null', ...more };
       const child = spawnScript(join(__dirname, 'once.fixture.ts'), [JSON.stringify(duty)]);
       const [code] = (await once(child, 'exit')) as [number | null];
       return code;
     };
-    try {
-      await server.query('CREATE TABLE work (task int NOT NULL)');
-      // Each process dies one statement later, in a task of its own, until one has not had so many.
-      let task = 0;
-      let hasSurvived = false;
-      const next = async (): Promise<void> => {
-        while (!hasSurvived) {
-          const statement = ++task;
-          const code = await perform({ first: statement, tasks: statement, dieAt: statement });
-          expect([null, 0]).toContain(code);
-          if (code === 0) hasSurvived = true;
-        }
-      };
-      await Promise.all([next(), next()]);
-      expect(task).toBeGreaterThan(5);
-      expect(await perform({ tasks: task })).toBe(0);
-      const rows = (await server.query('SELECT task FROM work ORDER BY task')) as { task: number }[];
-      expect(rows.map((row) => row.task)).toEqual(Array.from({ length: task }, (_, i) => i + 1));
-    } finally {
-      await server.stop();
-    }
-  },
+    // Each process dies one statement later, in a task of its own, until one has not had so many.
+    let task = 0;
+    let hasSurvived = false;
+    const next = async (): Promise<void> => {
+      while (!hasSurvived && task < STATEMENTS[kind]) {
+        const statement = ++task;
+        const code = await perform({ first: statement, tasks: statement, dieAt: statement });
+        expect([null, 0]).toContain(code);
+        if (code === 0) hasSurvived = true;
+      }
+    };
+    await Promise.all([next(), next()]);
+    expect(hasSurvived).toBe(true);
+    expect(task).toBeGreaterThan(5);
+    expect(await perform({ tasks: task })).toBe(0);
+    return task;
+  }),
 );

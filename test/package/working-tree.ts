@@ -1,0 +1,14 @@
+import { execFile } from 'node:child_process';
+import { cpSync, existsSync } from 'node:fs';
+import { join } from 'node:path';
+import { promisify } from 'node:util';
+
+const ROOT = join(__dirname, '../..');
+
+/** Makes what a clone would be if all changes were committed, without its history. */
+export async function copyWorkingTree(folder: string): Promise<void> {
+  const args = ['ls-files', '-z', '--cached', '--others', '--exclude-standard'];
+  const { stdout } = await promisify(execFile)('git', args, { cwd: ROOT });
+  const paths = stdout.split('\0').filter((path) => path !== '' && existsSync(join(ROOT, path)));
+  for (const path of paths) cpSync(join(ROOT, path), join(folder, path));
+}
