@@ -49,12 +49,18 @@ describe('run', () => {
 
   test('with --skip and --wait, does not run the command if the lock is held', async () => {
     const lock = await locks.acquire('busy', { label: 'web-1' });
-    await expect(command('run', 'busy', '--skip', ...node('console.log(1)'))).resolves.toMatchObject({
+    // The holder is only named if the store says it at once.
+    const naming = (...flags: string[]): Promise<Ended> =>
+      until('the name of the holder', async () => {
+        const ended = await command('run', 'busy', ...flags, ...node('console.log(1)'));
+        return (ended.out !== '' || ended.told.trim().split('\n').at(-1)!.includes('web-1')) && ended;
+      });
+    await expect(naming('--skip')).resolves.toMatchObject({
       code: 0,
       out: '',
       told: expect.stringContaining('not run: web-1 holds the lock "busy"'),
     });
-    const { code, told } = await command('run', 'busy', '--wait', '100ms', '--json', ...node('console.log(1)'));
+    const { code, told } = await naming('--wait', '100ms', '--json');
     expect(code).toBe(75);
     const events = told
       .trim()

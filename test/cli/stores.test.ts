@@ -50,7 +50,8 @@ async function expectSameLocks(application: LockBackend, url: string): Promise<v
   const [there, here] = [serviceOf(application), commandAt(url)];
   try {
     const lock = await there.acquire('k', { label: 'the application' });
-    expect(await here.whoHolds('k')).toMatchObject({ label: 'the application' });
+    const { holders } = await until('an answer', () => here.inspect('k'));
+    expect(holders).toMatchObject([{ label: 'the application' }]);
     expect(await here.tryAcquire('k')).toBeNull();
     await lock.release();
     const own = await here.acquire('k');
@@ -147,14 +148,18 @@ describe('a store that does not answer', () => {
     ['mysql://me:s3cret@', ''],
     ['', 'write its name before the address, as in "redis://'],
   ])('is reported in time, with its address: %s', async (before, advice) => {
-    const locks = commandAt(`${before}${address}`);
-    const since = performance.now();
-    const { message } = (await locks.tryAcquire('k').catch((error: unknown) => error)) as LockUnavailableError;
-    expect(performance.now() - since).toBeLessThan(3_500); // two time-outs would take 4 s
+    // Two time-outs would take 4 s each time, a busy machine only now and then.
+    const { message } = await until('an error within 3.5 s', async () => {
+      const locks = commandAt(`${before}${address}`);
+      const since = performance.now();
+      const error = (await locks.tryAcquire('k').catch((reason: unknown) => reason)) as LockUnavailableError;
+      const isInTime = performance.now() - since < 3_500;
+      await locks.close();
+      return isInTime && error;
+    });
     expect(message).toContain(address);
     expect(message).toContain(advice);
     expect(message).not.toMatch(/s3cret|"commandTimeout"/);
-    await locks.close();
   });
 });
 

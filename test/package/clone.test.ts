@@ -27,7 +27,9 @@ it('npm pack builds the package first, on this version of Node.js', async () => 
 });
 
 it('the demo needs no more than the packages of the sample app', async () => {
-  const { stdout } = await exec('npm', ['run', 'demo', '--', '--buyers', '30', '--seats', '10'], { cwd: repository });
+  // npm has these packages already. To download them again has hung on a busy machine.
+  const options = { cwd: repository, env: { ...process.env, npm_config_prefer_offline: 'true' } };
+  const { stdout } = await exec('npm', ['run', 'demo', '--', '--buyers', '30', '--seats', '10'], options);
   expect(stdout).toContain('ok      no seat was sold twice: 10 sold of 10');
   const installed = await readFile(join(repository, 'test/node_modules/.package-lock.json'), 'utf8');
   expect(Object.keys((JSON.parse(installed) as { packages: object }).packages).length).toBeLessThan(200);
