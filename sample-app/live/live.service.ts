@@ -1,15 +1,5 @@
 import { ConflictException, Inject, Injectable, type MessageEvent, type OnModuleDestroy } from '@nestjs/common';
-import {
-  defer,
-  distinctUntilChanged,
-  map,
-  type Observable,
-  ReplaySubject,
-  share,
-  Subject,
-  takeUntil,
-  timer,
-} from 'rxjs';
+import { defer, distinctUntilChanged, map, type Observable, ReplaySubject, share, takeUntil, timer } from 'rxjs';
 import type { Settings } from '../settings';
 import { Shops } from './shops';
 
@@ -24,7 +14,8 @@ const RETRY = 1_000;
 @Injectable()
 export class LiveService implements OnModuleDestroy {
   readonly #shops = new Shops();
-  readonly #closing = new Subject<void>();
+  /** Also ends the streams that begin later: browsers connect again while the shops close. */
+  readonly #closing = new ReplaySubject<void>(1);
   #isClosing = false;
   #started: Promise<void> | undefined;
   #visited: Promise<void> | undefined;
