@@ -6,7 +6,7 @@ import { promisify } from 'node:util';
  * tests need no other server than the registry.
  */
 const GENERATE = `
-  export PRISMA_SCHEMA_ENGINE_BINARY=/bin/true
+  export PRISMA_SCHEMA_ENGINE_BINARY=/bin/true CHECKPOINT_DISABLE=1
   [ -d ../node_modules/.prisma/mysql ] || {
     npx prisma generate --schema prisma/postgresql.prisma &&
     npx prisma generate --schema prisma/mysql.prisma

@@ -11,6 +11,8 @@ export interface Frame {
   readonly where: string;
   /** The line in its file. */
   readonly position: string;
+  /** Whether it is `Promise.all`, whose name in stack traces depends on the version of V8. */
+  readonly isPromiseAll: boolean;
 }
 
 /** The name of the function that awaits a section, as stack traces show it. */
@@ -30,6 +32,7 @@ export function callers(): readonly Frame[] {
         name: call.getFunctionName(),
         where: `${call.getTypeName()}.${call.getFunctionName()}`,
         position: `${call.getFileName()}:${call.getLineNumber()}:${call.getColumnNumber()}`,
+        isPromiseAll: call.isPromiseAll(),
       }));
     Error.captureStackTrace(trace, callers);
     const calls = trace.stack; // formatted on first access
@@ -43,41 +46,6 @@ export function callers(): readonly Frame[] {
 export async function awaiting(): Promise<readonly Frame[]> {
   for (let i = 0; i < MICROTASKS; i++) await Promise.resolve(); // until the callers await their promises
   return callers();
-}
-
-/** Below them are functions that have nothing to do with the call. Node also runs microtasks between two timers. */
-const STARTS: readonly (string | null)[] = [SECTION, 'processTicksAndRejections'];
-
-/**
- * A text that is the same for all calls from one call site.
- *
- * @param stack - the functions that have made the call
- */
-export function siteOf(awaiting: readonly Frame[], stack: readonly Frame[]): string {
-  const start = stack.findIndex(({ name }) => STARTS.includes(name));
-  const made = start < 0 ? stack : stack.slice(0, start);
-  const positions = [...awaiting, ...made].map(({ position }) => position);
-  return positions.filter((position) => !position.startsWith('node:')).join(' ');
-}
-
-/** Its promises are native ones. */
-class Watched extends Promise<unknown> {
-  static override get [Symbol.species](): PromiseConstructor {
-    return Promise;
-  }
-}
-nameInTraces(Watched, 'Promise');
-
-/** Returns a function that says whether anybody waits for the result of the promise. A handler of its errors does not. */
-export function watch(promise: Promise<unknown>): () => boolean {
-  let isTaken = false;
-  const then = (...handlers: Parameters<Promise<unknown>['then']>): Promise<unknown> => {
-    isTaken ||= typeof handlers[0] === 'function';
-    return Promise.prototype.then.apply<Promise<unknown>, typeof handlers, Promise<unknown>>(promise, handlers);
-  };
-  // With another constructor, `await` calls "then" as well.
-  void Object.defineProperties(promise, { then: { value: then }, constructor: { value: Watched } });
-  return () => isTaken;
 }
 
 /** Gives a function its name in stack traces, at run time, since minifiers rename functions. */

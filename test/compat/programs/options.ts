@@ -15,7 +15,7 @@ const forService = {
   shutdownTimeout: [...TIMES, 0],
   busyStatus: [400, 409, 423, 599],
   instance: [undefined, 'ledger'],
-  warn: [undefined, () => {}],
+  warn: [undefined, null, false, () => {}],
 };
 
 const forCalls = {

@@ -16,7 +16,12 @@ export interface Application {
 }
 
 /** @param size - of the pool for its transactions */
-export async function startApplication(at: Fixture, database: Database, size: number): Promise<Application> {
+export async function startApplication(
+  at: Fixture,
+  database: Database,
+  size: number,
+  reentry: 'explicit' | 'infer' = 'infer',
+): Promise<Application> {
   const pool = at.pool(size);
   const current = new AsyncLocalStorage<UserConnection>();
   const requiresNew: Application['requiresNew'] = async (work) => {
@@ -29,6 +34,6 @@ export async function startApplication(at: Fixture, database: Database, size: nu
     },
     withTransaction: async (work) => (current.getStore() ? work() : requiresNew(work)),
   };
-  const locks = await at.service({ strategy: 'transaction' }, { transactions });
+  const locks = await at.service({ strategy: 'transaction' }, { transactions, reentry });
   return { pool, transactions, locks, requiresNew, query: (sql) => current.getStore()!.query(sql) };
 }

@@ -4,7 +4,7 @@ import type { DataSource } from 'typeorm';
 import { boot } from '../../nest/support';
 import { DATABASES } from '../databases';
 import { useDatabase } from '../support';
-import { installMappers, load } from '../../mappers/install';
+import { load } from '../../mappers/install';
 
 /** What a library has for declarative transactions, on a DataSource of TypeORM. */
 interface Library {
@@ -30,7 +30,7 @@ function nestjsCls(source: DataSource): Library {
       ClsModule.forRoot({ global: true, plugins }),
       LockModule.forRootAsync({
         inject: [TransactionHost],
-        useFactory: (transactions: Transactions) => ({ backend, transactions }),
+        useFactory: (transactions: Transactions) => ({ backend, transactions, reentry: 'explicit' }),
       }),
     ],
   };
@@ -50,14 +50,13 @@ function typeOrmTransactional(source: DataSource): Library {
   return {
     Transactional,
     manager: () => source.manager,
-    imports: (backend) => [LockModule.forRoot({ backend, transactions })],
+    imports: (backend) => [LockModule.forRoot({ backend, transactions, reentry: 'explicit' })],
   };
 }
 
 const LIBRARIES = { '@nestjs-cls/transactional': nestjsCls, 'typeorm-transactional': typeOrmTransactional };
 
-beforeAll(async () => {
-  await installMappers();
+beforeAll(() => {
   const { StorageDriver, initializeTransactionalContext } = load('typeorm-transactional');
   initializeTransactionalContext({ storageDriver: StorageDriver.ASYNC_LOCAL_STORAGE });
 });

@@ -25,7 +25,8 @@ export class Turns {
   }
 }
 
-function until(settled: Promise<unknown>, signal: AbortSignal): Promise<void> {
+/** Resolves when `settled` does. @throws the reason of the signal */
+export function until(settled: Promise<unknown>, signal: AbortSignal): Promise<void> {
   return new Promise((resolve, reject) => {
     const abort = (): void => reject(signal.reason as Error);
     if (signal.aborted) abort();

@@ -1,0 +1,36 @@
+import { LockReentryError } from '../errors';
+import type { LockEngine } from '../lock-engine';
+import { type Around, findAwaiting } from '../sections/sections';
+import { until } from '../waiting/turns';
+import type { Holder, NestedCall, ReentryRule } from './reentry-rule';
+
+/**
+ * `reentry: 'explicit'`: a nested call without `reentrant: true` always waits for the critical section that holds its key. A stack trace
+ * never lets a call run. It only replaces the timeout of a self-deadlock with an immediate error.
+ */
+export class ExplicitReentry implements ReentryRule {
+  constructor(private readonly engine: LockEngine) {}
+
+  watch(): () => boolean {
+    return () => true;
+  }
+
+  callSite(): [] {
+    return [];
+  }
+
+  async awaits(holder: Around, { kind, options, since }: NestedCall, isHere: boolean): Promise<boolean> {
+    if (kind === 'handle' && isHere) return true; // the transaction passed to acquireWithin() already holds the lock
+    const { key } = holder.hold;
+    const { settled } = holder.section.within!;
+    if (options.waitTimeout > 0 && (await findAwaiting({ otherwise: false })).has(holder))
+      throw new LockReentryError(key, kind);
+    await this.engine.waitOutside([key], options, since, (signal) => until(settled, signal), { isInside: true });
+    return false;
+  }
+
+  /** The commit waits for a critical section that is still running inside the holders, so its calls cannot wait for the commit. */
+  staysInTransaction({ section, depth, isApart }: Around, holders: readonly Holder[]): boolean {
+    return !isApart && section.holds.length > 0 && holders.every((holder) => !holder.isHere || depth < holder.depth);
+  }
+}

@@ -1,0 +1,121 @@
+import type { LockEngine } from '../../lock-engine';
+import { sleepUnref } from '../../runtime/clock';
+import { callers, type Frame, SECTION } from '../../sections/awaiting';
+import { type Around, findAwaiting, isInSection } from '../../sections/sections';
+import { callerFailed, type NestedCall, type ReentryRule } from '../reentry-rule';
+import { watchPromise } from './watch-promise';
+
+/** How long a critical section may keep running before it is assumed to await a call that some code awaits, in ms. */
+const JOIN_AFTER = 1_000;
+
+/** The same for a call in another transaction, which then fails. At most half of `waitTimeout`. */
+const REJECT_AFTER = 5_000;
+
+/** After this many consecutive joins from one call site, later calls from that site join without delay. */
+const LEARN_AFTER = 3;
+
+/** How long a call site stays learned, in ms. Without a limit, one slow period of the database would have a permanent effect. */
+const LEARNED_FOR = 600_000;
+
+/** The pauses between two stack traces, in ms. */
+const [FIRST_PAUSE, LAST_PAUSE] = [5, 100];
+
+/** The frames below these are unrelated to the call. Node.js also runs microtasks between two timers. */
+const STACK_ROOTS: readonly (string | null)[] = [SECTION, 'processTicksAndRejections'];
+
+/**
+ * `reentry: 'infer'`: deprecated, and kept for programs that were written against earlier releases. A nested call joins the critical
+ * section if a stack trace shows that the critical section awaits it. If the trace shows nothing, the call joins after `JOIN_AFTER`, which
+ * is wrong for a slow critical section that does not await the call. No better inference exists: see decision 20.
+ */
+export class InferredReentry implements ReentryRule {
+  /** For each call site: the number of consecutive calls that joined on the timer, and the time of the last one. */
+  readonly #sites = new Map<string, { count: number; at: number }>();
+  #hasWarned = false;
+
+  constructor(
+    private readonly engine: LockEngine,
+    private readonly warn: (message: string) => void,
+  ) {}
+
+  watch(promise: Promise<unknown>): () => boolean {
+    return isInSection() ? watchPromise(promise) : () => true;
+  }
+
+  callSite(): readonly Frame[] {
+    return callers();
+  }
+
+  async awaits(holder: Around, call: NestedCall, isHere: boolean): Promise<boolean> {
+    const { clock } = this.engine;
+    const { options } = call;
+    const { key } = holder.hold;
+    const within = holder.section.within!;
+    const { settled } = within;
+    const timedOut = (): Error => this.engine.busy({ key, since: clock.now() - options.waitTimeout, options });
+    const start = clock.now();
+    let site: string | undefined;
+    let since = start;
+    for (let pause = FIRST_PAUSE; ; pause = Math.min(2 * pause, LAST_PAUSE)) {
+      const awaiting = await findAwaiting({ otherwise: true });
+      if (awaiting.has(holder)) {
+        if (isHere && awaiting.callers.length === 0) this.#warnOfGuess(key); // the runtime has no async stack traces
+        return true;
+      }
+      options.signal?.throwIfAborted();
+      const now = clock.now();
+      // Nest awaits event handlers, but only emitAsync() awaits Nest.
+      const isAwaited = holder.isApart ? awaiting.isCombined : awaiting.isSome || call.isTaken();
+      if (isAwaited) {
+        if (site === undefined) [site, since] = [siteOf(awaiting.callers, call.stack), now];
+        const delay = isHere ? this.#joinDelay(site) : Math.min(REJECT_AFTER, options.waitTimeout / 2);
+        if (now - since >= delay) {
+          if (delay > 0) this.#learn(site, since);
+          if (isHere) this.#warnOfGuess(key);
+          void settled.then(() => call.isOver() || this.#sites.delete(site!)); // the assumption was wrong
+          return true;
+        }
+      } else if (now - start >= options.waitTimeout) {
+        throw timedOut();
+      }
+      const isRunning = sleepUnref(clock, pause).then(() => true);
+      if (await Promise.race([settled.then(() => false), isRunning])) continue;
+      if (site !== undefined) this.#sites.delete(site);
+      if (isAwaited && within.failedAt !== undefined) throw callerFailed([key]); // it may have stopped waiting for this call
+      if (now - start > options.waitTimeout) throw timedOut();
+      return false;
+    }
+  }
+
+  async staysInTransaction(caller: Around): Promise<boolean> {
+    return (await findAwaiting({ otherwise: true })).has(caller);
+  }
+
+  #warnOfGuess(key: string): void {
+    if (this.#hasWarned) return;
+    this.#hasWarned = true;
+    this.warn(
+      `A nested call for the lock "${key}" joined the critical section that made it, although nestlock cannot tell whether the call ` +
+        "is awaited. If it is not, both run concurrently and can lose updates. Set reentry: 'explicit', and pass { reentrant: true } " +
+        'to nested calls that you await.',
+    );
+  }
+
+  #joinDelay(site: string): number {
+    const { count, at } = this.#sites.get(site) ?? { count: 0, at: 0 };
+    return count >= LEARN_AFTER && this.engine.clock.now() - at < LEARNED_FOR ? 0 : JOIN_AFTER;
+  }
+
+  /** Counts only calls that began after the last counted one, since one cause can slow many critical sections at once. */
+  #learn(site: string, since: number): void {
+    const { count, at } = this.#sites.get(site) ?? { count: 0, at: -Infinity };
+    if (since >= at) this.#sites.set(site, { count: count + 1, at: this.engine.clock.now() });
+  }
+}
+
+/** Returns a string that identifies a call site, from the functions that await the call and those that made it. */
+function siteOf(awaiting: readonly Frame[], stack: readonly Frame[]): string {
+  const root = stack.findIndex(({ name }) => STACK_ROOTS.includes(name));
+  const positions = [...awaiting, ...(root < 0 ? stack : stack.slice(0, root))].map(({ position }) => position);
+  return positions.filter((position) => !position.startsWith('node:')).join(' ');
+}

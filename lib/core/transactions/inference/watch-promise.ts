@@ -1,0 +1,33 @@
+import { nameInTraces } from '../../sections/awaiting';
+
+/** `await` calls "then" only on a promise whose constructor is not `Promise`. Derived promises are native. */
+class Watched extends Promise<unknown> {
+  static override get [Symbol.species](): PromiseConstructor {
+    return Promise;
+  }
+}
+nameInTraces(Watched, 'Promise');
+
+/**
+ * Returns a function that reports whether any code waits for the value of the promise. `catch()` and `finally()` only pass the value on,
+ * so the promises that they return are watched instead.
+ */
+export function watchPromise(promise: Promise<unknown>): () => boolean {
+  let isTaken = false;
+  const watch = (watched: Promise<unknown>): Promise<unknown> => {
+    const derive = (...handlers: Parameters<Promise<unknown>['then']>): Promise<unknown> =>
+      Promise.prototype.then.apply<Promise<unknown>, typeof handlers, Promise<unknown>>(watched, handlers);
+    const then: typeof derive = (...handlers) => {
+      if (typeof handlers[0] !== 'function') return watch(derive(...handlers));
+      isTaken = true;
+      return derive(...handlers);
+    };
+    return Object.defineProperties(watched, {
+      then: { value: then },
+      finally: { value: (callback?: () => void) => watch(derive().finally(callback)) },
+      constructor: { value: Watched },
+    });
+  };
+  void watch(promise);
+  return () => isTaken;
+}

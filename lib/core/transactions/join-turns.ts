@@ -1,0 +1,33 @@
+import type { Hold } from '../holding/hold';
+import type { ResolvedOptions } from '../input/options';
+import type { LockEngine } from '../lock-engine';
+import type { Section, Sections } from '../sections/sections';
+import { Turns } from '../waiting/turns';
+import { idOf } from './transaction-id';
+
+/** `reentry: 'explicit'`: runs the calls that join one critical section one at a time, with leases as with transactions. */
+export class JoinTurns {
+  readonly #turns = new Turns();
+
+  constructor(
+    private readonly engine: LockEngine,
+    private readonly sections: Sections,
+  ) {}
+
+  /** Waits for earlier calls that joined the same critical sections. Resolves with a function that ends the turn. @throws as `LockService.run` */
+  async take(joined: readonly Hold[], options: ResolvedOptions, since: number): Promise<() => void> {
+    const keys = joined.map(({ key }) => key);
+    const queues = keys.map((key) => queueInside(this.sections.around(key)!.section, key));
+    const take = (signal: AbortSignal): Promise<() => void> => this.#turns.take(queues, signal);
+    const end = await this.engine.waitOutside(keys, options, since, take, { isInside: true });
+    const lost = joined.find((hold) => !hold.held);
+    if (!lost) return end;
+    end();
+    throw lost.lostError();
+  }
+}
+
+/** Names the queue of the calls that join a critical section. They cannot use the queue of the key, where they would wait for it. */
+export function queueInside(section: Section, key: string): string {
+  return `${key}\n${String(idOf(section))}`;
+}

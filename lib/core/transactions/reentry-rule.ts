@@ -1,0 +1,52 @@
+import { LockTransactionError } from '../errors';
+import type { ResolvedOptions } from '../input/options';
+import type { Frame } from '../sections/awaiting';
+import type { Around } from '../sections/sections';
+
+/** A call for a key that an enclosing critical section holds. */
+export interface NestedCall {
+  /** `'handle'` for `acquireWithin`, which runs no function. */
+  readonly kind: 'again' | 'handle';
+  readonly options: ResolvedOptions;
+  /** When the call was made, on the clock. */
+  readonly since: number;
+  /** The result of `ReentryRule.callSite`. */
+  readonly stack: readonly Frame[];
+  /** Whether any code waits for the result of the call: see `ReentryRule.watch`. */
+  isTaken(): boolean;
+  /** Whether the call has settled. */
+  isOver(): boolean;
+}
+
+/** An enclosing critical section that holds a key of the call. */
+export interface Holder extends Around {
+  /** Whether the critical section runs in the transaction of the call. */
+  readonly isHere: boolean;
+  /** Whether the critical section awaits the call, and so cannot end before it. Otherwise, its function has settled. */
+  readonly awaits: boolean;
+}
+
+/** Decides how a nested call without `reentrant: true` is ordered. There is one implementation for each value of the option `reentry`. */
+export interface ReentryRule {
+  /** Returns a function that reports whether any code waits for the promise of a call. */
+  watch(promise: Promise<unknown>): () => boolean;
+  /** Captures the functions that are making the current call, if the rule needs them. */
+  callSite(): readonly Frame[];
+  /**
+   * Resolves with `true` if the call counts as awaited by the critical section. Otherwise, resolves with `false` once the function of the
+   * critical section has settled.
+   *
+   * @param isHere - whether both run in the same transaction
+   * @throws LockTimeoutError, LockReentryError, LockTransactionError, or the reason of the call's signal
+   */
+  awaits(holder: Around, call: NestedCall, isHere: boolean): Promise<boolean>;
+  /** Whether a call that has waited for the holders stays in their transaction, because the commit waits for `caller`. */
+  staysInTransaction(caller: Around, holders: readonly Holder[]): boolean | Promise<boolean>;
+}
+
+/** Creates the error for a call that is not run because the critical section that made it has failed. */
+export function callerFailed(keys: readonly string[]): LockTransactionError {
+  const message =
+    'This call was not run, because the critical section that made it has already failed and its transaction was rolled back.';
+  return new LockTransactionError(message, { key: keys.join(', '), outcome: 'rolledBack' });
+}
