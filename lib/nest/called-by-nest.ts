@@ -3,6 +3,9 @@ import 'reflect-metadata';
 /** Metadata of the methods of `@Cron`, `@Interval` and `@Timeout`. */
 const SCHEDULED = 'SCHEDULER_TYPE';
 
+/** Its values for `@Cron` and `@Interval`. */
+const REPEATED: readonly unknown[] = [1, 3];
+
 /** Metadata of methods that Nest calls without awaiting them. The packages that define it are not imported. */
 const METHOD_METADATA = [
   'EVENT_LISTENER_METADATA', // @OnEvent
@@ -32,6 +35,11 @@ export function isCalledByNest(instance: object, property: PropertyKey): boolean
     ofClass.set(property, answer);
   }
   return answer;
+}
+
+/** Whether the function is a job of `@Cron` or `@Interval`. */
+export function isRepeated(method: object): boolean {
+  return REPEATED.includes(Reflect.getMetadata(SCHEDULED, method));
 }
 
 /** Whether the method is a scheduled job, whose result nobody reads. */

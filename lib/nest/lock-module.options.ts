@@ -18,6 +18,12 @@ export interface LockModuleOptions extends Omit<LockServiceOptions, 'busyStatus'
    * modules first. Filters of `@UseFilters` and `app.useGlobalFilters()` always come first.
    */
   exceptionFilter?: boolean | { busyStatus?: number };
+  /**
+   * Whether `LockInterceptor` is registered as the first global interceptor. Default: `true`. Set `false` on every `LockModule` if your
+   * `@Sse` routes or custom transports behave differently with any global interceptor. The lock of a handler then does not cover global
+   * interceptors, and `{req.…}` keys work only in locked handlers and in handlers with `@UseInterceptors(LockInterceptor)`.
+   */
+  globalInterceptor?: boolean;
 }
 
 /** The interface of classes for `useClass` and `useExisting` of `LockModule.forRootAsync()`. */
@@ -37,7 +43,12 @@ export interface LockModuleExtras {
 }
 
 const { busyStatus, ...SERVICE } = SERVICE_OPTIONS;
-const MODULE_OPTIONS: Record<keyof LockModuleOptions, unknown> = { ...SERVICE, backend: 1, exceptionFilter: 1 };
+const MODULE_OPTIONS: Record<keyof LockModuleOptions, unknown> = {
+  ...SERVICE,
+  backend: 1,
+  exceptionFilter: 1,
+  globalInterceptor: 1,
+};
 const EXTRAS: Record<keyof LockModuleExtras, unknown> = { instance: 1, isGlobal: 1 };
 /** @internal */
 export const FOR_ROOT = { ...MODULE_OPTIONS, ...EXTRAS };
@@ -53,7 +64,8 @@ export function serviceOptions(given: LockModuleOptions): LockServiceOptions {
         'To lock within this process only, omit the option.',
     );
   }
-  const { backend: _, exceptionFilter = true, ...service } = options;
+  const { backend: _, exceptionFilter = true, globalInterceptor = true, ...service } = options;
+  flag('globalInterceptor', globalInterceptor);
   let filter = {};
   if (typeof exceptionFilter !== 'boolean') {
     if (typeof exceptionFilter !== 'object' || exceptionFilter === null)

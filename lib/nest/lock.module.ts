@@ -1,6 +1,6 @@
 import type { BeforeApplicationShutdown, DynamicModule, OnApplicationShutdown, OnModuleInit } from '@nestjs/common';
 import { Inject, Module, Optional } from '@nestjs/common';
-import type { ModulesContainer } from '@nestjs/core';
+import type { ApplicationConfig, ModulesContainer } from '@nestjs/core';
 import { warnOfSurplus } from '../core/input/checks';
 import { LockConfigError } from '../core/errors';
 import type { OrUndefined } from '../core/input/options';
@@ -9,11 +9,11 @@ import type { LockModuleExtras, LockModuleOptions } from './lock-module.options'
 import { checkAsyncOptions, checkModuleOptions } from './lock-module.options';
 import type { LockModuleAsyncOptions } from './lock.module-definition';
 import { getServiceRefToken } from './lock.tokens';
-import { MODULES } from './nest-copies';
+import { APP_CONFIG, MODULES } from './nest-copies';
 import { ConfigurableModuleClass, SETUP_REF, SETUP_SERVICE } from './lock.module-definition';
+import { checkMethods, warnOfForgetfulBackend } from './check-methods';
 import { lead } from './leader.decorator';
 import { attachProvided, warnOfUnlockedOverrides } from './provided-instances';
-import { warnOfForgetfulBackend } from './setup-check';
 import { warnOfSameKeys } from './same-keys';
 
 /**
@@ -59,6 +59,7 @@ export class LockModule
     @Optional() @Inject(MODULES) private readonly modules: ModulesContainer,
     @Optional() @Inject(SETUP_REF) ref?: LockServiceRef,
     @Optional() @Inject(SETUP_SERVICE) private readonly locks?: Locks,
+    @Optional() @Inject(APP_CONFIG) private readonly config?: ApplicationConfig,
   ) {
     super();
     if (!ref) {
@@ -80,6 +81,7 @@ export class LockModule
     warnOfUnlockedOverrides(this.modules, this.ref);
     warnOfSameKeys(this.modules, this.ref);
     warnOfForgetfulBackend(this.modules, this.ref);
+    checkMethods(this.modules, this.config!, this.ref);
   }
 
   /** Starts `shutdownTimeout`. Does not wait for open requests, since Nest does so next, when it closes its servers. */

@@ -1,13 +1,9 @@
-import 'reflect-metadata';
 import type { ModulesContainer } from '@nestjs/core';
 import { ledMethods } from './leader.decorator';
 import type { LockServiceRef } from './lock-service-ref';
-import type { LockedMethod } from './locked-method';
+import { lockedMethodsOf } from './method-locks';
 import { loggerOf } from './nest-copies';
-import { classesWith, nameOf, parent } from './provided-instances';
-
-/** Metadata key of methods with `once` whose key is a template. The value is their `LockedMethod`. */
-export const DONE_ONCE = Symbol.for('nestlock: done once');
+import { classesWith, nameOf } from './provided-instances';
 
 interface Sharing {
   readonly template: string;
@@ -22,8 +18,9 @@ export function warnOfSameKeys(modules: ModulesContainer, ref: LockServiceRef): 
   const leaders = new Map<string, string>();
   for (const prototype of classesWith(modules, ref)) {
     const name = (property: PropertyKey): string => `${nameOf(prototype)}.${String(property)}`;
-    for (const [property, { template, instance, options }] of onceMethods(prototype)) {
-      if (instance !== ref.instance) continue;
+    const locks = lockedMethodsOf(prototype).flatMap((method) => method.locks);
+    for (const { property, template, instance, options, once, hasFilledKeys } of locks) {
+      if (instance !== ref.instance || once === undefined || !hasFilledKeys) continue;
       const shape = shapeOf(template);
       const same = methods.get(shape) ?? { template, names: [], waiting: [] };
       same.names.push(name(property));
@@ -45,19 +42,6 @@ export function warnOfSameKeys(modules: ModulesContainer, ref: LockServiceRef): 
       logger.warn(
         `${leader} has the lock "${template}" as long as it leads, and ${waiting.join(' and ')} cannot run. Use different keys.`,
       );
-  }
-}
-
-/** An override without a lock does not count: there is another warning for it. */
-function* onceMethods(prototype: object): Generator<[PropertyKey, LockedMethod]> {
-  const seen = new Set<PropertyKey>();
-  for (let level: object | null = prototype; level; level = parent(level)) {
-    for (const property of Reflect.ownKeys(level)) {
-      if (seen.has(property)) continue;
-      seen.add(property);
-      const once = Reflect.getOwnMetadata(DONE_ONCE, level, property) as LockedMethod | undefined;
-      if (once) yield [property, once];
-    }
   }
 }
 

@@ -131,6 +131,24 @@ describe('cron.md', () => {
   });
 });
 
+it('handlers.md: two instances lose no update behind the transaction interceptor', async () => {
+  const source = await new DataSource({ type: 'postgres', url: postgres.url }).initialize();
+  toClose.push(() => source.destroy());
+  await source.query('CREATE TABLE stock AS SELECT 20 AS items');
+  const reserve = `async reserve(@Param('id') id: string, @Req() { tx }: any) {
+    const [{ items }] = await tx.query('SELECT items FROM stock');
+    await tx.query('UPDATE stock SET items = $1', [items - 1]);
+  }`;
+  const replace = { "async reserve(@Param('id') id: string) {}": reserve, 'Post, Use': 'Post, Req, Use' };
+  const { StockController } = await load(example('handlers', 'StockController'), replace);
+  const providers = [{ provide: DataSource, useValue: source }];
+  const start = () => serve({ imports: [locked({ waitTimeout: '1m' })], controllers: [StockController], providers });
+  const instances = [await start(), await start()];
+  const buy = (_: unknown, i: number) => fetch(`${instances[i % 2]!.url}/stock/7/reservations`, { method: 'POST' });
+  await Promise.all(Array.from({ length: 20 }, buy));
+  expect(await source.query('SELECT items FROM stock')).toEqual([{ items: 0 }]);
+});
+
 describe('decorator.md', () => {
   it('each method locks what it names', async () => {
     const { OrderService } = await load(example('decorator', 'OrderService'));
@@ -449,6 +467,17 @@ describe('testing.md', () => {
 });
 
 expectAllToHaveRun(
-  ...['cron', 'decorator', 'errors', 'graceful-shutdown', 'keys', 'leadership', 'lock-table', 'one-machine', 'service'],
+  ...[
+    'cron',
+    'decorator',
+    'errors',
+    'graceful-shutdown',
+    'handlers',
+    'keys',
+    'leadership',
+    'lock-table',
+    'one-machine',
+    'service',
+  ],
   ...['set-up', 'testing', 'transactions'],
 );

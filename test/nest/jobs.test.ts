@@ -1,8 +1,8 @@
 import { Injectable } from '@nestjs/common';
 import { EventEmitter2, EventEmitterModule, OnEvent } from '@nestjs/event-emitter';
 import { Cron, Interval, ScheduleModule, SchedulerRegistry, Timeout } from '@nestjs/schedule';
-import { DistributedLock, LockService } from 'nestlock';
-import { arrange, boot, type Position, POSITIONS, until, withBackend } from './support';
+import { DistributedLock, type DistributedLockOptions, LockService } from 'nestlock';
+import { arrange, boot, log, type Position, POSITIONS, until, withBackend } from './support';
 
 /** A provider whose jobs have their lock in this place. */
 function jobsAt(position: Position) {
@@ -83,5 +83,35 @@ describe.each(POSITIONS)('with the lock decorator %s', (position) => {
     expect(answer).toBeUndefined();
     expect(runs.filter((run) => !run.startsWith('timeout'))).toEqual([]);
     expect(backend.asked(jobKeys[0]!).every((claim) => !claim.wait)).toBe(true);
+  });
+});
+
+describe('a scheduled method', () => {
+  async function warningsFor(schedule: MethodDecorator, options: DistributedLockOptions, position: Position = 'below') {
+    const [upper, lower] = arrange(position, DistributedLock('report', options), schedule);
+    class Job {
+      @upper
+      @lower
+      async send() {}
+    }
+    await boot({ imports: [withBackend().locks, withBackend({ instance: 'other' }).locks], providers: [Job] });
+    return log.warnings.splice(0);
+  }
+
+  it.each(POSITIONS)('with a bare lock %s causes one warning at boot, with the line to write', async (position) => {
+    const warning = /^Job\.send is scheduled.* @DistributedLock\('report', \{ onBusy: 'skip', minHold: '5s' \}\)/;
+    expect(await warningsFor(Cron('0 3 * * *'), {}, position)).toEqual([expect.stringMatching(warning)]);
+    expect(await warningsFor(Interval(60_000), { ttl: '1m' }, position)).toEqual([expect.stringMatching(warning)]);
+  });
+
+  it.each([{ once: '1h' }, { onBusy: 'skip' }, { onBusy: 'throw' }, { waitTimeout: 0 }] as const)(
+    'with %p causes no warning',
+    async (options) => {
+      expect(await warningsFor(Cron('0 3 * * *'), options)).toEqual([]);
+    },
+  );
+
+  it('with @Timeout, which has no ticks, causes no warning', async () => {
+    expect(await warningsFor(Timeout(60_000), {})).toEqual([]);
   });
 });

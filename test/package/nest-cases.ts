@@ -2,6 +2,7 @@ import ts from 'typescript';
 import { readPage } from '../docs/pages';
 import { compiled, fixture } from './compiled';
 import { describeEntries, describeTypes } from './entries';
+import { describeHandlers } from './handler-cases';
 import { NODES, thisNode } from './nodes';
 import { makeProject, type Project } from './project';
 import { describeRunner, RUNNERS, type Runner } from './runners';
@@ -18,7 +19,13 @@ export function describeOnNest(nest: '10' | '11', resolution: string, runner: Ru
 
   beforeAll(async () => {
     const drivers = [runner === 'ts-jest' ? 'ioredis@5' : 'ioredis', 'pg', 'mysql2']; // ioredis-mock needs 5
-    const packages = ['@nestjs/platform-express', '@nestjs/terminus@11', ...drivers, ...RUNNERS[runner]];
+    const packages = [
+      '@nestjs/platform-express',
+      '@nestjs/platform-fastify',
+      '@nestjs/terminus@11',
+      ...drivers,
+      ...RUNNERS[runner],
+    ];
     project = await makeProject({ nest, packages });
   });
 
@@ -28,6 +35,7 @@ export function describeOnNest(nest: '10' | '11', resolution: string, runner: Ru
     describeTypes(() => project, { shop }, [resolution]);
     describeEntries(() => project, thisNode);
     describeRunner(() => project, runner);
+    describeHandlers(() => project);
     it('has the health check of docs/guide/health.md, with Terminus 11', async () => {
       const controller = readPage('docs/guide/health.md').blocks.find(
         ({ notes }) => notes.get('run') === 'health check',

@@ -9,6 +9,7 @@ import { describeDrivers, DRIVERS } from './drivers';
 import { describeEachEntry, describeEntries, describeTypes, entries } from './entries';
 import { NODES } from './nodes';
 import { npm } from './npm';
+import { describeHandlers } from './handler-cases';
 import { pack } from './pack';
 import { makeProject, run, type Project } from './project';
 import { describeShop, shop } from './shop-cases';
@@ -17,7 +18,11 @@ import * as users from './users';
 let project: Project;
 
 beforeAll(async () => {
-  project = await makeProject({ nest: '12', packages: ['@nestjs/platform-express', 'tsx'], byNpm: true });
+  project = await makeProject({
+    nest: '12',
+    packages: ['@nestjs/platform-express', '@nestjs/platform-fastify', 'tsx'],
+    byNpm: true,
+  });
 });
 
 afterAll(() => project?.remove());
@@ -100,6 +105,8 @@ describe('the packed package', () => {
 
 describe('on Nest 12', () => {
   describeTypes(() => project, { shop, zookeeper: users.zookeeper, sql: users.sql }, ['node10', 'nodenext', 'bundler']);
+  describeHandlers(() => project);
+
   describe.each(NODES)('on %s', (_, node) => {
     describeShop(() => project, node);
     describeEntries(() => project, node);

@@ -1,0 +1,113 @@
+import type { LockMode, Outcome } from '../backend';
+import type { Hold } from '../holding/hold';
+import type { ResolvedOptions } from '../input/options';
+
+/** One key that the handler has requested. */
+interface Slot {
+  /** Identifies the `LockService`. */
+  readonly owner: object;
+  readonly key: string;
+  readonly mode: LockMode;
+  /** Absent until the first critical section has ended. */
+  hold?: Hold;
+  outcome?: Outcome;
+  /** Whether a call is acquiring the lock, or running under it. */
+  isInUse: boolean;
+}
+
+/** The use of retained locks by one call. */
+export interface Loan {
+  /** The locks that the call borrows. It acquires its other keys itself. */
+  readonly holds: readonly Hold[];
+  /** Ends the loan. Takes all locks of the call, and returns those that the caller must release because they are not retained. */
+  end(holds: readonly Hold[], outcome: Outcome): readonly Hold[];
+}
+
+/**
+ * Retains the leases of one request's handler outside its critical section, until the interceptors have finished. Calls that the
+ * interceptors and pipes make for the same keys, including retries of the handler, borrow the leases one at a time.
+ */
+export class RetainedLocks {
+  readonly #slots = new Set<Slot>();
+  readonly #onReturn: (() => void)[] = [];
+  hasEnded = false;
+  /** Whether the handler has requested a lease that is meant to be retained. */
+  isRequested = false;
+
+  /** @param onEarlyRelease - called when a lease is given up before `release`, for a call that cannot borrow it */
+  constructor(private readonly onEarlyRelease: () => void) {}
+
+  /** Whether a call must wait for another call of this request. Readers do not wait for each other. */
+  isInUse(owner: object, keys: readonly string[], { permits }: ResolvedOptions): boolean {
+    return this.#slotsOf(owner, keys).some(
+      ({ isInUse, mode }) => isInUse && (mode !== 'shared' || permits !== Infinity),
+    );
+  }
+
+  /** Resolves when the next loan ends. */
+  nextReturn(): Promise<void> {
+    return new Promise((resolve) => this.#onReturn.push(resolve));
+  }
+
+  /** Lends the retained locks with these keys. With `retains`, also retains the other keys when the loan ends. */
+  lend(owner: object, keys: readonly string[], { mode, minHold }: ResolvedOptions, retains: boolean): Loan {
+    this.isRequested ||= retains;
+    const lent: Slot[] = [];
+    for (const slot of this.#slotsOf(owner, keys)) {
+      if (slot.isInUse || lent.some(({ key }) => key === slot.key)) continue;
+      if (slot.hold!.hasEnded)
+        this.#slots.delete(slot); // the application has called release()
+      else if ((slot.mode === 'exclusive' || mode === 'shared') && (retains || minHold === 0)) lent.push(slot);
+      else void this.giveUp(owner, [slot.key]);
+    }
+    const holds = lent.map(({ hold }) => hold!);
+    for (const key of retains && !this.hasEnded ? keys : [])
+      if (!holds.some((hold) => hold.key === key)) lent.push({ owner, key, mode, isInUse: true });
+    for (const slot of lent) this.#slots.add(Object.assign(slot, { isInUse: true }));
+    return { holds, end: (all, outcome) => this.#takeBack(lent, all, outcome) };
+  }
+
+  /** Stops retaining these keys, so that a call can acquire them from the store. A lock in use is released after its critical section. */
+  giveUp(owner: object, keys: readonly string[]): Promise<unknown> | undefined {
+    const slots = this.#slotsOf(owner, keys);
+    if (slots.length === 0) return undefined;
+    this.onEarlyRelease();
+    return this.#release(slots);
+  }
+
+  /**
+   * Releases all locks. Does not wait for a critical section that is still running: its locks are released when it ends.
+   *
+   * @throws LockLostError with this result
+   */
+  async release(result?: unknown): Promise<void> {
+    this.hasEnded = true;
+    const lost = (await this.#release([...this.#slots])).find((hold) => hold.isLost);
+    if (lost) throw lost.lostError(result);
+  }
+
+  async #release(slots: readonly Slot[]): Promise<readonly Hold[]> {
+    for (const slot of slots) this.#slots.delete(slot);
+    const idle = slots.filter(({ isInUse }) => !isInUse).reverse();
+    await Promise.all(idle.map(({ hold, outcome }) => hold!.end(outcome!)));
+    return idle.map(({ hold }) => hold!);
+  }
+
+  /** A lost lock is not retained: the call reports the loss, and a retry acquires the lock again. */
+  #takeBack(lent: readonly Slot[], holds: readonly Hold[], outcome: Outcome): readonly Hold[] {
+    const retained: Hold[] = [];
+    for (const slot of lent) {
+      const hold = holds.find(({ key }) => key === slot.key);
+      if (hold?.held && this.#slots.has(slot)) {
+        Object.assign(slot, { hold, outcome, isInUse: false });
+        retained.push(hold);
+      } else this.#slots.delete(slot);
+    }
+    for (const wake of this.#onReturn.splice(0)) wake();
+    return holds.filter((hold) => !retained.includes(hold));
+  }
+
+  #slotsOf(owner: object, keys: readonly string[]): readonly Slot[] {
+    return [...this.#slots].filter((slot) => slot.owner === owner && keys.includes(slot.key));
+  }
+}

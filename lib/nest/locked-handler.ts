@@ -1,0 +1,136 @@
+import { Readable } from 'node:stream';
+import type { CallHandler, ExecutionContext } from '@nestjs/common';
+import { concatMap, from, isObservable, Observable, of } from 'rxjs';
+import { setImmediate } from '../core/runtime/clock';
+import { RetainedLocks } from '../core/sections/retained-locks';
+import { runWithRetained } from '../core/sections/sections';
+import { type LockedMethod, lockRequest } from './locked-method';
+import { loggerOf } from './nest-copies';
+import { isSse, RequestContext } from './request-context';
+
+/** Returns the locks that outlast the handler. An event stream commits nothing afterwards, and interceptors may keep it open for ever. */
+export function outlastingLocks(handler: object, locks: readonly LockedMethod[]): readonly LockedMethod[] {
+  return locks.filter(({ scope }) => (scope ? scope !== 'method' : !isSse(handler)));
+}
+
+/** The outermost context of each running handler. An interceptor that calls `next.handle()` from a queue loses the async context. */
+const running = new WeakMap<ExecutionContext, RequestContext>();
+
+/** Intercepts a locked handler. The outermost `LockInterceptor` holds the locks, and the inner ones forward the result. */
+export function interceptLocked(
+  interceptor: object,
+  execution: ExecutionContext,
+  locks: readonly LockedMethod[],
+  next: CallHandler,
+): Observable<unknown> {
+  const current = RequestContext.current();
+  if (current?.execution === execution && current.handler) return forwardResult(current, next);
+  const outermost = running.get(execution);
+  if (outermost?.handler!.retained.hasEnded === false) return forwardResult(outermost, next);
+  return holdLocks(interceptor, execution, locks, next);
+}
+
+/** Runs the handler, and releases its locks when all other interceptors have finished. */
+function holdLocks(
+  interceptor: object,
+  execution: ExecutionContext,
+  locks: readonly LockedMethod[],
+  next: CallHandler,
+): Observable<unknown> {
+  return new Observable((subscriber) => {
+    const outlasting = outlastingLocks(execution.getHandler(), locks);
+    const retained = new RetainedLocks(() => warnOnce(outlasting[0]!, RELEASED_FOR_CALL));
+    const context = new RequestContext(execution, { locks, outlasting, retained, acquired: [] });
+    running.set(execution, context);
+    // A value waits for one microtask. If completion follows at once, as usual, the response is sent only after the release.
+    const pending: unknown[] = [];
+    const emit = (values: readonly unknown[]): void => values.forEach((value) => subscriber.next(value));
+    const observer = {
+      next(value: unknown): void {
+        if (pending.push(value) === 1) void Promise.resolve().then(() => emit(pending.splice(0)));
+      },
+      complete(): void {
+        context.end();
+        const values = pending.splice(0);
+        const respond = (): void => {
+          emit(values);
+          subscriber.complete();
+        };
+        retained.release(values.at(-1)).then(respond, (loss: unknown) => subscriber.error(loss));
+      },
+      error(error: unknown): void {
+        context.cancel();
+        emit(pending.splice(0));
+        const fail = (): void => subscriber.error(error); // a loss never replaces the application's error
+        retained.release().then(fail, fail);
+      },
+    };
+    const handle = (): Observable<unknown> =>
+      locks.some(({ scope }) => scope === 'request')
+        ? from(pausingCall(execution, lockRequest(locks, interceptor))).pipe(
+            concatMap((busy) => (busy ? of(busy.answer) : next.handle())),
+          )
+        : next.handle();
+    const handling = context.run(() => runWithRetained(retained, () => handle().subscribe(observer)));
+    return () => {
+      context.cancel();
+      handling.unsubscribe();
+      if (!retained.hasEnded) retained.release().catch(() => undefined); // a loss is logged where it is detected
+    };
+  });
+}
+
+/**
+ * Pauses a gRPC client stream during the wait, since Nest 11 drops its messages if the client finishes before the handler runs. Resumes it
+ * after Nest has replayed the messages that it has buffered, which takes one `setImmediate`.
+ */
+function pausingCall<T>(execution: ExecutionContext, waiting: Promise<T>): Promise<T> {
+  const [messages, , call] = execution.getArgs<unknown[]>();
+  if (!isObservable(messages) || !(call instanceof Readable)) return waiting;
+  call.pause();
+  return waiting.finally(() => setImmediate(() => setImmediate(() => call.resume())));
+}
+
+/** Passes the result of the handler to the interceptors further out. */
+function forwardResult(outer: RequestContext, next: CallHandler): Observable<unknown> {
+  const { outlasting, retained } = outer.handler!;
+  return new Observable((subscriber) => {
+    // Directly inside the global interceptors, one context for each subscription: if they unsubscribe, the handler stops waiting.
+    const context = outer.isOutermost ? outer.createInner() : undefined;
+    const observer = {
+      next(value: unknown): void {
+        if (retained.hasEnded && retained.isRequested) warnOnce(outlasting[0]!, RELEASED_AFTER_END);
+        // An Observable emits from inside its critical section, where calls cannot borrow the lock.
+        runWithRetained(retained, () => subscriber.next(value));
+      },
+      error: (error: unknown) => subscriber.error(error),
+      complete(): void {
+        context?.end();
+        subscriber.complete();
+      },
+    };
+    const handling = (context ?? outer).run(() => runWithRetained(retained, () => next.handle().subscribe(observer)));
+    return () => {
+      context?.cancel();
+      handling.unsubscribe();
+    };
+  });
+}
+
+const RELEASED_FOR_CALL =
+  'an interceptor or pipe needs the same key for acquire(), for "minHold", or in a stronger mode. Use run() there, which borrows the lock';
+
+const RELEASED_AFTER_END =
+  'the request had already ended, for example with a timeout. Put the timeout interceptor inside the interceptor that commits';
+
+const warned = new WeakMap<object, Set<string>>();
+
+function warnOnce(locked: { readonly where: string }, reason: string): void {
+  const reasons = warned.get(locked) ?? new Set();
+  if (reasons.has(reason)) return;
+  warned.set(locked, reasons.add(reason));
+  loggerOf('DistributedLock').warn(
+    `The lock of ${locked.where} was released before its interceptors had finished, so it did not protect their commit: ${reason}. ` +
+      "If no interceptor needs the lock, set scope: 'method'.",
+  );
+}

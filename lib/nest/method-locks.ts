@@ -1,0 +1,49 @@
+import 'reflect-metadata';
+import type { LockedMethod } from './locked-method';
+import { parent } from './provided-instances';
+
+/** Metadata key for the locks of a method, outermost first. Stored on the function, as Nest's metadata is, and on the property. */
+const LOCKS = Symbol.for('nestlock: locks');
+
+const NONE: readonly LockedMethod[] = [];
+
+/** A method with one or more `@DistributedLock` decorators. */
+export interface MethodLocks {
+  /** The function that Nest calls, after all decorators. */
+  readonly method: object;
+  readonly locks: readonly LockedMethod[];
+}
+
+export function locksOn(method: unknown): readonly LockedMethod[] {
+  return (
+    (typeof method === 'function' && (Reflect.getOwnMetadata(LOCKS, method) as LockedMethod[] | undefined)) || NONE
+  );
+}
+
+export function setLocksOn(method: object, locks: readonly LockedMethod[]): void {
+  Reflect.defineMetadata(LOCKS, locks, method);
+}
+
+/** Records a lock that now wraps the earlier locks of its method. */
+export function addLock(method: object, locked: LockedMethod): void {
+  const { target, property } = locked;
+  const locks = [locked, ...((Reflect.getOwnMetadata(LOCKS, target, property) as LockedMethod[] | undefined) ?? [])];
+  Reflect.defineMetadata(LOCKS, locks, target, property);
+  setLocksOn(method, locks);
+}
+
+/** Lists the own and inherited locked methods of a class. */
+export function lockedMethodsOf(prototype: object): readonly MethodLocks[] {
+  const found: MethodLocks[] = [];
+  const seen = new Set<PropertyKey>();
+  for (let level: object | null = prototype; level; level = parent(level)) {
+    for (const property of Reflect.ownKeys(level)) {
+      if (seen.has(property)) continue;
+      seen.add(property);
+      const locks = Reflect.getOwnMetadata(LOCKS, level, property) as LockedMethod[] | undefined;
+      const method: unknown = Object.getOwnPropertyDescriptor(level, property)?.value;
+      if (locks && typeof method === 'function') found.push({ method, locks });
+    }
+  }
+  return found;
+}

@@ -1,0 +1,58 @@
+import 'reflect-metadata';
+import type { ApplicationConfig, ModulesContainer } from '@nestjs/core';
+import { LockInterceptor } from './lock.interceptor';
+import type { LockModuleOptions } from './lock-module.options';
+import { addRef, type LockServiceRef } from './lock-service-ref';
+import { lockedMethodsOf, setLocksOn } from './method-locks';
+import { classesWith } from './provided-instances';
+import { SETUP_CHECK } from './setup-check';
+
+/** Nest's metadata key of `@UseInterceptors`. */
+const INTERCEPTORS = '__interceptors__';
+
+/** The global interceptor of each application, shared by its `LockModule` registrations. */
+const globals = new WeakMap<ApplicationConfig, LockInterceptor>();
+
+/** For a method whose `SetupCheck` was dropped by a decorator that wraps the method without copying its metadata. */
+const spare = new LockInterceptor();
+
+/**
+ * Makes a `LockInterceptor` the outermost interceptor of each locked handler. Runs in a provider factory: Nest adds the providers of
+ * `APP_INTERCEPTOR` only after all factories, and `app.useGlobalInterceptors()` is called later still.
+ */
+export function registerInterceptors(
+  { globalInterceptor = true }: LockModuleOptions,
+  config: ApplicationConfig,
+  modules: ModulesContainer,
+  ref: LockServiceRef,
+): true {
+  const interceptor = globals.get(config) ?? new LockInterceptor();
+  globals.set(config, interceptor);
+  addRef(interceptor, ref);
+  if (globalInterceptor && !config.getGlobalInterceptors().includes(interceptor))
+    config.addGlobalInterceptor(interceptor);
+  for (const prototype of classesWith(modules, ref)) placeInClass(prototype);
+  return true;
+}
+
+/** Gateways and hybrid microservices get no global interceptors, so the lists of the class and its methods also begin with ours. */
+function placeInClass(prototype: object): void {
+  let first: unknown;
+  for (const { method, locks } of lockedMethodsOf(prototype)) {
+    setLocksOn(method, locks);
+    const all = interceptorsOf(method);
+    const checks = [...new Set(all.filter((each) => SETUP_CHECK in Object(each)))];
+    const others = all.filter((each) => each !== spare && !checks.includes(each));
+    const own = checks.length > 0 ? checks : [spare];
+    Reflect.defineMetadata(INTERCEPTORS, others.length > 0 ? [...own, ...others, own[0]] : own, method);
+    first ??= own[0];
+  }
+  // An empty list stays empty, since any interceptor changes how Nest calls the unlocked handlers of the class.
+  const ofClass = interceptorsOf(prototype.constructor);
+  if (first && ofClass.length > 0 && ofClass[0] !== first)
+    Reflect.defineMetadata(INTERCEPTORS, [first, ...ofClass], prototype.constructor);
+}
+
+function interceptorsOf(target: object): readonly unknown[] {
+  return (Reflect.getMetadata(INTERCEPTORS, target) as unknown[] | undefined) ?? [];
+}

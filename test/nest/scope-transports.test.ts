@@ -1,0 +1,131 @@
+import { type ClientWritableStream, credentials, type GrpcObject, loadPackageDefinition } from '@grpc/grpc-js';
+import type { ServiceClientConstructor } from '@grpc/grpc-js';
+import { fromJSON } from '@grpc/proto-loader';
+import { ApolloDriver, type ApolloDriverConfig } from '@nestjs/apollo';
+import { Controller, Injectable, type NestInterceptor, Scope, UseInterceptors } from '@nestjs/common';
+import { APP_INTERCEPTOR, NestFactory } from '@nestjs/core';
+import { GraphQLModule, Query, Resolver } from '@nestjs/graphql';
+import { ClientProxyFactory, GrpcStreamMethod, MessagePattern, Transport } from '@nestjs/microservices';
+import { WsAdapter } from '@nestjs/platform-ws';
+import { SubscribeMessage, WebSocketGateway } from '@nestjs/websockets';
+import { DistributedLock, type DistributedLockOptions, LockService } from 'nestlock';
+import { once } from 'node:events';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { concatMap, count, firstValueFrom, map, Observable } from 'rxjs';
+import { WebSocket } from 'ws';
+import { freePort } from '../servers/ports';
+import { boot, closeLater, contended, log, moduleOf, serve, settle, withBackend } from './support';
+
+/** Replaces the result with whether the lock is still held, some time after the handler. */
+@Injectable()
+class Probe implements NestInterceptor {
+  constructor(private readonly locks: LockService) {}
+
+  intercept: NestInterceptor['intercept'] = (_, next) =>
+    next.handle().pipe(concatMap(async () => (await settle().then(() => this.locks.inspect('k'))).holders.length > 0));
+}
+
+describe.each(['handler', 'request'] as const)('with scope: %p, the lock covers', (scope) => {
+  it('a class interceptor of a hybrid microservice, which has no global interceptors', async () => {
+    @Controller()
+    @UseInterceptors(Probe)
+    class Handlers {
+      @MessagePattern('m')
+      @DistributedLock('k', { scope })
+      async handle() {}
+    }
+    const { app } = await serve({ imports: [withBackend().locks], controllers: [Handlers] });
+    const tcp = { transport: Transport.TCP, options: { host: '127.0.0.1', port: await freePort() } } as const;
+    await app.connectMicroservice(tcp).listen();
+    const client = ClientProxyFactory.create(tcp);
+    closeLater({ close: async () => client.close() });
+    expect(await firstValueFrom(client.send('m', {}))).toBe(true);
+    expect((await app.get(LockService).inspect('k')).holders).toEqual([]);
+  });
+
+  it('a class interceptor of a gateway', async () => {
+    @WebSocketGateway()
+    @UseInterceptors(Probe)
+    class Gateway {
+      @SubscribeMessage('m')
+      @DistributedLock('k', { scope })
+      async handle() {}
+    }
+    const { url } = await serve(
+      { imports: [withBackend().locks], providers: [Gateway] },
+      { prepare: (app) => app.useWebSocketAdapter(new WsAdapter(app)) },
+    );
+    const socket = new WebSocket(url.replace('http', 'ws'));
+    await once(socket, 'open');
+    socket.send(JSON.stringify({ event: 'm' }));
+    expect(String(await once(socket, 'message').finally(() => socket.terminate()))).toMatch(/^true/);
+  });
+
+  it('a request-scoped global interceptor of a GraphQL resolver', async () => {
+    @Resolver()
+    class Queries {
+      @Query(() => Boolean)
+      @DistributedLock('k', { scope })
+      async held() {}
+    }
+    const graphql = GraphQLModule.forRoot<ApolloDriverConfig>({ driver: ApolloDriver, autoSchemaFile: true });
+    const probe = { provide: APP_INTERCEPTOR, useClass: Probe, scope: Scope.REQUEST };
+    const { url } = await serve({ imports: [withBackend().locks, graphql], providers: [Queries, probe] });
+    const request = { method: 'POST', headers: { 'content-type': 'application/json' }, body: '{"query":"{ held }"}' };
+    expect(await (await fetch(`${url}/graphql`, request)).json()).toEqual({ data: { held: true } });
+  });
+});
+
+describe('a gRPC client stream', () => {
+  const types = {
+    Line: { fields: { n: { type: 'int32', id: 1 } } },
+    Lines: { methods: { Count: { requestType: 'Line', requestStream: true, responseType: 'Line', comment: '' } } },
+  };
+  const packageDefinition = fromJSON({ nested: { shop: { nested: types } } }, { defaults: true });
+
+  function controllerWith(options: DistributedLockOptions) {
+    @Controller()
+    class Lines {
+      @GrpcStreamMethod('Lines')
+      @DistributedLock('k', options)
+      count(lines: Observable<unknown>): Observable<unknown> {
+        return lines.pipe(
+          count(),
+          map((n) => ({ n })),
+        );
+      }
+    }
+    return Lines;
+  }
+
+  it("loses no message with scope: 'request', even while the lock is busy", async () => {
+    const { backend, locks } = withBackend();
+    const url = `127.0.0.1:${await freePort()}`;
+    const app = await NestFactory.createMicroservice(
+      moduleOf({ imports: [locks], controllers: [controllerWith({ scope: 'request' })] }),
+      { transport: Transport.GRPC, options: { url, package: 'shop', packageDefinition }, logger: log },
+    );
+    await closeLater(app).listen();
+    const Client = (loadPackageDefinition(packageDefinition)['shop'] as GrpcObject)[
+      'Lines'
+    ] as ServiceClientConstructor;
+    const client = new Client(url, credentials.createInsecure(), { 'grpc.enable_http_proxy': 0 });
+    const release = await backend.holdElsewhere('k');
+    const waiting = contended('nestlock:k');
+    const answer = new Promise((resolve) => {
+      const call = client['count']!((error: unknown, line: unknown) =>
+        resolve(error ?? line),
+      ) as ClientWritableStream<object>;
+      for (let n = 0; n < 5; n++) call.write({ n });
+      call.end();
+    });
+    await waiting.then(() => sleep(100)).then(release); // the client usually finishes meanwhile
+    expect(await answer.finally(() => client.close())).toEqual({ n: 5 });
+    expect(log.warnings).toEqual([]);
+  });
+
+  it('causes a warning at boot with any other scope', async () => {
+    await boot({ imports: [withBackend().locks], controllers: [controllerWith({})] });
+    expect(log.warnings).toEqual([expect.stringMatching(/^Lines.count loses the messages .* scope: 'request'/)]);
+  });
+});
