@@ -37,7 +37,8 @@ export class AppModule {
       locking,
       pod,
     } = settings;
-    const waiting = { waitTimeout: '30s', shutdownTimeout: '30s', prefix }; // serve waiting buyers, even during a shutdown
+    // The long timeouts serve waiting buyers, even during a shutdown.
+    const common = { waitTimeout: '30s', shutdownTimeout: '30s', reentry: 'explicit', prefix } as const;
     const backend = (strategy?: SqlStrategy) => createBackend(lockBackend, { url, ttl, strategy });
     const hasLedger = keepsLedger(lockStrategy);
     const database = isDatabase(lockBackend) ? loadDatabase() : undefined;
@@ -47,12 +48,13 @@ export class AppModule {
         ...(database && isDatabase(lockBackend)
           ? [
               database.DatabaseModule.forRoot(lockBackend, url),
-              LockModule.forRoot({ instance: 'accounts', backend: backend('transaction'), ...waiting }),
+              LockModule.forRoot({ instance: 'accounts', backend: backend('transaction'), ...common }),
               database.AccountsModule,
+              database.VouchersModule,
             ]
           : []),
-        LockModule.forRoot({ backend: backend(), ttl, ...waiting }),
-        ...(hasLedger ? [LockModule.forRoot({ instance: 'ledger', backend: backend(lockStrategy), ...waiting })] : []),
+        LockModule.forRoot({ backend: backend(), ttl, ...common }),
+        ...(hasLedger ? [LockModule.forRoot({ instance: 'ledger', backend: backend(lockStrategy), ...common })] : []),
         ScheduleModule.forRoot(),
         InventoryModule.forRoot(inventoryUrl, pod),
         StockModule.forRoot(database && hasLedger ? database.LedgerStock : InventoryStock),

@@ -2,8 +2,9 @@ import { DataSource } from 'typeorm';
 import { Account } from '../accounts/account.entity';
 import { Sale } from '../events/sale.entity';
 import { TicketEvent } from '../events/ticket-event.entity';
+import { Voucher } from '../vouchers/voucher.entity';
 import { type DatabaseName, DATABASE_URLS } from './urls';
 
 export function openDatabase(type: DatabaseName, url = DATABASE_URLS[type]): Promise<DataSource> {
-  return new DataSource({ type, url, entities: [Account, Sale, TicketEvent] }).initialize();
+  return new DataSource({ type, url, entities: [Account, Sale, TicketEvent, Voucher] }).initialize();
 }

@@ -130,6 +130,17 @@ describe.each(['postgres', 'mysql'] as const)('the ticket shop with its data in 
     await Promise.all([report, closing]);
   });
 
+  it('redeems a voucher ten times behind a transaction interceptor, over two apps', async () => {
+    await open(undefined, { apps: 2 });
+    const answers = await Promise.all(
+      Array.from({ length: 30 }, (_, i) => post('/vouchers/spring/redemptions', {}, i % 2)),
+    );
+    const counts = answers.flatMap(({ status, body }) => (status === 201 ? (body.redemptions as number) : []));
+    expect(counts.sort((a, b) => a - b)).toEqual([1, 2, 3, 4, 5, 6, 7, 8, 9, 10]);
+    expect(answers.filter(({ status }) => status === 409)).toHaveLength(20);
+    expect((await post('/vouchers/SPRING/redemptions', {})).status).toBe(400);
+  });
+
   describe('accounts', () => {
     const deposit = (amount: unknown, app = 0) => post('/accounts/ada/deposits', { amount }, app);
     const withdraw = (amount: unknown, app = 0) => post('/accounts/ada/withdrawals', { amount }, app);

@@ -1,0 +1,6 @@
+import { Module } from '@nestjs/common';
+import { VouchersController } from './vouchers.controller';
+
+/** Needs the database. */
+@Module({ controllers: [VouchersController] })
+export class VouchersModule {}
