@@ -75,6 +75,7 @@ function holdLocks(
     return () => {
       context.cancel();
       handling.unsubscribe();
+      if (running.get(execution) === context) running.delete(execution); // saves the garbage collector work
       if (!retained.hasEnded) retained.release().catch(() => undefined); // a loss is logged where it is detected
     };
   });
