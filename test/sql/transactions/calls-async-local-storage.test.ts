@@ -3,4 +3,4 @@ import { describeCalls } from './table';
 
 load('typeorm-transactional').initializeTransactionalContext({ storageDriver: 'ASYNC_LOCAL_STORAGE' });
 
-describeCalls(['typeorm-transactional']);
+describeCalls(['typeorm-transactional'], ['infer', 'explicit']);

@@ -4,4 +4,5 @@ import { describeCalls } from './table';
 
 load('typeorm-transactional').initializeTransactionalContext(); // as its README does, so with cls-hooked
 
-describeCalls((Object.keys(LIBRARIES) as (keyof typeof LIBRARIES)[]).slice(1)); // calls.test.ts has the first
+// calls.test.ts has the first ORM. Only the inference depends on what an ORM shows in stack traces.
+describeCalls((Object.keys(LIBRARIES) as (keyof typeof LIBRARIES)[]).slice(1), ['infer']);
