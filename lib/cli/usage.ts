@@ -1,32 +1,36 @@
 export const USAGE = `Usage:
-  nestlock run <key> [options] -- <command>   runs the command under the lock
-  nestlock run <key> [options] -c '<script>'  the same with a line for the shell, such as 'a && b'
-  nestlock list [beginning]                   shows the locks that are held or waited for
-  nestlock free <key>                         ends a lock, whoever holds it
-  nestlock forget <key>                       lets what was done with --once be done again
+  nestlock run <key> [options] -- <command>   Run a command while holding the lock.
+  nestlock run <key> [options] -c '<script>'  Run a shell command line, such as 'a && b', while holding the lock.
+  nestlock list [start-of-key]                List the locks that have a holder or waiters.
+  nestlock free <key>                         Force-release a lock, regardless of who holds it.
+  nestlock forget <key>                       Delete the --once record of a key, so that the work can run again.
 
-Options of run:
-  --wait <time>     how long to wait for the lock, and for the store, such as 10m. Default: without a limit, but not for the store
-  --skip            does not wait: if the lock is held, the command is not run, and the exit code is 0
-  --once <time>     does not run what has succeeded and was started less than this time ago, such as 1h
-  --ttl <time>      how long the lock stays held if this machine dies. Default: 30s
-  --shared          others with --shared may run at the same time
-  --permits <n>     up to n may run at the same time
-  --quiet           only says what goes wrong
+Options for run:
+  --wait <time>     Maximum wait for the lock or an unavailable store, such as 10m.
+                    Default: wait indefinitely for the lock, but exit if the store is unavailable from the start.
+  --skip            Skip the command and exit with 0 if the lock is held.
+  --once <time>     Skip the command if a successful run started within this period, such as 1h.
+  --ttl <time>      How long the lock stays held if this machine crashes. Default: 30s.
+  --shared          Run concurrently with other --shared commands.
+  --permits <n>     Allow up to n concurrent commands (a semaphore).
+  --quiet           Log only warnings and errors.
 
-Options of all:
-  --url <url>       the store: redis://, postgres://, mysql://, sqlite:/path/to/locks.db, or zk1:2181 for ZooKeeper.
-                    Default: $NESTLOCK_URL, which other users of the machine cannot read
-  --prefix <text>   the "prefix" of the application. Default: $NESTLOCK_PREFIX, or "nestlock:"
-  --table <name>    the "table" of a SQL backend, if the application sets one
-  --json            writes one JSON object for each line
+Common options:
+  --url <url>       URL of the store: redis://, postgres://, mysql://, sqlite:/path/to/locks.db, or zk1:2181 for ZooKeeper.
+                    Default: $NESTLOCK_URL. Prefer the variable, because other local users can see arguments.
+  --prefix <text>   The application's "prefix" option. Default: $NESTLOCK_PREFIX, or "nestlock:".
+  --table <name>    The SQL backend's "table" option, if the application sets it.
+  --json            Print one JSON object per line.
 
-A key that begins with a dash stands behind "--": nestlock free -- -7, nestlock run -- -7 -- <command>
+If a key starts with a dash, put "--" before it: nestlock free -- -7, nestlock run -- -7 -- <command>
 
-Exit codes: that of the command, or 2: wrong arguments, 75: not run, 76: the lock ended and the command was stopped,
-126 and 127: the command cannot be run.`;
+Exit codes: run returns the exit code of the command, or one of these:
+  2         Invalid arguments or configuration.
+  75        The command was not run, for example because the wait timed out or the store is unavailable.
+  76        The command was terminated, because the lock was lost or about to expire.
+  126, 127  The command is not executable, or was not found.`;
 
-/** Those that have no effect with other commands. */
+/** Options that apply only to `nestlock run`. */
 export const OF_RUN = {
   wait: { type: 'string' },
   skip: { type: 'boolean' },
@@ -48,7 +52,7 @@ export const OPTIONS = {
   version: { type: 'boolean', short: 'v' },
 } as const;
 
-/** Values for the options that need one. */
+/** Example values for the options that take a value. */
 export const EXAMPLES: Readonly<Record<string, string>> = {
   wait: '10m',
   once: '1h',
