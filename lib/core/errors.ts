@@ -1,6 +1,6 @@
 import { sameInAllCopies } from './runtime/copies';
 
-/** Identifies the kind of a `LockError`. */
+/** The `code` of a `LockError`, which identifies the type of error. */
 export type LockErrorCode =
   | 'LOCK_TIMEOUT'
   | 'LOCK_UNAVAILABLE'
@@ -13,34 +13,34 @@ export type LockErrorCode =
   | 'LOCK_NOT_READY';
 
 /**
- * Why a lock is no longer held:
+ * The reason why a lock is no longer held:
  *
- * - `'expired'`: its ttl passed before a renewal was acknowledged.
- * - `'stolen'`: the store has granted it to another holder, or has no record of it.
- * - `'session'`: the session or connection with the store ended.
- * - `'maxHold'`: `maxHold` passed.
+ * - `'expired'`: the TTL expired before the store acknowledged a renewal.
+ * - `'stolen'`: the store granted the lock to another holder, or has no record of the lock.
+ * - `'session'`: the session or the connection to the store ended.
+ * - `'maxHold'`: the lock was held for longer than `maxHold`.
  * - `'shutdown'`: the application shut down before the lock was released.
- * - `'stopped'`: `stop()` has ended the leadership.
- * - `'released'`: it was released before this use.
+ * - `'stopped'`: `Leadership.stop()` was called.
+ * - `'released'`: the lock was used after its release.
  */
 export type LockLostReason = 'expired' | 'stolen' | 'session' | 'maxHold' | 'shutdown' | 'stopped' | 'released';
 
 /** The optional properties of an error. */
 interface ErrorDetails {
-  /** The key as the caller gave it. */
+  /** The lock key, without the prefix. */
   readonly key?: string | undefined;
   /** The error that caused this one. */
   readonly cause?: unknown;
 }
 
 /**
- * Base class of all errors that nestlock throws. The message never contains the key, since some frameworks send it to clients. Logs
- * show the key as a property.
+ * The base class of all nestlock errors. The lock key is in the `key` property and not in the message, because some frameworks send
+ * error messages to clients.
  */
 export abstract class LockError extends Error {
-  /** Identifies the kind of error. */
+  /** Identifies the type of error. */
   abstract readonly code: LockErrorCode;
-  /** The key, as the caller gave it. Absent if the error does not concern a single key. */
+  /** The lock key, without the prefix. Absent if the error does not relate to a single key. */
   declare readonly key?: string;
 
   constructor(message: string, { key, cause }: ErrorDetails = {}) {
@@ -50,13 +50,13 @@ export abstract class LockError extends Error {
   }
 }
 
-/** An error with an HTTP status, in the fields that Nest's default exception handler reads. */
+/** An error with an HTTP status code, in the properties that Nest's default exception filter reads. */
 abstract class LockHttpError extends LockError {
-  /** The HTTP status of the response. */
+  /** The HTTP status code of the response. */
   readonly status: number;
-  /** The same as `status`, for frameworks that read this name. */
+  /** An alias of `status`, for frameworks that read this property. */
   readonly statusCode: number;
-  /** `false`: the message is for logs, not for clients. */
+  /** Always `false`: the message is intended for logs, not for clients. */
   readonly expose = false;
 
   constructor(message: string, details: ErrorDetails & { status: number }) {
@@ -65,18 +65,18 @@ abstract class LockHttpError extends LockError {
   }
 }
 
-/** The lock was still held by another caller when `waitTimeout` passed. HTTP status 423, or the configured `busyStatus`. */
+/** Thrown if the lock is still held when `waitTimeout` expires. The HTTP status is 423, or the configured `busyStatus`. */
 export class LockTimeoutError extends LockHttpError {
   readonly code = 'LOCK_TIMEOUT';
   /** How long the caller waited, in ms. */
   readonly waited: number;
   /**
-   * The `label` of who holds the lock: by default the host, the process and the method. For logs. Absent if the store does not know
-   * it, or does not say so at once.
+   * The `label` of the lock's holder, for logging: by default its host name, process ID and method. Absent if the store does not
+   * know the holder, or does not report it promptly.
    */
   declare readonly holder?: string;
 
-  /** @param isInside - whether the call was made in the section that holds the lock */
+  /** @param isInside - whether the call was made inside the critical section that holds the lock */
   constructor(
     key: string,
     {
@@ -97,7 +97,10 @@ export class LockTimeoutError extends LockHttpError {
   }
 }
 
-/** The store is down, too slow, or refuses requests, so it is unknown whether the lock is held. HTTP status 503. */
+/**
+ * Thrown if the store is unreachable, responds too slowly or rejects requests, so that the state of the lock is unknown. The HTTP
+ * status is 503.
+ */
 export class LockUnavailableError extends LockHttpError {
   readonly code = 'LOCK_UNAVAILABLE';
 
@@ -106,12 +109,12 @@ export class LockUnavailableError extends LockHttpError {
   }
 }
 
-/** The lock was lost while it was held: the section may have overlapped with that of the next holder. */
+/** Thrown if a lock was lost while it was held. The critical section may have overlapped with that of the next holder. */
 export class LockLostError extends LockError {
   readonly code = 'LOCK_LOST';
   /** Why the lock was lost. */
   readonly reason: LockLostReason;
-  /** What the section returned, if it completed before the loss was detected. */
+  /** The return value of the critical section, if it completed despite the loss. */
   declare readonly result?: unknown;
 
   constructor(key: string, { reason, cause, result }: { reason: LockLostReason; cause?: unknown; result?: unknown }) {
@@ -120,7 +123,7 @@ export class LockLostError extends LockError {
     if (result !== undefined) this.result = result;
   }
 
-  /** Makes `JSON.stringify` work whatever the section returned: a BigInt becomes a string, and a cycle is left out. */
+  /** Returns a copy for `JSON.stringify()`. BigInts in `result` become strings, and a `result` that cannot be serialised is omitted. */
   toJSON(): object {
     return { ...this, result: jsonOf(this.result) };
   }
@@ -147,10 +150,13 @@ const LOST_BECAUSE: Record<LockLostReason, string> = {
   released: 'it was already released. Await all work under a lock before you release it',
 };
 
-/** With an optimistic backend: another writer changed the key during every attempt. HTTP status 409. */
+/**
+ * Thrown if a concurrent write caused a conflict: in every attempt of the strategy `'optimistic'`, in `updateVersioned()`, or in
+ * the transaction passed to `acquireWithin()`. The HTTP status is 409.
+ */
 export class LockConflictError extends LockHttpError {
   readonly code = 'LOCK_CONFLICT';
-  /** How many times the section ran. */
+  /** The number of attempts that were made. */
   readonly attempts: number;
 
   constructor(key: string, { attempts, cause, message }: { attempts: number; cause?: unknown; message?: string }) {
@@ -165,14 +171,16 @@ export class LockConflictError extends LockHttpError {
 }
 
 /**
- * The transaction of the section was rolled back, or it is unknown whether it was committed. If the database refuses the commit
- * because of the data, such as a deferred constraint, the call rejects with the database's error instead.
+ * Thrown if the lock's transaction was rolled back, or if the result of its commit is unknown. If the database rejects the commit
+ * because of the data, for example for a deferred constraint, the call rejects with the database's error instead.
  */
 export class LockTransactionError extends LockError {
   readonly code = 'LOCK_TRANSACTION';
   /**
-   * `'rolledBack'`: nothing was written. `'unknown'`: all writes of the transaction may have been committed, or some of
-   * them if the section itself ended the transaction.
+   * The state of the transaction's writes:
+   *
+   * - `'rolledBack'`: nothing was written.
+   * - `'unknown'`: all writes may have been committed, or only some if the critical section ended the transaction itself.
    */
   readonly outcome: 'rolledBack' | 'unknown';
 
@@ -183,8 +191,8 @@ export class LockTransactionError extends LockError {
 }
 
 /**
- * A section would wait for itself: it awaits a call that acquires its key again without `reentrant`, or its shared lock
- * exclusively.
+ * Thrown if a critical section would deadlock with itself: it awaits a call that acquires the same key without `reentrant: true`,
+ * or that upgrades its shared lock to an exclusive lock.
  */
 export class LockReentryError extends LockError {
   readonly code = 'LOCK_REENTRY';
@@ -204,28 +212,31 @@ const REENTRY = {
     'is held shared by the section that awaits this call, and cannot become exclusive. Acquire it exclusively from the start.',
 };
 
-/** The lock key is invalid. */
+/** Thrown if a lock key is invalid, for example because it is empty, is too long or lacks an interpolated value. */
 export class LockKeyError extends LockError {
   readonly code = 'LOCK_KEY';
 }
 
-/** An option is invalid, or the backend does not support the call. */
+/** Thrown if an option or argument is invalid, or if the backend does not support the call. */
 export class LockConfigError extends LockError {
   readonly code = 'LOCK_CONFIG';
 }
 
-/** No lock was acquired, because the `LockService` is missing, not built yet, or shutting down. */
+/** Thrown if a lock cannot be acquired because the `LockService` is missing, not yet created or shutting down. */
 export class LockNotReadyError extends LockError {
   readonly code: LockErrorCode = 'LOCK_NOT_READY';
 }
 
-/** No lock was acquired, because the application is shutting down. HTTP status 503: a client can retry. */
+/**
+ * Thrown if a lock cannot be acquired because the application is shutting down. The HTTP status is 503, so clients can retry. The
+ * error's `name` is `'LockNotReadyError'`.
+ */
 export class LockShutdownError extends LockNotReadyError {
-  /** The HTTP status of the response. */
+  /** The HTTP status code of the response. */
   readonly status = 503;
-  /** The same as `status`, for frameworks that read this name. */
+  /** An alias of `status`, for frameworks that read this property. */
   readonly statusCode = 503;
-  /** `false`: the message is for logs, not for clients. */
+  /** Always `false`: the message is intended for logs, not for clients. */
   readonly expose = false;
 
   constructor(key?: string) {

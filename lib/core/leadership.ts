@@ -24,7 +24,7 @@ export interface Campaign {
   readonly onEnd: () => void;
 }
 
-/** This process's part in a leader election: see `LockService.lead`. */
+/** Represents this process in a leader election. Returned by `LockService.lead()`. */
 export class Leadership {
   readonly #campaign: Campaign;
   readonly #stopping = new AbortController();
@@ -38,14 +38,14 @@ export class Leadership {
     this.#ended = this.#run(key, work).then(campaign.onEnd);
   }
 
-  /** Whether this process is certainly the leader now. Compares the clock with the deadline, without asking the store. */
+  /** Whether this process is the leader. Compares the local clock with the lock's deadline, and does not query the store. */
   get isLeader(): boolean {
     return this.#lock?.held === true && !this.#lock.signal.aborted;
   }
 
   /**
-   * Gives up the lead, or stops waiting for it, for good. Aborts the signal of the lock, and resolves when the work has ended and
-   * another process can lead. If the work itself calls this, resolves at once. Idempotent.
+   * Leaves the election permanently. If this process is the leader, aborts `lock.signal` and resolves when the work has finished
+   * and another process can take over. Resolves immediately if called from the work itself. This method is idempotent.
    */
   stop(): Promise<void> {
     this.#stopping.abort();

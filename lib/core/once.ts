@@ -9,7 +9,7 @@ const FOR_WAITERS = 600_000;
 /** How soon the store is asked again to remember work that was done, in ms. */
 const RETRY_AFTER = 250;
 
-/** What `LockService.once` resolves with. Without `result` if the work had been done before. */
+/** The result of `LockService.once()`. If the work was already done, `ran` is `false` and there is no `result`. */
 export type OnceResult<T> =
   { readonly ran: true; readonly result: T } | { readonly ran: false; readonly result?: undefined };
 

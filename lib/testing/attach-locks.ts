@@ -3,11 +3,12 @@ import { checkInstance } from '../nest/lock.tokens';
 import { attachRef, type Locks, LockServiceRef } from '../nest/lock-service-ref';
 
 /**
- * Makes the decorated methods of an object that Nest did not create use this `LockService`, for example in unit tests. A mock
- * with a `run` method is enough.
+ * Attaches a `LockService` to an object that Nest did not create, so that its decorated methods work, for example in a unit test.
  *
- * @param instance - the `instance` option of the decorator; default: none
- * @returns the object
+ * @param locks - a `LockService`, or a mock with a `run()` method
+ * @param instance - the `instance` option of the decorators. Omit it for the default module
+ * @returns the same object
+ * @throws LockConfigError if an argument is invalid
  * @example
  * const service = attachLocks(new TicketService(), locks);
  */

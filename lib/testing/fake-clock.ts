@@ -6,7 +6,7 @@ interface FakeTimer extends Timer {
   readonly callback: () => void;
 }
 
-/** A clock that only moves when a test advances it, for tests without sleeps. */
+/** A clock that advances only when the test tells it to. Use it to test expiry and timeouts without sleeping. */
 export class FakeClock implements Clock {
   #now: number;
   readonly #timers = new Set<FakeTimer>();
@@ -35,7 +35,7 @@ export class FakeClock implements Clock {
     this.#timers.delete(timer as FakeTimer);
   }
 
-  /** Advances the clock by `ms`. Fires each due timer at its time, and lets promises settle after each. */
+  /** Advances the clock by `ms` milliseconds. Fires the due timers in order, and lets promises settle after each timer. */
   async advance(ms: number): Promise<void> {
     const until = this.#now + time(ms);
     await settle();
@@ -48,7 +48,7 @@ export class FakeClock implements Clock {
     this.#now = Math.max(this.#now, until); // a callback may have called stall()
   }
 
-  /** Advances the clock by `ms` without firing timers, as if the process had been suspended. */
+  /** Advances the clock by `ms` milliseconds without firing timers, to simulate a paused process. */
   stall(ms: number): void {
     this.#now += time(ms);
   }

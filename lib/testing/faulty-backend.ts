@@ -4,40 +4,43 @@ import { type Clock, systemClock } from '../core/runtime/clock';
 import { LockUnavailableError } from '../core/errors';
 import { deriveClaim } from './derive-claim';
 
-/** The faults of one kind of request. They can be combined. An empty object means no fault. */
+/** The faults to inject into one type of request. Faults can be combined. An empty object injects none. */
 export interface Fault {
-  /** Delays the request, in ms. */
+  /** Delays the request by this many milliseconds. */
   readonly delayRequest?: number;
-  /** Delays the reply, in ms. */
+  /** Delays the reply by this many milliseconds. */
   readonly delayReply?: number;
   /**
-   * `'request'`: the request does not reach the store. `'reply'`: the store executes it, but the reply is lost; if a lock was
-   * granted, it stays held until its ttl has passed. In both cases, the request fails as if the store did not answer: with
-   * `LockUnavailableError`, or with `undefined` for renewals.
+   * Drops a message. The call rejects with `LockUnavailableError`, or a renewal resolves with `undefined` for each grant.
+   *
+   * - `'request'`: the request does not reach the store.
+   * - `'reply'`: the store executes the request, but the reply is lost. A lock that was granted stays held until its TTL expires.
    */
   readonly lose?: 'request' | 'reply';
-  /** The request does not reach the store, and rejects with this error. */
+  /** Rejects the request with this error before it reaches the store. */
   readonly reject?: unknown;
 }
 
-/** The faults of each kind of request. */
+/** The faults that `faultyBackend()` injects, by type of request. */
 export interface BackendFaults {
-  /** For claims. */
+  /** Applies to `acquire()` and `resume()`. */
   acquire?: Fault;
-  /** For renewals. One request renews many grants. */
+  /** Applies to renewals. One request can renew several grants. */
   renew?: Fault;
-  /** For releases. */
+  /** Applies to releases. */
   release?: Fault;
-  /** For `inspect`, `list` and `free`. */
+  /** Applies to `inspect()`, `list()` and `free()`. */
   inspect?: Fault;
-  /** For what the store remembers: see `LockService.once`. */
+  /** Applies to `recall()`, `remember()` and `forget()`, which manage the records of `LockService.once()`. */
   remember?: Fault;
 }
 
 /**
- * Wraps a backend and injects faults, to test an application with a store that is slow, unreachable or loses replies.
+ * Wraps a backend and injects faults. Use it to test how an application handles a store that is slow, is unreachable or loses
+ * replies.
  *
- * @param faults - read at every request, so that a test can change them at any time
+ * @param faults - the faults to inject. The object is read on every request, so a test can change it at any time
+ * @throws LockConfigError if `faults` has an unknown property
  *
  * @example
  * const faults: BackendFaults = {};

@@ -6,14 +6,14 @@ import { FOR_ROOT, type LockModuleExtras, type LockModuleOptions } from '../nest
 import { LockModule } from '../nest/lock.module';
 import { TestLockBackend } from './test-lock.backend';
 
-/** Options of `LockTestingModule.forRoot()`: the options of `LockModule`, with a clock instead of a backend. */
+/** Options for `LockTestingModule.forRoot()`: the options of `LockModule`, with `clock` instead of `backend`. */
 export interface LockTestingModuleOptions extends Omit<LockModuleOptions, 'backend'>, LockModuleExtras {
-  /** The clock of the locks. Pass a `FakeClock` for tests without sleeps. Default: the system clock. */
+  /** The clock for lock expiry and timeouts. Pass a `FakeClock` to test without sleeping. Default: the system clock. */
   readonly clock?: Clock;
 }
 
 /**
- * `LockModule` for tests. The locks are real, but their store is a `TestLockBackend`, which the test controls.
+ * Replaces `LockModule` in tests. Locks behave as usual, but use an in-memory `TestLockBackend` that the test controls.
  *
  * @example
  * const app = await Test.createTestingModule({ imports: [LockTestingModule.forRoot()], providers: [TicketService] }).compile();
@@ -23,8 +23,8 @@ export interface LockTestingModuleOptions extends Omit<LockModuleOptions, 'backe
 @Module({})
 export class LockTestingModule {
   /**
-   * Provides the same as `LockModule.forRoot()`, and the `TestLockBackend` under its class. With several named set-ups, get each
-   * one's backend with `app.get(getLockBackendToken(instance))`.
+   * Registers the providers of `LockModule.forRoot()`, and a `TestLockBackend` with its class as the injection token. With several
+   * named modules, get the backend of each with `app.get(getLockBackendToken(instance))`.
    *
    * @throws LockConfigError if an option is invalid
    */

@@ -20,21 +20,21 @@ import { checkKey } from '../core/input/key';
 import { CALL_OPTIONS, type OrUndefined, SERVICE_OPTIONS } from '../core/input/options';
 import { deriveClaim } from './derive-claim';
 
-/** Options of `TestLockBackend`. */
+/** Options for the `TestLockBackend` constructor. */
 export interface TestLockBackendOptions {
-  /** Pass a `FakeClock` for tests without sleeps. Default: the system clock. */
+  /** The clock for lock expiry and timeouts. Pass a `FakeClock` to test without sleeping. Default: the system clock. */
   readonly clock?: Clock;
   /** The `prefix` of the `LockModule` under test. Default: `'nestlock:'`. */
   readonly prefix?: string;
 }
 
-/** Options for a lock that another process holds. */
+/** Options for `TestLockBackend.holdElsewhere()`. */
 export interface ElsewhereOptions {
-  /** The mode of the lock. Default: `'exclusive'`, or `'shared'` with `permits`. */
+  /** The mode of the lock. Default: `'exclusive'`, or `'shared'` if `permits` is set. */
   readonly mode?: LockMode;
   /** The maximum number of shared holders. Default: no limit. */
   readonly permits?: number;
-  /** How long the lock is held, in ms, as if the other process had crashed. Default: until it is released. */
+  /** Expires the lock after this many milliseconds, as if its holder had crashed. Default: held until it is released. */
   readonly ttl?: number;
 }
 
@@ -43,8 +43,8 @@ const { mode, permits } = CALL_OPTIONS.run;
 const ELSEWHERE = { mode, permits, ttl: option(duration(0), MAX_TIMER_MS) };
 
 /**
- * An in-memory backend for tests of applications. It can hold, lose and expire locks, and simulate an outage of the store.
- * Its methods take keys without the module's prefix.
+ * An in-memory backend for application tests. It simulates locks that other processes hold, lost and expired locks, and store
+ * outages. The methods that control and observe it take keys without the module's prefix.
  *
  * @example
  * const backend = new TestLockBackend();
@@ -66,6 +66,11 @@ export class TestLockBackend implements LockBackend {
   /** Aborted while the store is down. */
   #down = new AbortController();
 
+  /**
+   * Creates a backend with an empty store.
+   *
+   * @throws LockConfigError if an option is invalid
+   */
   constructor(input: OrUndefined<TestLockBackendOptions> = {}) {
     const { clock, prefix } = resolveOptions('TestLockBackend', input, OPTIONS);
     this.clock = clock;
@@ -74,9 +79,11 @@ export class TestLockBackend implements LockBackend {
   }
 
   /**
-   * Acquires the lock like another process. Waits while the lock is held.
+   * Acquires the lock on behalf of a simulated other process. Waits if the lock is held.
    *
    * @returns a function that releases the lock
+   * @throws LockKeyError if the key is invalid
+   * @throws LockConfigError if an option is invalid
    */
   async holdElsewhere(key: string, options: OrUndefined<ElsewhereOptions> = {}): Promise<() => Promise<void>> {
     const { mode, permits, ttl } = resolveOptions('holdElsewhere()', options, ELSEWHERE);
@@ -95,7 +102,7 @@ export class TestLockBackend implements LockBackend {
     };
   }
 
-  /** Makes the application lose the lock. It is notified immediately: its `signal` aborts. */
+  /** Takes the lock away from the application. `lock.signal` aborts immediately, with a `LockLostError` (`'stolen'`). */
   lose(key: string): void {
     for (const grant of this.#of(key, this.#local)) {
       grant.lose({ reason: 'stolen' }); // before forget(), which may grant the lock to the next waiter
@@ -104,32 +111,32 @@ export class TestLockBackend implements LockBackend {
   }
 
   /**
-   * Expires the lock in the store, as if its ttl had passed, so that the next waiter acquires it. The holder is not notified. It
-   * learns of the loss at its next renewal, from `assertHeld()` after its ttl, or at its release.
+   * Expires the lock in the store, so that the next waiter acquires it. The holder is not notified: it detects the loss at its next
+   * renewal, in `assertHeld()` after the TTL, or on release.
    */
   expire(key: string): void {
     for (const grant of this.#of(key, this.#local, this.#elsewhere)) grant.forget();
   }
 
-  /** Starts an outage: all claims reject with `LockUnavailableError`, including pending ones, and renewals get no answer. */
+  /** Starts an outage. New and pending claims reject with `LockUnavailableError`, and renewals get no response. */
   goDown(): void {
     this.#down.abort(new LockUnavailableError('the test backend is down'));
   }
 
-  /** Ends the outage. The store still has all locks. */
+  /** Ends the outage. Locks that have not expired are still held. */
   comeUp(): void {
     if (this.#down.signal.aborted) this.#down = new AbortController();
   }
 
   /**
-   * The application's claims for this lock, in order. There may be fewer claims than callers: callers that wait for the same lock
-   * in one process share a claim, and can hand the lock off to each other.
+   * Returns the application's claims (its requests to acquire the lock) for the key, in order. There can be fewer claims than
+   * callers, because callers that wait for the same lock in one process share a claim and can hand the lock off to each other.
    */
   asked(key: string): readonly Claim[] {
     return this.#asked.filter((claim) => claim.key === this.#prefix + key);
   }
 
-  /** The application's claims that were granted, in the order of the grants. */
+  /** Returns the application's granted claims for the key, in the order in which they were granted. */
   acquired(key: string): readonly Claim[] {
     return this.#acquired.filter((claim) => claim.key === this.#prefix + key);
   }
@@ -146,7 +153,7 @@ export class TestLockBackend implements LockBackend {
     return grant;
   }
 
-  /** Waits for locks that are held, but does not hold them itself, since this backend cannot detect the end of a transaction. */
+  /** Waits until each lock is available, but does not keep it held, because this backend cannot detect the end of a transaction. */
   async acquireWithin(
     _transaction: unknown,
     keys: readonly string[],

@@ -7,17 +7,19 @@ import { LockLostError } from '../../core/errors';
 import type { OrUndefined } from '../../core/input/options';
 import { DoneWork } from './done-work';
 
-/** Options of `memoryBackend`. */
+/** Options for `memoryBackend()`. */
 export interface MemoryBackendOptions {
-  /** The clock for the expiry of leases. Default: the system clock. */
+  /** The clock that determines when locks expire. Default: the system clock. */
   clock?: Clock;
 }
 
 /**
- * Keeps locks in the memory of this process: for a single instance, for development and for tests. Does not exclude other
- * processes.
+ * Creates a backend that keeps locks in the memory of this process. Use it for a single instance, in development and in tests. It
+ * provides no mutual exclusion between processes.
  *
- * Each `LockService` that uses the same backend object excludes the others, like processes that share a server.
+ * Services that share one backend object exclude each other, like processes that share a server.
+ *
+ * @throws LockConfigError if an option is invalid
  */
 export function memoryBackend(input: OrUndefined<MemoryBackendOptions> = {}): LockBackend {
   warnOfSecond('memoryBackend', arguments, 'clock');

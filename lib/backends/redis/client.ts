@@ -4,19 +4,29 @@ import { randomInt } from 'node:crypto';
 type Listener = (...args: any[]) => void;
 
 /**
- * A client of ioredis 5 or 6 (`Redis` or `Cluster`), or another client with these methods. nestlock copies its settings, and
- * does not use the client itself.
+ * An ioredis 5 or 6 client (`Redis` or `Cluster`), or a compatible client. nestlock copies its connection settings and opens
+ * separate connections.
  */
 export interface RedisClient {
+  /** The connection state, such as `'ready'`. */
   readonly status: string;
+  /** The connection settings. */
   readonly options?: object;
+  /** Sends `EVALSHA`. */
   evalsha(sha: string, numkeys: number, ...args: string[]): Promise<unknown>;
+  /** Sends `EVAL`. */
   eval(script: string, numkeys: number, ...args: string[]): Promise<unknown>;
+  /** Sends `INFO`. */
   info(): Promise<string>;
+  /** Sends `PUBLISH`. */
   publish(channel: string, message: string): Promise<unknown>;
+  /** Creates a pipeline of commands. */
   pipeline(commands?: unknown[][]): { exec(): Promise<readonly (readonly [unknown, unknown?])[] | null> };
+  /** Creates a client with the same settings. */
   duplicate(...args: never[]): unknown;
+  /** Adds an event listener. */
   on(event: string, listener: Listener): unknown;
+  /** Removes an event listener. */
   removeListener(event: string, listener: Listener): unknown;
 }
 

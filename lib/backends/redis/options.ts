@@ -28,37 +28,45 @@ export interface RedisAddress {
   port: number;
 }
 
-/** Options of `redisBackend`. Pass exactly one of `client`, `url`, `cluster` and `sentinels`, or only `options`. */
+/** Options for `redisBackend()`. Pass exactly one of `client`, `url`, `cluster` and `sentinels`, or only `options`. */
 export interface RedisBackendOptions {
-  /** A client of ioredis, iovalkey or node-redis. nestlock copies its settings, and uses its own connections. */
+  /** An ioredis, iovalkey or node-redis client. nestlock copies its connection settings and opens separate connections. */
   client?: RedisClient | NodeRedisClient;
   /**
-   * Such as `redis://user:password@cache:6379/0`, `rediss://…` for TLS, `redis://s1,s2?sentinel=mymaster&grace=30s` for Sentinel, or the
-   * path of a socket. It can have options of ioredis, such as `?keyPrefix=shop:`.
+   * The connection URL, such as `redis://user:password@cache:6379/0`, or the path of a Unix socket. Use `rediss://…` for TLS, and
+   * `redis://s1,s2?sentinel=mymaster&grace=30s` for Sentinel. The query string can contain ioredis options, such as
+   * `?keyPrefix=shop:`.
    */
   url?: string;
-  /** Addresses or URLs of some nodes of a Cluster. The others are discovered. */
+  /** The addresses or URLs of one or more Cluster nodes. The other nodes are discovered automatically. */
   cluster?: readonly (string | RedisAddress)[];
-  /** The addresses of the sentinels, which know the primary. */
+  /** The addresses of all sentinels. nestlock queries them to find the primary. */
   sentinels?: readonly RedisAddress[];
-  /** The name of the primary in the sentinels. Default: `'mymaster'`. */
+  /** The name of the primary in the Sentinel configuration. Requires `sentinels`. Default: `'mymaster'`. */
   name?: string;
-  /** Further options for ioredis: for `Cluster` with `cluster`, otherwise for `Redis`. */
+  /** Additional ioredis options: for `Cluster` if `cluster` is set, otherwise for `Redis`. Not allowed with `client`. */
   options?: object;
   /**
-   * How many replicas must confirm each lock and each renewal (`WAIT`), and how long to wait for them. A failover then loses
-   * fewer locks, but may still lose some. Default: no replicas; `timeout` is half of `commandTimeout`.
+   * Requires `atLeast` replicas to acknowledge each acquisition and renewal (`WAIT`) within `timeout`. This makes it less likely,
+   * but still possible, that a failover loses a lock. `timeout` must be shorter than `commandTimeout`, and defaults to half of it.
+   * Default: no acknowledgement is required.
    */
   replicas?: { atLeast: number; timeout?: Duration };
   /**
-   * Turns on protection against failovers and restarts that lose locks: new locks then wait until all processes have recorded theirs
-   * again, and for this long if one of them does not come back. At least as long as the longest `ttl`, such as `'30s'`. Only for a
-   * single server and Sentinel, and in all processes. Default: off.
+   * Protects held locks against a restart or failover that loses data. After such an event, new locks wait until all processes have
+   * restored their locks, or for at least this period if a process does not reconnect. Set it in all processes, to at least the
+   * longest `ttl`.
+   *
+   * Failovers are protected only with Sentinel and `min-replicas-to-write`. The option has no effect on a Cluster.
+   * Default: disabled.
    */
   grace?: Duration;
-  /** How long Redis may take to answer before it counts as unavailable. Default: `'2s'`. */
+  /** How long to wait for a response before the call rejects with `LockUnavailableError`. Default: `'2s'`. */
   commandTimeout?: Duration;
-  /** `false` for a proxy without pub/sub. Waiters then poll, up to 20 times a second. Default: `true`. */
+  /**
+   * Whether waiters are notified through pub/sub. Set it to `false` behind a proxy without pub/sub. Waiters then poll up to 20
+   * times per second. Default: `true`.
+   */
   notifications?: boolean;
 }
 

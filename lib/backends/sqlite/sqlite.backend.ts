@@ -9,11 +9,14 @@ import { ConnectingBackend, EVERY_FEATURE } from '../kit/connecting-backend';
 import { ME } from './entry';
 import { SqliteStore } from './store';
 
-/** Options of `sqliteBackend`. */
+/** Options for `sqliteBackend()`. */
 export interface SqliteBackendOptions {
-  /** The path or URL of the file, which is created if there is none. A relative path is another file in another working directory. */
+  /**
+   * The path or URL of the database file, which is created if it is missing. A relative path is resolved against the working
+   * directory, so processes in different directories use different files.
+   */
   file: string | URL;
-  /** How long other processes may block the file before a lock fails with `LockUnavailableError`. Default: `'2s'`. */
+  /** How long to wait while another process blocks the file before the call rejects with `LockUnavailableError`. Default: `'2s'`. */
   commandTimeout?: Duration;
 }
 
@@ -33,9 +36,10 @@ const OPTIONS = {
 };
 
 /**
- * Keeps locks in a file, for all processes of one machine: workers of PM2 or `node:cluster`, and scripts beside them. Needs no server.
+ * Creates a backend that keeps locks in a SQLite file. It coordinates the processes of one machine, such as PM2 or `node:cluster`
+ * workers and scripts, and needs no server.
  *
- * @param target - the path of the file, or options
+ * @param target - the path or URL of the file, or an options object
  * @throws LockConfigError if an option is invalid
  */
 export function sqliteBackend(target: string | URL | OrUndefined<SqliteBackendOptions>): LockBackend {

@@ -16,30 +16,30 @@ import { takeParameters, withoutPassword } from '../kit/connection-url';
 import { type Recipe, RECIPES } from './contenders';
 import { faultOf } from './paths';
 
-/** Options of `zookeeperBackend`. */
+/** Options for `zookeeperBackend()`. */
 export interface ZooKeeperBackendOptions {
   /**
-   * The servers, optionally followed by the path (chroot) of the parent of all nodes, which must exist, and by other options:
-   * `'zk1:2181,zk2:2181/app?root=/locks'`. Default port: 2181.
+   * The connection string: a list of servers, optionally followed by an existing chroot path and by options, such as
+   * `'zk1:2181,zk2:2181/app?root=/locks'`. The default port is 2181.
    */
   connect: string;
   /**
-   * How long the locks of a process stay held after a crash, whatever their `ttl`. The server may change it: by default, it
-   * allows 2 to 20 of its ticks. Default: `'10s'`.
+   * How long the locks of a crashed process stay held, regardless of their `ttl`. The server can adjust this value: by default, it
+   * allows 2 to 20 times its `tickTime`. Default: `'10s'`.
    */
   sessionTimeout?: Duration;
-  /** The parent of the locks' nodes. Default: `'/nestlock'`. */
+  /** The path of the parent node of all locks. Default: `'/nestlock'`. */
   root?: string;
-  /** `'user:password'` for the scheme `digest`. Then only this user can list, acquire or delete locks. */
+  /** Credentials for the `digest` scheme, as `'user:password'`. If set, only this user can list, acquire or delete locks. */
   auth?: string;
   /**
-   * The recipe of Apache Curator that can share the locks: `'readWrite'` (`InterProcessReadWriteLock`), or `'mutex'`
-   * (`InterProcessMutex`), which only has exclusive locks. Default: `'readWrite'`.
+   * The Apache Curator recipe that the locks are compatible with: `'readWrite'` for `InterProcessReadWriteLock`, or `'mutex'` for
+   * `InterProcessMutex`, which supports only exclusive locks. Default: `'readWrite'`.
    */
   curator?: 'readWrite' | 'mutex';
-  /** How long ZooKeeper may take to answer before a lock fails with `LockUnavailableError`. Default: `'2s'`. */
+  /** How long to wait for a response before the call rejects with `LockUnavailableError`. Default: `'2s'`. */
   commandTimeout?: Duration;
-  /** Other options for the client, such as `host_order_deterministic` or `debug_level`. */
+  /** Additional options for the ZooKeeper client, such as `host_order_deterministic` or `debug_level`. */
   options?: object;
 }
 

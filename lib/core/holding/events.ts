@@ -5,48 +5,49 @@ import type { Lease } from './lease';
 import type { ResolvedOptions } from '../input/options';
 
 /**
- * The message on these channels of `node:diagnostics_channel`: `nestlock:acquire`, `nestlock:contended`, `nestlock:renew`,
- * `nestlock:lost`, `nestlock:release` and `nestlock:release-failed`. Without a subscriber no message is created.
+ * The message that nestlock publishes on these `node:diagnostics_channel` channels: `nestlock:acquire`, `nestlock:contended`,
+ * `nestlock:renew`, `nestlock:lost`, `nestlock:release` and `nestlock:release-failed`. A message is created only if its channel has
+ * a subscriber.
  *
- * Can be logged as JSON: `fence` and `error` are strings there. In a copy, `fence` is still a `bigint`, which `JSON.stringify`
- * refuses: convert it, as in `{ ...event, fence: String(event.fence) }`.
+ * `JSON.stringify(event)` writes `fence` and `error` as strings. A copy of the event loses this conversion, and `JSON.stringify()`
+ * throws on its `bigint`, so convert the token yourself: `{ ...event, fence: String(event.fence) }`.
  */
 export interface LockEvent {
-  /** The key with its prefix, as in the store. */
+  /** The key in the store, including the prefix. */
   readonly key: string;
   /**
-   * For metrics, since it has few different values, unlike the key: the template of `@DistributedLock`, the `label` of the call,
+   * A low-cardinality name to use in metrics instead of the key: the key template of `@DistributedLock`, the `label` of the call,
    * or the name of the method or function.
    */
   readonly name?: string | undefined;
-  /** The mode of the lock, or of the claim. */
+  /** The mode in which the lock is held or requested. */
   readonly mode: LockMode;
   /** The name of the backend. */
   readonly backend: string;
-  /** The `instance` of the `LockModule`; absent for the default one. */
+  /** The `instance` name of the `LockModule`. Absent for the default module. */
   readonly instance?: string | undefined;
-  /** `acquire`: how long the caller waited, in ms. */
+  /** How long the caller waited, in ms. Set on `acquire`. */
   readonly waited?: number;
-  /** `release`, `lost`, `release-failed`: how long the lock was held, in ms. */
+  /** How long the lock was held, in ms. Set on `release`, `lost` and `release-failed`. */
   readonly held?: number;
-  /** All channels except `contended`: the fencing token. */
+  /** The fencing token, if the backend issues tokens. Set on all channels except `contended`. */
   readonly fence?: bigint | undefined;
-  /** `lost`: why the lock was lost. */
+  /** Why the lock was lost. Set on `lost`. */
   readonly reason?: Loss['reason'];
-  /** `lost`, `release-failed`: the error of the backend, if there is one. */
+  /** The backend's error, if any. Set on `lost` and `release-failed`. */
   readonly error?: unknown;
 }
 
 /**
- * The context of two tracing channels of `node:diagnostics_channel`: `nestlock:acquire` spans each attempt to acquire a lock,
- * even if it fails, and `nestlock:hold` spans each section.
+ * The context object of two `node:diagnostics_channel` tracing channels. `nestlock:acquire` traces each attempt to acquire a lock,
+ * including failed attempts. `nestlock:hold` traces each critical section.
  */
 export interface LockTrace extends Pick<LockEvent, 'name' | 'mode' | 'backend' | 'instance'> {
-  /** As the caller gave them, without the prefix. */
+  /** The lock keys, without the prefix. */
   readonly keys: readonly string[];
-  /** The lock, the fencing token from `acquireWithin`, or what the section has returned. */
+  /** The acquired lock, the fencing token of `acquireWithin()`, or the return value of the critical section. */
   readonly result?: unknown;
-  /** A `LockError` with its `code`, or what the section has thrown. */
+  /** A `LockError`, or the error that the critical section threw. */
   readonly error?: unknown;
 }
 

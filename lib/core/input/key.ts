@@ -4,7 +4,7 @@ import { show, warnOfMistake } from './checks';
 /** The longest key, in UTF-16 code units. */
 export const MAX_KEY_LENGTH = 1_024;
 
-/** One key, or several to be held together. */
+/** The name of a lock, or an array of names to acquire together. Each is a non-empty string of at most 1,024 characters. */
 export type LockKey = string | readonly string[];
 
 /** Checks a single key. @throws LockKeyError */

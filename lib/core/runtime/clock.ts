@@ -2,21 +2,21 @@ import { AsyncResource } from 'node:async_hooks';
 import { performance } from 'node:perf_hooks';
 import * as timers from 'node:timers';
 
-/** A pending timer. A clock whose timers do not keep the process alive may omit the methods. */
+/** A timer returned by `Clock.setTimeout()`. The methods can be omitted if the timer never keeps the process alive. */
 export interface Timer {
-  /** Lets the pending timer keep the process alive, which is the default. */
+  /** Keeps the process alive while the timer is pending. This is the initial state. */
   ref?(): unknown;
-  /** Lets the process exit while the timer is pending. */
+  /** Allows the process to exit while the timer is pending. */
   unref?(): unknown;
 }
 
-/** Measures the time of leases and timeouts. */
+/** The time source for lock expiry and timeouts. */
 export interface Clock {
-  /** Milliseconds since an arbitrary start. Never goes back, and also counts the time while the machine is suspended. */
+  /** Returns the milliseconds since an arbitrary origin. The value is monotonic, and includes time in system suspend. */
   now(): number;
   /** Calls `callback` once, after at least `ms` milliseconds. */
   setTimeout(callback: () => void, ms: number): Timer;
-  /** Cancels the timer. Does nothing if it has fired. */
+  /** Cancels the timer. Has no effect if the timer has already fired. */
   clearTimeout(timer: Timer): void;
 }
 
@@ -85,7 +85,7 @@ export function createClock(monotonic = monotonicNow, wall = wallNow): Clock {
   };
 }
 
-/** The default clock, shared by the whole process. */
+/** The default clock, shared by the whole process. It is monotonic, and includes time in system suspend. */
 export const systemClock: Clock = createClock();
 
 interface CallerTimer extends Timer {

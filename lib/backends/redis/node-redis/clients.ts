@@ -3,13 +3,17 @@ import { Timeouts } from '../../kit/timeouts';
 import { only } from '../client';
 
 /**
- * A client of node-redis (the package `redis`): of `createClient()` or `createCluster()` in version 5 or 6, or of
- * `createSentinel()` in version 6. nestlock copies its settings, and does not use the client itself.
+ * A node-redis client (the `redis` package) from `createClient()` or `createCluster()` in version 5 or 6, or from
+ * `createSentinel()` in version 6. nestlock copies its connection settings and opens separate connections.
  */
 export interface NodeRedisClient {
+  /** Whether the client is connected or connecting. */
   readonly isOpen: boolean;
+  /** Creates a client with the same settings. */
   duplicate(...args: never[]): unknown;
+  /** Closes the client immediately. */
   destroy(): unknown;
+  /** Sends a raw command. */
   sendCommand(...args: never[]): Promise<unknown>;
 }
 

@@ -1,6 +1,8 @@
-/** The part of TypeORM's `DataSource` that is used. */
+/** The members of a TypeORM `DataSource` that nestlock uses. */
 export interface TypeOrmDataSource {
+  /** Creates a `QueryRunner`. */
   createQueryRunner(): unknown;
+  /** The settings, including the database type. */
   readonly options: { readonly type: string };
 }
 

@@ -18,37 +18,48 @@ import { connectionUrl, type UrlFormat } from '../../kit/connection-url';
 import { checkSources, source } from '../../kit/sources';
 
 /**
- * How a lock is kept in the database.
+ * The locking strategy of a SQL backend:
  *
- * - `'lease'`: a row says who holds the lock and until when. Holders occupy no connection.
- * - `'transaction'`: a transaction locks a row (`SELECT … FOR UPDATE`). The section can write through that transaction.
- * - `'optimistic'`: nothing is locked. The section writes through a transaction that commits only if no other section has
- *   committed meanwhile. Otherwise, the section runs again.
+ * - `'lease'`: a row records the holder and the expiry time. A held lock does not occupy a connection.
+ * - `'transaction'`: a transaction locks a row (`SELECT … FOR UPDATE`). The critical section can write through that transaction.
+ * - `'optimistic'`: nothing is locked. The critical section writes through a transaction that commits only if no other critical
+ *   section for the key has committed in the meantime. Otherwise, the critical section is retried.
  */
 export type SqlStrategy = 'lease' | 'transaction' | 'optimistic';
 
-/** Options of all SQL backends. Pass `pool`, or `url`, or only `options`. */
+/** Options shared by the SQL backends. Pass either `pool` or `url`, or only `options`. */
 export interface SqlBackendOptions<Pool> {
-  /** Your pool, or a `DataSource` of TypeORM. The backend uses its settings, but opens its own connections. */
+  /** Your connection pool or TypeORM `DataSource`. nestlock copies its settings and opens separate connections. */
   pool?: Pool;
-  /** A connection string: the backend creates its own pool. */
+  /** The connection string from which the backend creates its own pool. */
   url?: string;
-  /** Options for the backend's own pool, with or without `url`. */
+  /** Driver options for the backend's own pool, with or without `url`. Not allowed with `pool`. */
   options?: object;
-  /** How locks are kept: see `SqlStrategy`. Default: `'lease'`. */
+  /** The locking strategy. See `SqlStrategy`. Default: `'lease'`. */
   strategy?: SqlStrategy;
   /**
-   * The table for the locks, optionally with its schema: `'app.locks'`. Default: `'nestlock'`. In PostgreSQL, without a schema: in
-   * that of the session or, if a schema tool manages the database, in `nestlock`.
+   * The name of the lock table, optionally with a schema, such as `'app.locks'`. Default: `'nestlock'`.
+   *
+   * In PostgreSQL, a table without a schema is created in the current schema, or in the schema `nestlock` if Prisma Migrate or
+   * Drizzle Kit manages the database.
    */
   table?: string;
-  /** Whether to create the table if it is missing. With `false`, create it yourself from the exported DDL. Default: `true`. */
+  /**
+   * Whether to create the lock table if it is missing. With `false`, create it in a migration with the DDL from `postgresTable()`
+   * or `mysqlTable()`. Default: `true`.
+   */
   createTable?: boolean;
-  /** How long to wait for an answer before the database counts as unavailable. Default: `'2s'`. */
+  /** How long to wait for a response before the call rejects with `LockUnavailableError`. Default: `'2s'`. */
   commandTimeout?: Duration;
-  /** For `'transaction'` and `'optimistic'`: how many connections locks may occupy. Default: half the size of the pool. */
+  /**
+   * The maximum number of connections that locks can occupy in this process. Only for the strategies `'transaction'` and
+   * `'optimistic'`. Default: half the size of the pool.
+   */
   maxConnections?: number;
-  /** For `'optimistic'`: the maximum number of times that a section runs if it conflicts. Default: 5. */
+  /**
+   * The maximum number of times that a conflicting critical section runs before the call rejects with `LockConflictError`. Only for
+   * the strategy `'optimistic'`. Default: 5.
+   */
   attempts?: number;
 }
 

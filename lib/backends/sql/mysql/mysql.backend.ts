@@ -15,7 +15,7 @@ import { SqlBackend } from '../sql-backend';
 import { MysqlTransaction } from '../transaction/mysql';
 import { MysqlWithin } from '../within/mysql';
 
-/** Options of `mysqlBackend`. */
+/** Options for `mysqlBackend()`. */
 export interface MysqlBackendOptions extends SqlBackendOptions<MysqlPool | TypeOrmDataSource> {}
 
 const FAMILY: SqlFamily<MysqlPool | TypeOrmDataSource> = {
@@ -30,10 +30,11 @@ const FAMILY: SqlFamily<MysqlPool | TypeOrmDataSource> = {
 };
 
 /**
- * Keeps locks in MySQL 8.0.19, MariaDB 10.6 or newer, with one of three strategies: see `SqlStrategy`.
+ * Creates a backend that keeps locks in MySQL 8.0.19 or newer, or in MariaDB 10.6 or newer. See `SqlStrategy` for the three locking
+ * strategies.
  *
- * @param target - a connection string, a pool of `mysql2` or `mysql2/promise`, a DataSource of TypeORM, or options
- * @throws LockConfigError if an option is invalid, or if `mysql2` is missing
+ * @param target - a connection string, a `mysql2` or `mysql2/promise` pool, a TypeORM `DataSource`, or an options object
+ * @throws LockConfigError if an option is invalid. A missing `mysql2` package is reported at boot or on first use
  */
 export function mysqlBackend(
   target: string | MysqlPool | TypeOrmDataSource | OrUndefined<MysqlBackendOptions>,

@@ -19,12 +19,12 @@ import { SqlBackend } from '../sql-backend';
 import { PostgresTransaction } from '../transaction/postgres';
 import { PostgresWithin } from '../within/postgres';
 
-/** Options of `postgresBackend`. */
+/** Options for `postgresBackend()`. */
 export interface PostgresBackendOptions extends SqlBackendOptions<PostgresPool | TypeOrmDataSource> {
   /**
-   * For `'lease'`: whether LISTEN and NOTIFY tell waiters about releases, which needs one connection while there are waiters. Set
-   * `false` behind a pooler in transaction mode: the first waiter for each lock then polls up to 40 times per second. Default:
-   * `true`.
+   * Whether waiters are notified of releases through LISTEN/NOTIFY, which uses one connection while callers are waiting. Set it to
+   * `false` behind a connection pooler in transaction mode. The first waiter for each lock then polls up to 40 times per second.
+   * Only for the strategy `'lease'`. Default: `true`.
    */
   notifications?: boolean;
 }
@@ -49,10 +49,10 @@ const FAMILY: SqlFamily<PostgresPool | TypeOrmDataSource> = {
 };
 
 /**
- * Keeps locks in PostgreSQL 10 or newer, with one of three strategies: see `SqlStrategy`.
+ * Creates a backend that keeps locks in PostgreSQL 10 or newer. See `SqlStrategy` for the three locking strategies.
  *
- * @param target - a connection string, a pool of `pg`, a DataSource of TypeORM, or options
- * @throws LockConfigError if an option is invalid, or if `pg` is missing
+ * @param target - a connection string, a `pg` pool, a TypeORM `DataSource`, or an options object
+ * @throws LockConfigError if an option is invalid. A missing `pg` package is reported at boot or on first use
  */
 export function postgresBackend(
   target: string | PostgresPool | TypeOrmDataSource | OrUndefined<PostgresBackendOptions>,

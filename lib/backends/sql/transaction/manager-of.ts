@@ -5,17 +5,17 @@ import { isDataSource } from '../database/data-source';
 import { transactionGrantOf } from './transaction-of';
 
 /**
- * An `EntityManager` of TypeORM for the transaction of the lock. Everything that its repositories, query builders and nested
- * transactions write is committed with the lock, and rolled back if the section fails or the lock is lost. Do not use other
- * managers or repositories in the section: they have their own connections.
+ * Returns a TypeORM `EntityManager` for the lock's transaction. Writes through its repositories, query builders and nested
+ * transactions are committed when the lock is released, and rolled back if the critical section throws or the lock is lost. Do not
+ * use other managers or repositories in the critical section: they write through separate connections.
  *
  * @example
  * await locks.run(`account:${id}`, async (lock) => {
  *   await managerOf(lock, dataSource).decrement(Account, { id }, 'balance', amount);
  * });
  *
- * @param dataSource - the one with your entities. Default: the one that was passed to the backend
- * @throws LockConfigError for a lock without a transaction, and for handles of `acquire`
+ * @param dataSource - the `DataSource` with your entities. Default: the `DataSource` that was passed to the backend
+ * @throws LockConfigError if the lock has no transaction or was returned by `acquire()`, or if no `DataSource` is available
  * @throws LockLostError if the lock is no longer held
  */
 export function managerOf<Manager>(

@@ -2,18 +2,18 @@ import { checkNames, expected, show } from '../../../core/input/checks';
 import { sameInAllCopies } from '../../../core/runtime/copies';
 import { LockConfigError, LockConflictError } from '../../../core/errors';
 
-/** A value for the column with the default name, or values by column. */
+/** A single value for the default column, or an object that maps column names to values. */
 export type ColumnValues<T> = T | Readonly<Record<string, T>>;
 
-/** An update for `updateVersioned`. */
+/** Describes the update that `updateVersioned()` performs. */
 export interface VersionedUpdate {
-  /** The table, optionally with its schema: `'app.account'`. */
+  /** The name of the table, optionally with a schema, such as `'app.account'`. */
   table: string;
-  /** The primary key: a value for the column `id`, or values by column: `{ tenant: 7, number: 12 }`. */
+  /** The primary key: the value of the `id` column, or values by column name, such as `{ tenant: 7, number: 12 }`. */
   id: ColumnValues<string | number | bigint | Buffer | Date>;
-  /** The version that you have read: a value for the column `version`, or for another one: `{ revision: 3 }`. */
+  /** The version that you read: the value of the `version` column, or of another column, such as `{ revision: 3 }`. */
   version: ColumnValues<number | bigint | string>;
-  /** The new values by column. The version is incremented automatically. */
+  /** The new values by column name. Omit the version column, which is incremented automatically. */
   set: Readonly<Record<string, unknown>>;
 }
 

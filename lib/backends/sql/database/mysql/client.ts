@@ -3,40 +3,55 @@ type Listener = (...args: any[]) => void;
 // eslint-disable-next-line @typescript-eslint/no-explicit-any -- the caller knows the type of the rows
 type Answer = any;
 
-/** The methods of a `mysql2` 3 connection that nestlock uses. */
+/** The members of a pooled `mysql2` 3 connection that nestlock uses. */
 export interface MysqlConnectionOfPool {
+  /** Runs a statement. */
   query(options: { sql: string; values?: Answer }, callback: (error: Error | null, answer: Answer) => void): unknown;
+  /** Runs a prepared statement. */
   execute(options: { sql: string; values?: Answer }, callback: (error: Error | null, answer: Answer) => void): unknown;
+  /** Returns the promise-based connection. */
   promise(): unknown;
+  /** Adds an event listener. */
   on(event: string, listener: Listener): unknown;
+  /** Removes an event listener. */
   removeListener(event: string, listener: Listener): unknown;
+  /** Returns the connection to the pool. */
   release(): void;
+  /** Closes the connection. */
   destroy(): void;
-  /** The server's id of the connection. */
+  /** The connection ID on the server. */
   readonly threadId?: number | null;
 }
 
-/** The same, of `mysql2/promise`. */
+/** The members of a pooled `mysql2/promise` connection that nestlock uses. */
 export interface MysqlPromiseConnectionOfPool {
+  /** Runs a statement. */
   query(sql: string, values?: Answer): Promise<[Answer, Answer]>;
+  /** Runs a prepared statement. */
   execute(sql: string, values?: Answer): Promise<[Answer, Answer]>;
+  /** Returns the connection to the pool. */
   release(): void;
+  /** Closes the connection. */
   destroy(): void;
 }
 
-/** The methods of a `mysql2` pool that nestlock uses. */
+/** The members of a `mysql2` pool that nestlock uses. */
 export interface MysqlCallbackPool {
+  /** Checks out a connection. */
   getConnection(callback: (error: Error | null, connection: MysqlConnectionOfPool) => void): void;
+  /** Returns the promise-based pool. */
   promise(): unknown;
 }
 
-/** The same, of `mysql2/promise`. */
+/** The members of a `mysql2/promise` pool that nestlock uses. */
 export interface MysqlPromisePool {
+  /** Checks out a connection. */
   getConnection(): Promise<MysqlPromiseConnectionOfPool>;
+  /** The underlying callback-based pool. */
   readonly pool: MysqlCallbackPool;
 }
 
-/** A pool of `mysql2` or of `mysql2/promise`. */
+/** A connection pool from `mysql2` or `mysql2/promise`. */
 export type MysqlPool = MysqlCallbackPool | MysqlPromisePool;
 
 export function isPromisePool(value: unknown): value is MysqlPromisePool {
