@@ -2,7 +2,8 @@ import type { CallHandler, NestInterceptor } from '@nestjs/common';
 import { applyDecorators, Controller, Get, Injectable, Param, Sse, UseInterceptors } from '@nestjs/common';
 import { APP_INTERCEPTOR } from '@nestjs/core';
 import { DistributedLock, type DistributedLockOptions, LockModule, LockService } from 'nestlock';
-import { TestLockBackend } from 'nestlock/testing';
+import { type LockBackend, memoryBackend } from 'nestlock';
+import { faultyBackend, TestLockBackend } from 'nestlock/testing';
 import { AsyncResource } from 'node:async_hooks';
 import { catchError, concatMap, defer, from, lastValueFrom, map, mergeWith, NEVER, Observable } from 'rxjs';
 import { of, raceWith, retry, startWith } from 'rxjs';
@@ -55,6 +56,7 @@ interface Route {
   above?: MethodDecorator[];
   returns?: 'a promise' | 'an Observable' | 'a promise of an Observable';
   globalInterceptor?: boolean;
+  backend?: LockBackend;
   pipe?: () => unknown;
   body?: () => unknown;
 }
@@ -242,6 +244,16 @@ describe.each(PLATFORMS)('on %s', (platform) => {
     const ask = await route({ around: [after(async () => (await locks.acquire('k')).release())] });
     expect([(await ask().answer).text, (await ask().answer).text]).toEqual(['ok', 'ok']);
     expect(log.warnings).toEqual([expect.stringContaining('needs the same key for acquire()')]);
+  });
+
+  it.each([
+    ['minHold', {}, { minHold: 1 }],
+    ['a stronger mode', { mode: 'shared' }, {}],
+  ] as const)('a single attempt with %s in an interceptor waits for a slow early release', async (_, options, call) => {
+    const around = [after(() => locks.run('k', settle, { ...call, waitTimeout: 0 }))];
+    const slow = faultyBackend(memoryBackend(), { release: { delayRequest: 50 } });
+    const ask = await route({ options, around, backend: slow });
+    expect((await ask().answer).text).toBe('ok');
   });
 
   it('an exclusive call in an interceptor does not borrow a shared lock', async () => {

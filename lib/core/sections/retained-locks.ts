@@ -19,6 +19,8 @@ interface Slot {
 export interface Loan {
   /** The locks that the call borrows. It acquires its other keys itself. */
   readonly holds: readonly Hold[];
+  /** The releases of retained locks that the call cannot borrow. It must await them before it acquires these keys. */
+  readonly releases: readonly Promise<unknown>[];
   /** Ends the loan. Takes all locks of the call, and returns those that the caller must release because they are not retained. */
   end(holds: readonly Hold[], outcome: Outcome): readonly Hold[];
 }
@@ -53,18 +55,19 @@ export class RetainedLocks {
   lend(owner: object, keys: readonly string[], { mode, minHold }: ResolvedOptions, retains: boolean): Loan {
     this.isRequested ||= retains;
     const lent: Slot[] = [];
+    const releases: Promise<unknown>[] = [];
     for (const slot of this.#slotsOf(owner, keys)) {
       if (slot.isInUse || lent.some(({ key }) => key === slot.key)) continue;
       if (slot.hold!.hasEnded)
         this.#slots.delete(slot); // the application has called release()
       else if ((slot.mode === 'exclusive' || mode === 'shared') && (retains || minHold === 0)) lent.push(slot);
-      else void this.giveUp(owner, [slot.key]);
+      else releases.push(this.giveUp(owner, [slot.key])!);
     }
     const holds = lent.map(({ hold }) => hold!);
     for (const key of retains && !this.hasEnded ? keys : [])
       if (!holds.some((hold) => hold.key === key)) lent.push({ owner, key, mode, isInUse: true });
     for (const slot of lent) this.#slots.add(Object.assign(slot, { isInUse: true }));
-    return { holds, end: (all, outcome) => this.#takeBack(lent, all, outcome) };
+    return { holds, releases, end: (all, outcome) => this.#takeBack(lent, all, outcome) };
   }
 
   /** Stops retaining these keys, so that a call can acquire them from the store. A lock in use is released after its critical section. */
