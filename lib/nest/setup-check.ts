@@ -1,7 +1,7 @@
 import { Inject, Injectable, type OnModuleInit, Optional, UseInterceptors } from '@nestjs/common';
 import { LockNotReadyError } from '../core/errors';
 import { LockInterceptor } from './lock.interceptor';
-import { injectRef } from './lock-service-ref';
+import { injectRef, providedLocks } from './lock-service-ref';
 import { getServiceRefToken, importAdvice } from './lock.tokens';
 
 /** Marks the classes of `checkSetup`, in all copies of nestlock. */
@@ -23,7 +23,7 @@ export function checkSetup(where: string, instance: string | undefined): MethodD
     private readonly ref?: unknown;
 
     onModuleInit(): void {
-      if (!this.ref)
+      if (!this.ref && !providedLocks(this, instance))
         throw new LockNotReadyError(`nestlock: ${importAdvice(instance)}. ${where} needs it for its lock.`);
     }
   }

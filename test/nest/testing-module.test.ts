@@ -9,6 +9,7 @@ import {
   LockTimeoutError,
   LockUnavailableError,
   getLockBackendToken,
+  getLockServiceToken,
   memoryBackend,
 } from 'nestlock';
 import type { LockTestingModuleOptions } from 'nestlock/testing';
@@ -58,6 +59,44 @@ it('a mock of LockService needs only run()', async () => {
   expect(tickets.entered).toEqual(['7']);
   expect(run).toHaveBeenCalledWith('event:7', expect.any(Function), expect.anything());
   await app.close();
+});
+
+describe('a mock of LockService in the providers, without LockModule', () => {
+  const mockOf = () => ({ run: jest.fn((_key: string, body: () => unknown) => body()), current: () => undefined });
+  const compileWith = (useValue: object) =>
+    Test.createTestingModule({ providers: [Tickets, { provide: LockService, useValue }] }).compile();
+
+  it('runs the locked methods of its own module', async () => {
+    const [first, second] = [mockOf(), mockOf()];
+    const modules = [await compileWith(first), await compileWith(second)];
+    await modules[0]!.get(Tickets).reserve('7');
+    await modules[1]!.get(Tickets).reserve('8');
+    expect([first, second].map(({ run }) => run.mock.calls.map(([key]) => key))).toEqual([['event:7'], ['event:8']]);
+  });
+
+  it('lets the application start', async () => {
+    const module = await (await compileWith(mockOf())).init();
+    await module.get(Tickets).reserve('7');
+    expect(module.get(Tickets).entered).toEqual(['7']);
+    await module.close();
+  });
+
+  it('is not enough without run()', async () => {
+    const module = await compileWith({ acquire: jest.fn() });
+    await expect(module.init()).rejects.toThrow('import LockModule.forRoot() in the root module');
+  });
+
+  it('works for a named module, by its token', async () => {
+    @Injectable()
+    class Ledger {
+      @DistributedLock('ledger', { instance: 'ledger' })
+      async post() {}
+    }
+    const useValue = mockOf();
+    const providers = [Ledger, { provide: getLockServiceToken('ledger'), useValue }];
+    await (await Test.createTestingModule({ providers }).compile()).get(Ledger).post();
+    expect(useValue.run).toHaveBeenCalledWith('ledger', expect.any(Function), expect.anything());
+  });
 });
 
 it('TestLockBackend can hold a lock elsewhere, in the time of a fake clock', async () => {
