@@ -14,7 +14,7 @@ import { checkSetup } from './setup-check';
 
 /** Options of `@Leader`. */
 export interface LeaderOptions extends LeadOptions {
-  /** The `instance` of the `LockModule` to use. Default: the module without a name. */
+  /** The name of the `LockModule` registration to use: its `instance` option. Default: the unnamed module. */
   instance?: string | undefined;
 }
 
@@ -30,8 +30,8 @@ type Work = (lock: Lock) => unknown;
 const LED = Symbol.for('nestlock: leader');
 
 /**
- * Runs the method in one process of the application, the leader for this key: see `LockService.lead`. The method is called with
- * the lock, after the application has started. It must be in a provider or a controller.
+ * Runs the method only in the elected leader among all instances that use this key: see `LockService.lead`. The election starts after the
+ * application has started, and the method receives the lock. The class must be a singleton provider or controller.
  *
  * @throws LockConfigError when the class is defined, if an argument is invalid
  * @example

@@ -19,10 +19,10 @@ const MESSAGES: Record<string, string> = {
 const RETRY_AFTER = '1';
 
 /**
- * Answers `LockTimeoutError` (423, or `busyStatus`), `LockUnavailableError` (503), `LockConflictError` (409) and a shutdown
- * (503), with a `Retry-After` header and a body that does not contain the key. Ignores all other errors.
+ * Maps lock errors to responses: `LockTimeoutError` (423, or `busyStatus`), `LockConflictError` (409), `LockUnavailableError` and
+ * `LockShutdownError` (503). The response has a `Retry-After` header and does not contain the key. Other errors are not caught.
  *
- * `LockModule` registers it globally unless `exceptionFilter` is `false`. Nest does not apply global filters to gateways or to
+ * `LockModule` registers this filter globally unless `exceptionFilter` is `false`. Nest does not apply global filters to gateways or to
  * the message handlers of hybrid applications: put `@UseFilters(LockExceptionFilter)` on those classes.
  */
 @Injectable()

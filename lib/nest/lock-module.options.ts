@@ -5,17 +5,17 @@ import type { LockServiceOptions, OrUndefined } from '../core/input/options';
 import { SERVICE_OPTIONS, checkBackend, checkNamesBesideBackend, resolveSettings } from '../core/input/options';
 import { checkInstance } from './lock.tokens';
 
-/** Options of `LockModule.forRoot()`, and what the factories of `forRootAsync()` return. */
+/** Options of `LockModule.forRoot()`, and the result of a `forRootAsync()` factory. */
 export interface LockModuleOptions extends Omit<LockServiceOptions, 'busyStatus'> {
   /**
-   * The store of the locks. Default: `memoryBackend()`, with a warning that it does not exclude other processes. An explicit
-   * `undefined`, for example from an unset environment variable, is an error.
+   * The backend that stores the locks, such as `redisBackend(url)`. Default: `memoryBackend()`, with a warning that it does not exclude
+   * other processes. An explicit `undefined`, for example from an unset environment variable, throws `LockConfigError`.
    */
   backend?: LockBackend;
   /**
-   * Whether `LockExceptionFilter` is registered globally, or an object with the HTTP status of `LockTimeoutError`. Default:
-   * `true`, with status 423. Set `false` if your own `APP_FILTER` answers lock errors, since Nest asks the filters of imported
-   * modules first. Filters of `@UseFilters` and `app.useGlobalFilters()` always come first.
+   * Registers `LockExceptionFilter` globally. `{ busyStatus }` also changes the HTTP status of `LockTimeoutError` from 423. Default: `true`.
+   * Set `false` if your own `APP_FILTER` handles lock errors, because Nest tries the filters of imported modules first. Filters from
+   * `@UseFilters` and `app.useGlobalFilters()` always take precedence.
    */
   exceptionFilter?: boolean | { busyStatus?: number };
   /**
@@ -28,17 +28,15 @@ export interface LockModuleOptions extends Omit<LockServiceOptions, 'busyStatus'
 
 /** The interface of classes for `useClass` and `useExisting` of `LockModule.forRootAsync()`. */
 export interface LockOptionsFactory {
-  /** Returns the options. Called once, at boot. */
+  /** Returns the module options. Called once, at startup. */
   createLockOptions(): Promise<OrUndefined<LockModuleOptions>> | OrUndefined<LockModuleOptions>;
 }
 
 /** Options that `forRootAsync()` needs before its factory is called. */
 export interface LockModuleExtras {
-  /** The name of an additional, independent set-up. Default: none, for the default set-up. */
+  /** Names an additional `LockModule` registration, for example for a second backend. Default: none. */
   instance?: string | undefined;
-  /**
-   * Whether all modules can use it. With `false`, import it in one of your modules and re-export it from there. Default: `true`.
-   */
+  /** Makes the module available everywhere. With `false`, import it in one of your modules and re-export it. Default: `true`. */
   isGlobal?: boolean;
 }
 

@@ -17,13 +17,12 @@ import { attachProvided, warnOfUnlockedOverrides } from './provided-instances';
 import { warnOfSameKeys } from './same-keys';
 
 /**
- * Provides `LockService`, and makes `@DistributedLock` work in every class that Nest creates. Import it in the root module:
- * `LockModule.forRoot({ backend: redisBackend(url) })`. It is global unless `isGlobal` is `false`.
+ * Provides `LockService`, and enables `@DistributedLock` in every class that Nest creates. Import it in the root module:
+ * `LockModule.forRoot({ backend: redisBackend(url) })`. The module is global unless `isGlobal` is `false`.
  *
- * For additional, independent set-ups, import it again with a name: `LockModule.forRoot({ instance: 'ledger', … })`.
+ * For a second backend or other defaults, register a named module: `LockModule.forRoot({ instance: 'ledger', … })`.
  *
- * Call `app.enableShutdownHooks()`. Otherwise, Nest does not tell the module about a SIGTERM, and the locks of the process stay
- * held until their ttl passes.
+ * Call `app.enableShutdownHooks()`. Without it, SIGTERM ends the process at once, and its locks stay held until their `ttl` expires.
  */
 @Module({})
 export class LockModule
@@ -43,9 +42,9 @@ export class LockModule
   }
 
   /**
-   * Configures the module with options from a factory, which may be asynchronous and have dependencies: `useFactory` with
-   * `inject`, or `useClass` or `useExisting` with a `LockOptionsFactory`. Pass `instance` and `isGlobal` here, next to the
-   * factory. If the factory returns invalid options, the boot fails with a `LockConfigError`.
+   * Configures the module with options from a factory: `useFactory` with `inject`, or `useClass` or `useExisting` with a
+   * `LockOptionsFactory`. Pass `instance` and `isGlobal` next to the factory, not in its result. If the factory returns invalid options,
+   * startup fails with a `LockConfigError`.
    *
    * @throws LockConfigError if there is not exactly one factory
    */
@@ -74,7 +73,7 @@ export class LockModule
     this.addHooks();
   }
 
-  /** Attaches instances that Nest did not create itself. All of them exist now. */
+  /** Connects objects from `useFactory` and `useValue` providers to this module, and checks the locked methods. */
   onModuleInit(): void {
     this.ref.isInitialised = true;
     attachProvided(this.modules, this.ref);
@@ -84,12 +83,12 @@ export class LockModule
     checkMethods(this.modules, this.config!, this.ref);
   }
 
-  /** Starts `shutdownTimeout`. Does not wait for open requests, since Nest does so next, when it closes its servers. */
+  /** Starts `shutdownTimeout`. Nest then closes its servers and waits for open requests. */
   beforeApplicationShutdown(): void {
     this.locks?.drain?.();
   }
 
-  /** Waits for running sections, up to `shutdownTimeout`, and closes the backend. */
+  /** Waits for running critical sections, up to `shutdownTimeout`, and closes the backend. */
   async onApplicationShutdown(): Promise<void> {
     try {
       await this.locks?.close?.();

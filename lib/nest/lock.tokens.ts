@@ -9,9 +9,10 @@ export function checkInstance(instance: unknown): void {
 }
 
 /**
- * Injects the `LockService` of a named set-up. The default one needs no decorator, only its type.
+ * Injects the `LockService` of a named module. The service of the unnamed module is injected by its type, without a decorator.
  *
- * @param instance - as in `LockModule.forRoot({ instance })`
+ * @param instance - the name in `LockModule.forRoot({ instance })`
+ * @throws LockConfigError if `instance` is not a non-empty string
  * @example
  * constructor(@InjectLockService('ledger') private readonly locks: LockService) {}
  */
@@ -20,13 +21,13 @@ export function InjectLockService(instance?: string): PropertyDecorator & Parame
   return Inject(getLockServiceToken(instance));
 }
 
-/** The injection token of a set-up's `LockService`: the class itself for the default one. */
+/** Returns the injection token of a named module's `LockService` or, without `instance`, the class `LockService`. */
 export function getLockServiceToken(instance?: string): typeof LockService | string {
   checkInstance(instance);
   return instance === undefined ? LockService : `LockService:${instance}`;
 }
 
-/** The injection token of a set-up's backend. Override it in tests to avoid connecting to a server. */
+/** Returns the injection token of a module's backend. Override that provider in tests to avoid connecting to a server. */
 export function getLockBackendToken(instance?: string): string {
   checkInstance(instance);
   return instance === undefined ? 'LockBackend' : `LockBackend:${instance}`;
