@@ -31,6 +31,7 @@ export class AppModule {
       lockBackend,
       lockUrl: url,
       lockTtl: ttl,
+      lockWaitTimeout: waitTimeout,
       lockPrefix: prefix,
       lockStrategy,
       inventoryUrl,
@@ -38,7 +39,7 @@ export class AppModule {
       pod,
     } = settings;
     // The long timeouts serve waiting buyers, even during a shutdown.
-    const common = { waitTimeout: '30s', shutdownTimeout: '30s', reentry: 'explicit', prefix } as const;
+    const common = { waitTimeout, shutdownTimeout: '30s', reentry: 'explicit', prefix } as const;
     const backend = (strategy?: SqlStrategy) => createBackend(lockBackend, { url, ttl, strategy });
     const hasLedger = keepsLedger(lockStrategy);
     const database = isDatabase(lockBackend) ? loadDatabase() : undefined;

@@ -6,8 +6,13 @@ import { runSample } from './sample.mjs';
 
 const HELP = `npm start
 
-Starts the sample app, with a page that shows what locks are for. PORT=3001 npm start chooses another port.
-With "-- --watch", it starts again when a file changes. The other settings are in sample-app/settings.ts.
+Starts the sample app, with a page that compares a ticket shop with and without locks.
+With "-- --watch", the app restarts when a file changes.
+
+Environment variables (sample-app/settings.ts lists all of them):
+  PORT  The port of the page. Default: 3000.
+  HOST  The IP address to listen on. Default: 127.0.0.1. Use 0.0.0.0 in a container, and only on a trusted network:
+        the page has no authentication, and it can kill the instances that it has started.
 `;
 
 const args = process.argv.slice(2);

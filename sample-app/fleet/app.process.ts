@@ -5,10 +5,11 @@ import { createApp } from '../create-app';
 import { readSettings } from '../settings';
 
 async function main(): Promise<void> {
-  const { inventoryUrl, ...settings } = readSettings(process.env);
+  // Only the parent connects to this process, so it always listens on loopback, whatever HOST it has inherited.
+  const { inventoryUrl, ...settings } = readSettings({ ...process.env, HOST: '127.0.0.1' });
   if (!inventoryUrl) throw new Error('INVENTORY_URL is not set');
   const app = await createApp({ ...settings, inventoryUrl }, { logger: ['warn', 'error', 'fatal'] });
-  await app.listen(settings.port, '127.0.0.1');
+  await app.listen(settings.port, settings.host);
   // The parent has ended, perhaps by a crash.
   process.once('disconnect', () => process.kill(process.pid, 'SIGTERM'));
   process.once('message', dieWithLock);

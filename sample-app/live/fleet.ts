@@ -3,6 +3,7 @@ import { buy } from '../fleet/buy';
 import type { Children } from '../fleet/children';
 import type { HttpClient } from '../fleet/http-client';
 import { type Inventory, startInventory } from '../inventory/inventory-server';
+import { noFailures, RESPONSE_TIMEOUT } from './failures';
 import { Instance } from './instance';
 import { Ledger } from './ledger';
 
@@ -11,13 +12,15 @@ const NAMES = ['1', '2', '3', '4'];
 /** How long the inventory takes for each access, in ms: a usual time for a service in the same network. */
 const ACCESS_TIME = 8;
 
-/** How long buyers wait for an answer, in ms: longer than the lock of a dead instance lasts. */
-const PATIENCE = 10_000;
+/** An instance receives no more buyers after this many errors in a row. Otherwise, an outage would delay every buyer in turn. */
+const MAX_ERRORS = 3;
 
 /** Four processes that run the same shop, and its inventory. */
 export class Fleet {
   readonly ledger = new Ledger();
   readonly instances: readonly Instance[];
+  /** The failed requests for the current event. */
+  failures = noFailures();
   #inventory: Inventory | undefined;
   /** To which instance each buyer of the current event was sent. */
   readonly #sentTo = new Map<string, Instance>();
@@ -44,24 +47,30 @@ export class Fleet {
   /** Opens the sale of a new event. */
   async offer(eventId: string, seats: number): Promise<void> {
     this.#sentTo.clear();
+    this.failures = noFailures();
     this.ledger.open(eventId, seats);
     const event = { id: eventId, name: eventId, seats };
     await this.client.send('PUT', `${this.#inventory!.url}/events/${eventId}`, event);
   }
 
-  /** Has so many buyers, who come all at once. As behind a load balancer, each instance serves one after the other. */
+  /** Distributes the buyers as a load balancer would: one at a time to each instance, for as long as the instance is healthy. */
   async serve(eventId: string, buyers: number): Promise<void> {
     let served = 0;
     const work = async (instance: Instance): Promise<void> => {
-      while (served < buyers) {
+      let errors = 0;
+      while (served < buyers && errors < MAX_ERRORS) {
         const buyer = `buyer-${++served}`;
         this.#sentTo.set(buyer, instance);
         const answer = buy(this.client, instance.url, { eventId, buyer, seats: 1 });
-        const late = sleep(PATIENCE, { outcome: 'unanswered' }, { ref: false });
-        if ((await Promise.race([answer, late])).outcome === 'unanswered') return; // it is dead, or stopped
+        const late = sleep(RESPONSE_TIMEOUT, { outcome: 'unanswered' } as const, { ref: false });
+        const { outcome } = await Promise.race([answer, late]);
+        if (outcome !== 'sold' && outcome !== 'soldOut') this.failures[outcome]++;
+        if (outcome === 'unanswered') return; // the process is dead or stalled
+        errors = outcome === 'sold' || outcome === 'soldOut' ? 0 : errors + 1;
       }
     };
     await Promise.all(this.running.map(work));
+    this.failures.unsent = buyers - served;
   }
 
   /** The instance to which this buyer of the current event was sent. */

@@ -1,7 +1,9 @@
 import { type DynamicModule, Module } from '@nestjs/common';
+import { APP_GUARD } from '@nestjs/core';
 import type { Settings } from '../settings';
 import { LiveController } from './live.controller';
 import { LiveService, SETTINGS } from './live.service';
+import { SameOriginGuard } from './same-origin.guard';
 
 /** The page at `/`: two fleets of the shop, without and with locks. */
 @Module({})
@@ -10,7 +12,11 @@ export class LiveModule {
     return {
       module: LiveModule,
       controllers: [LiveController],
-      providers: [LiveService, { provide: SETTINGS, useValue: settings }],
+      providers: [
+        LiveService,
+        { provide: SETTINGS, useValue: settings },
+        { provide: APP_GUARD, useClass: SameOriginGuard },
+      ],
     };
   }
 }

@@ -41,7 +41,7 @@ export class LiveService implements OnModuleDestroy {
 
   /** @throws ConflictException during a rush */
   rush({ crash = false } = {}): void {
-    if (!this.#shops.open) throw new ConflictException('The shops are busy.');
+    if (!this.#shops.open) throw new ConflictException('The instances are starting, or a sale is in progress.');
     const rush = crash ? this.#shops.rushWithCrash() : this.#shops.rush();
     rush.catch((error: unknown) => this.#isClosing || console.error(error)); // the end interrupts it
   }

@@ -9,6 +9,15 @@ export interface LockStore {
   stop(): Promise<void>;
 }
 
+/** The names of the stores on the page, by backend. The page never shows the URL, which can contain a password. */
+export const STORE_NAMES: Readonly<Record<string, string>> = {
+  sqlite: 'SQLite',
+  redis: 'Redis',
+  zookeeper: 'ZooKeeper',
+  postgres: 'PostgreSQL',
+  mysql: 'MySQL',
+};
+
 /** The store of the settings, or else a new one: a file, or a Redis where SQLite does not work. */
 export async function openLockStore({ lockBackend, lockUrl }: Settings): Promise<LockStore> {
   if (lockBackend !== 'memory') return { backend: lockBackend, url: lockUrl, stop: async () => {} };

@@ -2,8 +2,9 @@ import { randomUUID } from 'node:crypto';
 import { Children } from '../fleet/children';
 import { HttpClient } from '../fleet/http-client';
 import type { Settings } from '../settings';
+import { WAIT_TIMEOUT } from './failures';
 import { Fleet } from './fleet';
-import { type LockStore, openLockStore } from './lock-store';
+import { type LockStore, openLockStore, STORE_NAMES } from './lock-store';
 import { rush } from './rush';
 import { type ShopView, viewOf } from './view';
 
@@ -28,6 +29,8 @@ export interface View {
   readonly phase: 'starting' | 'selling' | 'open';
   /** Why the shops cannot start. */
   readonly problem: string | undefined;
+  /** The name of the store that holds the locks, once it is known. */
+  readonly store: string | undefined;
   readonly crash: Crash | undefined;
   readonly without: ShopView;
   readonly with: ShopView;
@@ -41,6 +44,7 @@ export class Shops {
   readonly #without = new Fleet(this.#children, this.#client);
   readonly #with = new Fleet(this.#children, this.#client);
   #store: Promise<LockStore> | undefined;
+  #storeName: string | undefined;
   #phase: View['phase'] = 'starting';
   #problem: string | undefined;
   #crash: Crash | undefined;
@@ -56,11 +60,13 @@ export class Shops {
       throw error;
     });
     if (this.#end.signal.aborted) return;
+    this.#storeName = STORE_NAMES[store.backend];
     const locks = {
       LOCK_BACKEND: store.backend,
       LOCK_URL: store.url,
       LOCK_PREFIX: `page-${randomUUID()}:`, // others may use the same store
       LOCK_TTL: TTL,
+      LOCK_WAIT_TIMEOUT: `${WAIT_TIMEOUT}ms`,
     };
     await Promise.all([
       this.#without.start({ LOCKING: 'off', LOCK_BACKEND: 'memory' }, this.#end.signal),
@@ -102,6 +108,7 @@ export class Shops {
     return {
       phase: this.#phase,
       problem: this.#problem,
+      store: this.#storeName,
       crash: this.#crash,
       without: viewOf(this.#without, this.#since),
       with: viewOf(this.#with, this.#since),

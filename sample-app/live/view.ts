@@ -1,4 +1,5 @@
 import { REPORT_INTERVAL } from '../reports/sales-report';
+import { describeFailures } from './failures';
 import type { Fleet } from './fleet';
 import type { Instance } from './instance';
 import { TICKS } from './ledger';
@@ -8,6 +9,8 @@ const SETTLED = 1_000;
 
 export interface ShopView {
   readonly tickets: readonly number[];
+  /** How many buyers timed out or failed, and why. Empty if none did. */
+  readonly failures: readonly string[];
   readonly instances: readonly {
     readonly name: string;
     readonly state: Instance['state'];
@@ -17,10 +20,11 @@ export interface ShopView {
 }
 
 /** @param since - the time of the first tick that counts, in ms since 1970 */
-export function viewOf({ ledger, instances }: Fleet, since: number): ShopView {
+export function viewOf({ ledger, failures, instances }: Fleet, since: number): ShopView {
   const senders = ticks(since).map((tick) => ledger.reportsAt(tick));
   return {
     tickets: ledger.tickets,
+    failures: describeFailures(failures),
     instances: instances.map(({ name, state }) => ({
       name,
       state,

@@ -1,6 +1,8 @@
-import { readFileSync } from 'node:fs';
-import { join } from 'node:path';
+import { once } from 'node:events';
+import { createServer } from 'node:http';
+import type { AddressInfo } from 'node:net';
 import { type Browser, chromium, type Page } from 'playwright-core';
+import { EXCERPTS } from '../../sample-app/live/page/code';
 import { freePort } from '../servers/ports';
 import { program } from '../servers/program';
 import { until } from '../servers/until';
@@ -36,7 +38,7 @@ describe('the page of npm start, in a browser', () => {
   const again = /Send 300 buyers again/;
   const kill = /Kill the instance/;
   const canUse = (name: RegExp) => page.locator('button[aria-disabled=false]', { hasText: name }).waitFor({ timeout });
-  const isSelling = () => page.getByText('The buyers are coming').waitFor({ timeout });
+  const isSelling = () => page.getByText('The sale is in progress').waitFor({ timeout });
   const says = (text: RegExp, selector = '#status') => page.locator(selector, { hasText: text }).waitFor({ timeout });
   const ticketsOf = async (shop: string) => Number(await page.locator(`${shop} .count strong`).textContent());
   const seatsOf = async (shop: string) => ({
@@ -66,7 +68,10 @@ describe('the page of npm start, in a browser', () => {
     expect(tickets).toBeGreaterThan(100);
     expect(Math.min(...more)).toBeGreaterThan(1);
     expect(await ticketsOf('#without')).toBe(tickets);
-    await says(new RegExp(`^Without a lock, ${tickets - once - more.length} buyers paid for a taken seat.$`));
+    await says(
+      new RegExp(`^Without a lock, ${tickets - once - more.length} buyers paid for a seat that was already sold.$`),
+    );
+    expect(await page.locator('#with h2').textContent()).toBe('With nestlock (store: SQLite)');
   });
 
   test('by keyboard, the buyers come again, and the focus stays', async () => {
@@ -83,9 +88,12 @@ describe('the page of npm start, in a browser', () => {
     const before = server.instances();
     await button(kill).click();
     await page.locator('#with .down', { hasText: 'is down' }).waitFor({ timeout });
-    await says(/^Instance (\d) was killed while it had the lock. Instance (?!\1)\d went on after [\d.]+ m?s.$/);
+    await says(
+      /^Instance (\d) was killed while it held the lock. Instance (?!\1)\d continued the sale after [\d.]+ m?s.$/,
+    );
     await canUse(again);
     await expectFairSale();
+    await says(/1 buyer received no response/, '#with .failures');
     await canUse(kill);
     const after = server.instances();
     expect(after).toHaveLength(before.length);
@@ -93,14 +101,28 @@ describe('the page of npm start, in a browser', () => {
   });
 
   test('with the lock, one instance sends each report; without it, all of them do', async () => {
-    await says(/^The report was due (\d) times, sent \1 times.$/, '#with .reports');
-    await says(/^The report was due 8 times, sent [1-3]\d times.$/, '#without .reports');
+    await says(/^The job was scheduled (\d) times and ran \1 times.$/, '#with .reports');
+    await says(/^The job was scheduled 8 times and ran [1-3]\d times.$/, '#without .reports');
   });
 
   test('the code on the page is that of the shop', async () => {
-    const source = readFileSync(join(__dirname, '../../sample-app/events/ticket.service.ts'), 'utf8');
-    const lines = await page.locator('pre span').allTextContents();
-    expect(source.replace(/^ {2}/gm, '')).toContain(`\n${lines.join('\n')}\n`);
+    expect(await page.locator('pre span').allTextContents()).toEqual(EXCERPTS.flatMap(({ lines }) => lines));
+  });
+
+  test('a form on a page of another origin cannot kill an instance', async () => {
+    const form = `<form method="post" action="${server.url}/live/crash"><button>Submit</button></form>`;
+    const site = createServer((_, response) => response.setHeader('content-type', 'text/html').end(form));
+    await once(site.listen(0, '127.0.0.1'), 'listening');
+    const other = await browser.newPage();
+    other.setDefaultTimeout(timeout);
+    try {
+      await other.goto(`http://127.0.0.1:${(site.address() as AddressInfo).port}`);
+      const [response] = await Promise.all([other.waitForResponse('**/live/crash'), button(/Submit/, other).click()]);
+      expect(response.status()).toBe(403);
+    } finally {
+      await other.close();
+      site.close().closeAllConnections();
+    }
   });
 
   test.each([320, 390, 1280])('at a width of %d px, all fits and can be read', async (width) => {
@@ -127,7 +149,7 @@ describe('the page of npm start, in a browser', () => {
     await button(again).click();
     await isSelling();
     await server.end('SIGINT');
-    await says(/^The server is away/);
+    await says(/^The server is unavailable/);
     expect(await page.locator('button[aria-disabled=true]').count()).toBe(2);
     server = await new Started(server.port).ready();
     await isSelling();

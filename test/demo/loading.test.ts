@@ -1,6 +1,8 @@
 import { execFileSync } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
+import { Children } from '../../sample-app/fleet/children';
+import { startInventory } from '../../sample-app/inventory/inventory-server';
 import { openLockStore } from '../../sample-app/live/lock-store';
 import { readSettings } from '../../sample-app/settings';
 
@@ -18,6 +20,19 @@ test('what npm start loads is little: no driver of a store that it does not use,
   expect(loaded).toContain('class-validator');
   const heavy = ['typeorm', 'ioredis', 'pg', 'mysql2', 'zookeeper', 'better-sqlite3'];
   expect(loaded.filter((name) => heavy.includes(name))).toEqual([]);
+});
+
+test.each(['::1', 'my-laptop'])('a child instance listens on 127.0.0.1 although it inherits HOST=%s', async (HOST) => {
+  const inventory = await startInventory();
+  const children = new Children();
+  try {
+    const env = { HOST, PORT: '0', INVENTORY_URL: inventory.url, LOCK_BACKEND: 'memory' };
+    const url = await children.start('../../dist-sample/sample-app/fleet/app.process.js', { env });
+    expect(new URL(url).hostname).toBe('127.0.0.1');
+  } finally {
+    await children.stop();
+    await inventory.close();
+  }
 });
 
 test('the instances of the page share a file, or the store of the settings', async () => {

@@ -22,7 +22,7 @@ export class Started {
 
   constructor(readonly port: number) {
     if (!existsSync(main)) throw new Error('The sample app is not built. Run: npm run build:sample');
-    const env = ownEnv({ PORT: String(port), TMPDIR: this.#folder });
+    const env = ownEnv({ HOST: undefined, PORT: String(port), TMPDIR: this.#folder });
     this.#child = spawn(process.execPath, [main], { cwd: root, env, stdio: ['ignore', 'pipe', 'pipe'] });
     for (const stream of [this.#child.stdout!, this.#child.stderr!]) {
       stream.on('data', (chunk: Buffer) => (this.output += chunk.toString()));
@@ -30,7 +30,7 @@ export class Started {
   }
 
   get url(): string {
-    return `http://localhost:${this.port}`;
+    return `http://127.0.0.1:${this.port}`;
   }
 
   /** Resolves when the page can be opened. */

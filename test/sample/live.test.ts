@@ -1,10 +1,191 @@
+import { once } from 'node:events';
+import { readFileSync } from 'node:fs';
+import { createServer } from 'node:http';
+import type { AddressInfo } from 'node:net';
+import { join } from 'node:path';
+import type { INestApplication } from '@nestjs/common';
+import { Test } from '@nestjs/testing';
+import { LockService } from 'nestlock';
 import { firstValueFrom } from 'rxjs';
+import { backends } from '../../sample-app/backends';
+import { Children } from '../../sample-app/fleet/children';
+import { LiveModule } from '../../sample-app/live/live.module';
 import { LiveService } from '../../sample-app/live/live.service';
+import { STORE_NAMES } from '../../sample-app/live/lock-store';
+import { EXCERPTS } from '../../sample-app/live/page/code';
+import { HTML } from '../../sample-app/live/page/html';
+import { Shops } from '../../sample-app/live/shops';
 import { readSettings } from '../../sample-app/settings';
+import { openShop } from './shop';
+
+// The stub instances always respond or disconnect, so a stalled test machine must not count as a missing response.
+jest.mock('../../sample-app/live/failures', () => ({
+  ...jest.requireActual<object>('../../sample-app/live/failures'),
+  RESPONSE_TIMEOUT: 3_600_000,
+}));
 
 test('a page that connects again while the app closes gets no stream, which would keep the server open', async () => {
   const live = new LiveService(readSettings({}));
   await expect(firstValueFrom(live.views)).resolves.toHaveProperty('data');
   await live.onModuleDestroy();
   await expect(firstValueFrom(live.views, { defaultValue: 'ended' })).resolves.toBe('ended');
+});
+
+describe('the code on the page', () => {
+  it('shows the ticket sale and the cron job', () => {
+    expect(HTML).toMatch(/async buy\(.*Promise&lt;Sale>.*@Cron\(.*async run\(/s);
+  });
+
+  it.each(EXCERPTS)('is a complete method of $file, with all its decorators', ({ file, lines }) => {
+    const source = readFileSync(join(__dirname, '../../sample-app', file), 'utf8');
+    expect(source.replace(/^ {2}/gm, '')).toContain(`*/\n${lines.join('\n')}\n}`);
+  });
+});
+
+describe.each(['crash', 'rush'])('POST /live/%s', (action) => {
+  const rush = jest.fn();
+  let app: INestApplication;
+  let url: string;
+
+  beforeAll(async () => {
+    const module = await Test.createTestingModule({ imports: [LiveModule.forRoot(readSettings({}))] })
+      .overrideProvider(LiveService)
+      .useValue({ rush })
+      .compile();
+    app = module.createNestApplication();
+    await app.listen(0, '127.0.0.1');
+    url = await app.getUrl();
+  });
+  afterAll(() => app.close());
+
+  async function post(headers: Record<string, string>) {
+    rush.mockClear();
+    const response = await fetch(`${url}/live/${action}`, { method: 'POST', headers });
+    await response.text();
+    return { status: response.status, calls: rush.mock.calls.length };
+  }
+
+  it.each<Record<string, string>>([
+    { origin: 'https://other.example', 'sec-fetch-site': 'cross-site' },
+    { origin: 'http://127.0.0.1:1', 'sec-fetch-site': 'same-site' },
+    { origin: 'http://other.example' },
+    { origin: 'null' },
+  ])('is rejected from another origin: %j', async (headers) => {
+    expect(await post(headers)).toEqual({ status: 403, calls: 0 });
+  });
+
+  it('is accepted from the page, also behind a proxy, and from curl', async () => {
+    const proxied = { origin: 'https://proxy.example', 'sec-fetch-site': 'same-origin' };
+    const accepted: Record<string, string>[] = [{ origin: url }, proxied, {}];
+    for (const headers of accepted) expect(await post(headers)).toEqual({ status: 202, calls: 1 });
+  });
+
+  it('does not block a link from another origin to the page', async () => {
+    const response = await fetch(url, { headers: { 'sec-fetch-site': 'cross-site' } });
+    expect(await response.text()).toBe(HTML);
+  });
+});
+
+describe('the view of the shops', () => {
+  const RESPONSES = {
+    soldOut: { statusCode: 409, code: 'SOLD_OUT' },
+    timeout: { statusCode: 423, code: 'LOCK_TIMEOUT' },
+    unavailable: { statusCode: 503, code: 'LOCK_UNAVAILABLE', message: 'hunter2' },
+  };
+  type Reply = keyof typeof RESPONSES | 'disconnect';
+
+  let replyTo: (buyer: string) => Reply;
+  let shops: Shops;
+  let lockedEnv: NodeJS.ProcessEnv;
+
+  /** Stands in for all instances. Those without locks always respond "sold out". */
+  const stub = createServer((request, response) => {
+    request.once('data', (body: Buffer) => {
+      const { buyer } = JSON.parse(body.toString()) as { buyer: string };
+      const reply = request.url!.startsWith('/on/') ? replyTo(buyer) : 'soldOut';
+      if (reply === 'disconnect') request.socket.destroy();
+      else response.writeHead(RESPONSES[reply].statusCode).end(JSON.stringify(RESPONSES[reply]));
+    });
+  });
+
+  beforeAll(() => once(stub.listen(0, '127.0.0.1'), 'listening'));
+  afterAll(() => stub.close().closeAllConnections());
+
+  beforeEach(async () => {
+    const url = `http://127.0.0.1:${(stub.address() as AddressInfo).port}`;
+    jest.spyOn(Children.prototype, 'ended').mockReturnValue(new Promise(() => {}));
+    jest.spyOn(Children.prototype, 'start').mockImplementation(async (_, { env = {} } = {}) => {
+      if (env['LOCKING'] === 'on') lockedEnv = env;
+      return `${url}/${env['LOCKING']}`;
+    });
+    shops = new Shops();
+    await shops.start(
+      readSettings({ LOCK_BACKEND: 'redis', LOCK_URL: url.replace('http://', 'redis://ada:hunter2@') }),
+    );
+  });
+
+  afterEach(async () => {
+    await shops.close();
+    jest.restoreAllMocks();
+  });
+
+  it('names the store, but not its URL', () => {
+    expect(shops.view().store).toBe('Redis');
+    expect(JSON.stringify(shops.view())).not.toMatch(/hunter2|redis:/);
+    expect(['memory', ...Object.keys(STORE_NAMES)]).toEqual(Object.keys(backends));
+  });
+
+  it('counts and explains timeouts and other failures, until the next sale', async () => {
+    const replies: Record<string, Reply> = {
+      'buyer-7': 'timeout',
+      'buyer-8': 'timeout',
+      'buyer-100': 'unavailable',
+      'buyer-200': 'disconnect',
+    };
+    replyTo = (buyer) => replies[buyer] ?? 'soldOut';
+    await shops.rush();
+    expect(shops.view().without.failures).toEqual([]);
+    expect(shops.view().with.failures).toEqual([
+      expect.stringMatching(
+        /^2 buyers timed out after waiting 10 s for the lock \(HTTP 423\)\. The sale never started/,
+      ),
+      expect.stringMatching(/^1 buyer received an error response/),
+      expect.stringMatching(/^1 buyer received no response/),
+    ]);
+    expect(JSON.stringify(shops.view())).not.toContain('hunter2');
+    replyTo = () => 'soldOut';
+    await shops.rush();
+    expect(shops.view().with.failures).toEqual([]);
+  });
+
+  it.each([
+    ['disconnect', /^4 buyers received no response/, 296],
+    ['unavailable', /^12 buyers received an error response/, 288],
+  ] as const)('accounts for all 300 buyers if every instance fails (%s)', async (reply, failure, unsent) => {
+    replyTo = () => reply;
+    await shops.rush();
+    expect(shops.view().with.failures).toEqual([
+      expect.stringMatching(failure),
+      expect.stringMatching(`^${unsent} buyers could not be served`),
+    ]);
+  });
+
+  it('has instances that respond with 423 before the buyers stop waiting', () => {
+    const actual = jest.requireActual<{ RESPONSE_TIMEOUT: number }>('../../sample-app/live/failures');
+    const { lockWaitTimeout } = readSettings(lockedEnv);
+    expect(lockWaitTimeout).toMatch(/^\d+ms$/);
+    expect(parseInt(lockWaitTimeout)).toBeLessThan(actual.RESPONSE_TIMEOUT);
+  });
+});
+
+test('LOCK_WAIT_TIMEOUT limits the wait of a buyer', async () => {
+  const shop = await openShop({ env: { LOCK_WAIT_TIMEOUT: '10ms' } });
+  try {
+    const lock = await shop.apps[0]!.get(LockService).acquire('event:concert');
+    const { status } = await shop.send('POST', '/events/concert/tickets', { body: { buyer: 'ada', seats: 1 } });
+    await lock.release();
+    expect(status).toBe(423);
+  } finally {
+    await shop.close();
+  }
 });

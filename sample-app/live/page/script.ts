@@ -7,7 +7,7 @@ const plural = (count, word) => count + ' ' + word + (count === 1 ? '' : 's');
 const seconds = (ms) => (ms < 1000 ? Math.round(ms) + ' ms' : (ms / 1000).toFixed(1) + ' s');
 
 const labels = {
-  starting: (name) => name + ' starts …',
+  starting: (name) => name + ' is starting',
   running: (name) => 'instance ' + name,
   down: (name) => name + ' is down',
 };
@@ -36,6 +36,7 @@ function draw({ id, shop, seats, instances }, view) {
     seat.className = tickets > 1 ? 'twice' : tickets === 1 ? 'sold' : '';
     seat.textContent = tickets > 1 ? tickets : '';
   });
+  drawFailures(find('.failures', shop), view.failures);
   instances.forEach(({ row, label, ticks }, i) => {
     const { name, state, reports } = view.instances[i];
     row.className = state;
@@ -47,8 +48,13 @@ function draw({ id, shop, seats, instances }, view) {
   if (due > 0) {
     const times = document.createElement('strong');
     times.textContent = plural(sent, 'time');
-    find('.reports', shop).replaceChildren('The report was due ' + plural(due, 'time') + ', sent ', times, '.');
+    find('.reports', shop).replaceChildren('The job was scheduled ' + plural(due, 'time') + ' and ran ', times, '.');
   }
+}
+
+function drawFailures(parent, failures) {
+  if (parent.textContent === failures.join('')) return;
+  parent.replaceChildren(...failures.map((textContent) => Object.assign(document.createElement('p'), { textContent })));
 }
 
 function say(text) {
@@ -59,8 +65,9 @@ function enable(id, enabled) {
   find(id).ariaDisabled = String(!enabled);
 }
 
-function show({ phase, problem, crash, ...views }) {
+function show({ phase, problem, store, crash, ...views }) {
   document.body.className = '';
+  find('#with-title').textContent = 'With nestlock' + (store ? ' (store: ' + store + ')' : '');
   for (const shop of shops) draw(shop, views[shop.id]);
   enable('#rush', phase === 'open');
   enable('#crash', phase === 'open' && views.with.instances.every(({ state }) => state === 'running'));
@@ -69,16 +76,16 @@ function show({ phase, problem, crash, ...views }) {
 
 const news = {
   starting: () => 'The instances are starting …',
-  selling: () => 'The buyers are coming …',
+  selling: () => 'The sale is in progress …',
   open: ({ tickets }) => {
     const seatless = tickets.reduce((sum, count) => sum + Math.max(0, count - 1), 0);
-    return 'Without a lock, ' + plural(seatless, 'buyer') + ' paid for a taken seat.';
+    return 'Without a lock, ' + plural(seatless, 'buyer') + ' paid for a seat that was already sold.';
   },
 };
 
 function describe({ killed, next }) {
-  const then = next ? 'Instance ' + next.name + ' went on after ' + seconds(next.pause) + '.' : 'The others wait.';
-  return 'Instance ' + killed + ' was killed while it had the lock. ' + then;
+  const then = next ? 'Instance ' + next.name + ' continued the sale after ' + seconds(next.pause) + '.' : 'The other instances are waiting.';
+  return 'Instance ' + killed + ' was killed while it held the lock. ' + then;
 }
 
 function listen() {
@@ -88,7 +95,7 @@ function listen() {
     document.body.className = 'away';
     enable('#rush', false);
     enable('#crash', false);
-    say('The server is away. This page goes on as soon as it is back.');
+    say('The server is unavailable. This page reconnects automatically.');
     if (source.readyState === EventSource.CLOSED) setTimeout(listen, 1000);
   };
 }

@@ -32,11 +32,13 @@ h3 { font-size: .85rem; font-weight: 400; color: var(--faint); margin-bottom: .3
 .count strong { display: inline-block; min-width: 3ch; margin-right: .4rem; font-size: 2.6rem; line-height: 1.15; letter-spacing: -.03em;
   color: var(--tone); font-variant-numeric: tabular-nums; }
 
-.seats { display: grid; grid-template-columns: repeat(20, 1fr); gap: 3px; margin: .7rem 0 1.1rem; }
+.seats { display: grid; grid-template-columns: repeat(20, 1fr); gap: 3px; margin: .7rem 0 .4rem; }
 .seats i { aspect-ratio: 1; display: grid; place-items: center; overflow: hidden; border-radius: 3px; background: var(--empty);
   color: #fff; font: 650 11px/1 system-ui, sans-serif; transition: background .2s; }
 .seats .sold { background: var(--good-fill); }
 .seats .twice { background: var(--bad-fill); }
+
+.failures { min-height: 1.5em; margin-bottom: .3rem; font-size: .85rem; color: var(--bad); }
 
 .instances { list-style: none; padding: 0; font-size: .85rem; }
 .instances li { display: flex; align-items: center; gap: .8rem; border-top: 1px solid var(--line); padding: .22rem 0; }
@@ -56,12 +58,13 @@ button[aria-disabled=true] { opacity: .5; cursor: default; }
 #status { flex: 1 1 18rem; margin-left: .6rem; min-height: 3rem; display: flex; align-items: center; font-size: .9rem; }
 .away .shops { opacity: .4; }
 
-pre { margin-top: .6rem; border: 1px solid light-dark(#0f1720, #2a313b); padding: 1.1rem 1.3rem; border-radius: 12px;
+figcaption { margin-top: .8rem; font-size: .9rem; color: var(--faint); }
+pre { margin-top: .4rem; border: 1px solid light-dark(#0f1720, #2a313b); padding: 1.1rem 1.3rem; border-radius: 12px;
   background: light-dark(#0f1720, #0a0d12); color: #d5dde6;
   font: 14px/1.6 ui-monospace, monospace; white-space: pre-wrap; overflow-wrap: anywhere; }
 pre code { font: inherit; }
 pre span { display: block; margin: 0 -1.3rem; padding: 0 1.3rem 0 calc(1.3rem + 4ch); text-indent: -4ch; }
-pre span:first-child { background: #1f9d6140; color: #7fe3ae; }
+pre .lock { background: #1f9d6140; color: #7fe3ae; }
 
 @media (max-width: 40rem) {
   .actions { display: grid; grid-template-columns: 1fr 1fr; margin: 1rem -1rem; padding: .6rem 1rem .3rem;
