@@ -1,4 +1,4 @@
-import { ConflictException, Injectable, Module } from '@nestjs/common';
+import { ConflictException, Controller, Injectable, Module, Param, Post } from '@nestjs/common';
 import { DistributedLock, LockModule } from 'nestlock';
 import { redisBackend } from 'nestlock/redis';
 
@@ -21,7 +21,18 @@ export class TicketService {
   }
 }
 
+@Controller('events')
+class TicketController {
+  constructor(private readonly tickets: TicketService) {}
+
+  @Post(':id/tickets')
+  buy(@Param('id') id: string): Promise<void> {
+    return this.tickets.reserve(id, 1);
+  }
+}
+
 @Module({
+  controllers: [TicketController],
   imports: [LockModule.forRoot({ backend: redisBackend('redis://localhost:6379') })],
   providers: [TicketService],
 })
