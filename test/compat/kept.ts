@@ -9,6 +9,6 @@ export function expectKept(lost: readonly string[], otherwise: string): void {
     `What is released is kept: programs that were written for a release work with every later one. This is not so here:\n\n` +
       `${lost.map((line) => `- ${line}\n`).join('')}\n` +
       `Keep it, with an alias, a default or a fallback. Or say in ${otherwise} that it is meant, with the reason, and write ` +
-      `what to do instead under "Upgrading" in CHANGELOG.md.`,
+      `what to do instead in docs/upgrading.md.`,
   );
 }

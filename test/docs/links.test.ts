@@ -2,7 +2,7 @@ import { existsSync } from 'node:fs';
 import { join, posix } from 'node:path';
 import { type Page, allPages, parsePage, readPage, root } from './pages';
 
-const pages = [...allPages(), readPage('CONTRIBUTING.md'), readPage('bench/README.md')];
+const pages = [...allPages(), ...['CONTRIBUTING.md', 'SECURITY.md', 'bench/README.md'].map((path) => readPage(path))];
 
 function faults(page: Page, others: readonly Page[]): string[] {
   return page.links
@@ -40,6 +40,12 @@ it('every page of docs/ can be reached from the README', () => {
   visit('README.md');
   const unreached = pages.map(({ path }) => path).filter((path) => !reached.has(path));
   expect(unreached.filter((path) => !path.startsWith('docs/decisions/'))).toEqual([]); // the folder is linked to
+});
+
+it('the index links to every page', () => {
+  const linked = readPage('docs/README.md').links.map(({ target }) => posix.join('docs', target));
+  const paths = pages.map(({ path }) => path).filter((path) => /^docs\/(?!decisions\/|README)/.test(path));
+  expect(paths.filter((path) => !linked.includes(path))).toEqual([]);
 });
 
 it('every path of the repository in backticks exists', () => {

@@ -20,10 +20,14 @@ type Manager = 'npm' | 'pnpm';
 const TOOLS = /^(@nestjs\/(cli|schematics)|@types\/node|typescript)$/;
 
 const readme = readPage('README.md');
-/** Its first two blocks of commands, line by line. */
-const [install, start] = readme.blocks
-  .filter(({ lang }) => lang === 'sh')
-  .map(({ text }) => text.trimEnd().split('\n')) as [string[], string[]];
+/** Returns the commands of the block that is marked as this step of the quick start. */
+function commandsOf(step: string): string[] {
+  return readme.blocks
+    .find(({ notes }) => notes.get('step') === step)!
+    .text.trimEnd()
+    .split('\n');
+}
+const [install, start] = [commandsOf('install'), commandsOf('start')];
 
 let folder: string;
 let env: Record<string, string>;
