@@ -1,7 +1,7 @@
 export const USAGE = `Usage:
   nestlock run <key> [options] -- <command>   Run a command while holding the lock.
   nestlock run <key> [options] -c '<script>'  Run a shell command line, such as 'a && b', while holding the lock.
-  nestlock list [start-of-key]                List the locks that have a holder or waiters.
+  nestlock list [start-of-key]                List the locks that have a holder or waiters, optionally filtered by key.
   nestlock free <key>                         Force-release a lock, regardless of who holds it.
   nestlock forget <key>                       Delete the --once record of a key, so that the work can run again.
 
@@ -10,6 +10,7 @@ Options for run:
                     Default: wait indefinitely for the lock, but exit if the store is unavailable from the start.
   --skip            Skip the command and exit with 0 if the lock is held.
   --once <time>     Skip the command if a successful run started within this period, such as 1h.
+                    Not available with --shared, --permits or ZooKeeper.
   --ttl <time>      How long the lock stays held if this machine crashes. Default: 30s.
   --shared          Run concurrently with other --shared commands.
   --permits <n>     Allow up to n concurrent commands (a semaphore).
