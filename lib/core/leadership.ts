@@ -32,7 +32,7 @@ export class Leadership {
   #lock: Lock | undefined;
   #endPause: (() => void) | undefined;
 
-  /** @internal @param key - for messages */
+  /** Called by `LockService.lead`. Use that method to start an election. */
   constructor(key: string, work: (lock: Lock) => unknown, campaign: Campaign) {
     this.#campaign = campaign;
     this.#ended = this.#run(key, work).then(campaign.onEnd);

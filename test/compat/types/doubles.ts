@@ -27,3 +27,6 @@ export const mapped: { [Name in keyof Pick<LockService, 'run' | 'close'>]: LockS
   run: async (_key, fn) => fn({} as Lock),
   close: async () => {},
 };
+
+/** Members that the first release already declared. */
+export const clockOf = (locks: LockService): number => locks.clock.now();
