@@ -11,7 +11,9 @@ export class Orders {
   @DistributedLock('order:{id}', { waitTimout: '5s' }) async ship(id: string) { return id; }
   @DistributedLock({ key: 'order:{id}', maxHold: '1m', waitTimout: '5s' }) async pay(id: string) { return id; }
   @DistributedLock('order:{id}', { mode: 'read' }) async show(id: string) { return id; }
-}`;
+  @DistributedLock('report', {  }) async empty() {}
+}
+export const copy = (options: Parameters<typeof DistributedLock>[0]) => ({ ...options });`;
 
 /** Exists only in memory. In the root, "nestlock" resolves through the package's own `exports`, to the built declarations. */
 const file = join(root, 'orders.ts');
@@ -24,6 +26,7 @@ const editor = ts.createLanguageService({
   getScriptSnapshot: (name) => ts.ScriptSnapshot.fromString(name === file ? source : (ts.sys.readFile(name) ?? '')),
   getCompilationSettings: () => ({
     strict: true,
+    declaration: true,
     experimentalDecorators: true,
     module: ts.ModuleKind.NodeNext,
     target: ts.ScriptTarget.ES2022,
@@ -51,6 +54,12 @@ it('a misspelled option or value causes one error, which is about that mistake',
     expect.stringContaining('@DistributedLock has no such option'),
     expect.stringContaining(`Type '"read"' is not assignable`),
   ]);
+});
+
+it('the completions of the decorator are its options', () => {
+  const names = editor.getCompletionsAtPosition(file, source.indexOf('{  }') + 2, {})!.entries.map(({ name }) => name);
+  expect(names).toContain('waitTimeout');
+  expect(names.filter((name) => !/^[a-z]\w+$/.test(name))).toEqual([]);
 });
 
 it('the completions of LockService contain no internal member', () => {
