@@ -52,7 +52,7 @@ export function Leader(key: string, input: LeaderOptions = {}) {
       warnOfMistake('ARGUMENT', `${where} has @Leader twice. Only the upper one counts.`);
     Reflect.defineMetadata(LED, { key, instance, options } satisfies Led, target, property);
     injectRef(target, instance);
-    checkSetup(where, instance)(target, property, descriptor);
+    checkSetup(where, instance, { needsModule: true })(target, property, descriptor);
   };
 }
 

@@ -12,8 +12,9 @@ export const SETUP_CHECK = Symbol.for('nestlock: setup check');
  * lacks the `LockModule` of the method.
  *
  * @param where - names the method in the message
+ * @param needsModule - whether a `LockService` among the providers is not enough. Only `LockModule` starts leader elections
  */
-export function checkSetup(where: string, instance: string | undefined): MethodDecorator {
+export function checkSetup(where: string, instance: string | undefined, { needsModule = false } = {}): MethodDecorator {
   @Injectable()
   class SetupCheck extends LockInterceptor implements OnModuleInit {
     static readonly [SETUP_CHECK] = true;
@@ -23,7 +24,7 @@ export function checkSetup(where: string, instance: string | undefined): MethodD
     private readonly ref?: unknown;
 
     onModuleInit(): void {
-      if (!this.ref && !providedLocks(this, instance))
+      if (!this.ref && (needsModule || !providedLocks(this, instance)))
         throw new LockNotReadyError(`nestlock: ${importAdvice(instance)}. ${where} needs it for its lock.`);
     }
   }

@@ -2,6 +2,7 @@ import { Injectable } from '@nestjs/common';
 import { Test } from '@nestjs/testing';
 import {
   DistributedLock,
+  Leader,
   LockConfigError,
   LockLostError,
   LockModule,
@@ -84,6 +85,17 @@ describe('a mock of LockService in the providers, without LockModule', () => {
   it('is not enough without run()', async () => {
     const module = await compileWith({ acquire: jest.fn() });
     await expect(module.init()).rejects.toThrow('import LockModule.forRoot() in the root module');
+  });
+
+  it('is not enough for @Leader, which would silently never run', async () => {
+    @Injectable()
+    class Relay {
+      @Leader('relay')
+      async relay() {}
+    }
+    const providers = [Relay, { provide: LockService, useValue: mockOf() }];
+    const module = await Test.createTestingModule({ providers }).compile();
+    await expect(module.init()).rejects.toThrow('Relay.relay needs it');
   });
 
   it('works for a named module, by its token', async () => {
