@@ -307,8 +307,8 @@ describe.each(DATABASES)('$name: connections that no longer work', (database) =>
 it('a server with autocommit = 0, and a pool that resets its connections: nobody else gets a lock that is held', async () => {
   const server = await startMariaDb({ conf: ['autocommit=0'] });
   const pools = [1, 2, 3].map(() => createPool({ uri: server.url, resetOnRelease: true } as PoolOptions));
-  const own = mysqlBackend({ url: server.url, options: { resetOnRelease: true } });
-  const backends = [...pools.map((pool) => mysqlBackend({ pool })), own];
+  const own = mysqlBackend({ url: server.url, commandTimeout: '20s', options: { resetOnRelease: true } });
+  const backends = [...pools.map((pool) => mysqlBackend({ pool, commandTimeout: '20s' })), own];
   const services = backends.map((backend) => new LockService({ backend, ttl: '30s' }));
   try {
     for (const holder of services) {

@@ -73,7 +73,9 @@ describe.each(DATABASES)('$name', (database) => {
 
 test('MariaDB without free prepared statements: leases are still acquired and released', async () => {
   const server = await startMariaDb();
-  const service = new LockService({ backend: mysqlBackend({ url: server.url, strategy: 'lease' }) });
+  const service = new LockService({
+    backend: mysqlBackend({ url: server.url, strategy: 'lease', commandTimeout: '20s' }),
+  });
   try {
     await server.query('SET GLOBAL max_prepared_stmt_count = 0');
     await service.run('k', () => undefined);

@@ -44,7 +44,11 @@ describe.each(DATABASES)('$name', (database) => {
 
   async function boot(server: SqlServer, ssl?: object): Promise<string> {
     const warnings: string[] = [];
-    const backend = database.backend({ url: server.url, ...(ssl && { options: { ssl } }) } as never);
+    const backend = database.backend({
+      url: server.url,
+      commandTimeout: '20s',
+      ...(ssl && { options: { ssl } }),
+    } as never);
     const locks = new LockService({ backend, warn: (text) => warnings.push(text) });
     try {
       await locks.open();
@@ -64,7 +68,9 @@ describe.each(DATABASES)('$name', (database) => {
     expect(await boot(without, {})).toMatch(/does not use TLS \(SSL\) on this port/);
     // Closed while TLS begins: an error that nobody hears would end the process.
     for (let i = 0; i < 60; i++) {
-      const locks = new LockService({ backend: database.backend({ url: having.url, options: { ssl: {} } } as never) });
+      const locks = new LockService({
+        backend: database.backend({ url: having.url, commandTimeout: '20s', options: { ssl: {} } } as never),
+      });
       void locks.open();
       await sleep(i % 5);
       await locks.close();

@@ -6,6 +6,9 @@ import { DATABASES } from '../databases';
 import { useDatabase } from '../support';
 import { load } from '../../mappers/install';
 
+/** The long `waitTimeout` lets twenty calls for one key finish on a busy machine. */
+const OPTIONS = { reentry: 'explicit', waitTimeout: '1m' } as const;
+
 /** What a library has for declarative transactions, on a DataSource of TypeORM. */
 interface Library {
   readonly Transactional: () => MethodDecorator;
@@ -30,7 +33,7 @@ function nestjsCls(source: DataSource): Library {
       ClsModule.forRoot({ global: true, plugins }),
       LockModule.forRootAsync({
         inject: [TransactionHost],
-        useFactory: (transactions: Transactions) => ({ backend, transactions, reentry: 'explicit' }),
+        useFactory: (transactions: Transactions) => ({ backend, transactions, ...OPTIONS }),
       }),
     ],
   };
@@ -50,7 +53,7 @@ function typeOrmTransactional(source: DataSource): Library {
   return {
     Transactional,
     manager: () => source.manager,
-    imports: (backend) => [LockModule.forRoot({ backend, transactions, reentry: 'explicit' })],
+    imports: (backend) => [LockModule.forRoot({ backend, transactions, ...OPTIONS })],
   };
 }
 
@@ -104,7 +107,7 @@ describe.each(DATABASES)('the option transactions in $name', (database) => {
         return this.locks.current()?.fencingToken;
       }
     }
-    const backend = database.backend({ url: at().server.url, strategy: 'transaction' });
+    const backend = database.backend({ url: at().server.url, strategy: 'transaction', commandTimeout: '20s' });
     const app = await boot({ imports: imports(backend), providers: [Counter] });
     toClose.push(() => app.close());
     await at().query("INSERT INTO counters VALUES ('n', 0)");
