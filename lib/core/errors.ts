@@ -1,3 +1,4 @@
+import { visible } from './input/visible';
 import { sameInAllCopies } from './runtime/copies';
 
 /** The `code` of a `LockError`, which identifies the type of error. */
@@ -44,7 +45,7 @@ export abstract class LockError extends Error {
   declare readonly key?: string;
 
   constructor(message: string, { key, cause }: ErrorDetails = {}) {
-    super(message, cause === undefined ? undefined : { cause });
+    super(visible(message), cause === undefined ? undefined : { cause });
     this.name = new.target.name; // in JSON and in copies, too
     if (key !== undefined) this.key = key;
   }

@@ -13,7 +13,7 @@ export interface Campaign {
   /** For the pauses between failures. */
   readonly clock: Clock;
   /** Receives failures of the election and of the work. */
-  readonly warn: (message: string) => void;
+  readonly warn: (...lines: string[]) => void;
   /** Waits for the lock without a limit, and runs the body under it. The signal ends the wait. */
   run(body: (lock: Lock) => Promise<void>, signal: AbortSignal): Promise<void>;
   /** Aborts the signal of a lock that is still held, so that its section ends. */
@@ -75,7 +75,8 @@ export class Leadership {
         if (!(lock?.signal ?? signal).aborted || (lock && !isAbort(error))) {
           const what = lock ? 'The work of the leader failed' : 'The leader election failed';
           const next = signal.aborted ? '' : ' and will be retried';
-          this.#campaign.warn(`${what} for "${key}"${next}: ${lock ? stackOf(error) : String(error)}`);
+          const [reason, ...frames] = (lock ? stackOf(error) : String(error)).split(/\n(?= +at )/);
+          this.#campaign.warn(`${what} for "${key}"${next}: ${reason}`, ...frames);
         }
       }
       this.#lock = undefined;

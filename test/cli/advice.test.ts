@@ -7,15 +7,21 @@ function typed(command: string): string[] {
   return execFileSync('bash', ['-c', script], { encoding: 'utf8' }).split('\0').slice(0, -1);
 }
 
-test.each(['release 7', '$HOME `id` !!', `it's "7"`, 'C:\\7', 'Köln', "a\nb's \u001b[31m", '-x'])(
-  'a shell reads %j as it was',
-  (text) => {
-    const command = forgetCommand(text, { prefix: text, table: undefined });
-    const dashes = text.startsWith('-') ? ['--'] : [];
-    expect(typed(command)).toEqual(['forget', `--prefix=${text}`, ...dashes, text]);
-    expect(command).not.toMatch(/\p{Cc}/u);
-  },
-);
+test.each([
+  'release 7',
+  '$HOME `id` !!',
+  `it's "7"`,
+  'C:\\7',
+  'Köln',
+  "a\nb's \u001b[31m",
+  'a\u009b\u202e\u{e0067}b',
+  '-x',
+])('a shell reads %j as it was', (text) => {
+  const command = forgetCommand(text, { prefix: text, table: undefined });
+  const dashes = text.startsWith('-') ? ['--'] : [];
+  expect(typed(command)).toEqual(['forget', `--prefix=${text}`, ...dashes, text]);
+  expect(command).not.toMatch(/\p{C}/u);
+});
 
 test('what needs no care is easy to read', () => {
   expect(forgetCommand('nightly', { prefix: 'shop:' })).toBe('nestlock forget --prefix="shop:" "nightly"');

@@ -82,4 +82,23 @@ describe('a skipped run', () => {
     );
     await release();
   });
+
+  it('escapes control characters in the key and the label', async () => {
+    @Injectable()
+    class Upload {
+      @DistributedLock('upload:{name}', { onBusy: 'skip' })
+      async store(name: string): Promise<string | undefined> {
+        return name;
+      }
+    }
+    const backend = memoryBackend();
+    const app = await boot({ imports: [LockModule.forRoot({ backend })], providers: [Upload] });
+    const lock = await app.get(LockService).acquire('upload:a\nb', { label: '\u001b[2J' });
+    await app.get(Upload).store('a\nb');
+    await until(() => log.messages.some((message) => message.includes('skipped')));
+    expect(log.messages.find((message) => message.includes('skipped'))).toContain(
+      '\\u{1b}[2J holds the lock "upload:a\\u{a}b"',
+    );
+    await lock.release();
+  });
 });

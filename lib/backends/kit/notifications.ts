@@ -1,4 +1,5 @@
 import { randomUUID } from 'node:crypto';
+import { emitWarning } from '../../core/input/checks';
 import { Alarm } from '../../core/runtime/alarm';
 import type { Clock } from '../../core/runtime/clock';
 import { messageOf } from './unavailable';
@@ -131,9 +132,9 @@ export class Notifications {
     this.#hasFailed = true;
     if (advice === undefined || this.#hasWarned) return;
     this.#hasWarned = true;
-    process.emitWarning(
+    emitWarning(
+      'NOTIFICATIONS',
       `Notifications from ${this.line.store} do not arrive (${messageOf(error)}), so waiters must poll for locks. ${advice}.`,
-      { type: 'NestlockWarning', code: 'NESTLOCK_NOTIFICATIONS' },
     );
   }
 }

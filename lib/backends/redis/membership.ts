@@ -2,6 +2,7 @@ import { randomInt, randomUUID } from 'node:crypto';
 import type { Claim } from '../../core/backend';
 import { sleepUnref, systemClock } from '../../core/runtime/clock';
 import { LockUnavailableError } from '../../core/errors';
+import { emitWarning } from '../../core/input/checks';
 import { atExit } from '../../core/shutdown/process-exit';
 import { messageOf } from '../kit/unavailable';
 import { type OwnRedisClient, statusOf } from './client';
@@ -117,7 +118,8 @@ export class Membership {
   checkTtl({ key, ttl }: Claim): void {
     if (ttl <= this.settings.grace || this.#hasWarned) return;
     this.#hasWarned = true;
-    warn(
+    emitWarning(
+      'GRACE',
       `The lock ${JSON.stringify(key)} has a "ttl" of ${ttl} ms, but "grace" is ${this.settings.grace} ms: after a failover, another ` +
         'process may get the lock of one that was paused for longer. Set "grace" to the longest "ttl".',
     );
@@ -125,7 +127,7 @@ export class Membership {
 
   /** Warns that the registry is on one shard, and so cannot detect the data loss of another. */
   warnOfShards(): void {
-    warn('"grace" has no effect with a Cluster, or with several shards behind one address.');
+    emitWarning('GRACE', '"grace" has no effect with a Cluster, or with several shards behind one address.');
   }
 
   /** To be called after an answer that is not from Redis: a proxy may lead to another server next. */
@@ -238,7 +240,7 @@ export class Membership {
 
   /** Reports the result to the boot; a later warning to the process. */
   #check(warning?: string): void {
-    if (warning !== undefined && this.#isChecked) warn(warning);
+    if (warning !== undefined && this.#isChecked) emitWarning('GRACE', warning);
     this.#isChecked = true;
     this.#onChecked(warning);
   }
@@ -248,8 +250,4 @@ export class Membership {
     this.#stage = stage;
     this.settings.onChange();
   }
-}
-
-function warn(message: string): void {
-  process.emitWarning(message, { type: 'NestlockWarning', code: 'NESTLOCK_GRACE' });
 }

@@ -2,6 +2,7 @@ import { types } from 'node:util';
 import type { Clock } from '../runtime/clock';
 import { LockConfigError } from '../errors';
 import { adviceOn } from './option-names';
+import { visible } from './visible';
 
 /** Checks a value and converts it to its final form. @throws LockConfigError */
 export type Check<T> = (name: string, value: unknown) => T;
@@ -94,7 +95,12 @@ export function warnOfMistake(code: 'ARGUMENT' | 'KEY' | 'RESULT', message: stri
   const times = warnings.get(kind) ?? 0;
   if (times >= 5 || warnings.size >= 100) return;
   warnings.set(kind, times + 1);
-  process.emitWarning(message, { type: 'NestlockWarning', code: `NESTLOCK_${code}` });
+  emitWarning(code, message);
+}
+
+/** Emits a process warning with the code `NESTLOCK_<code>`. */
+export function emitWarning(code: string, message: string): void {
+  process.emitWarning(visible(message), { type: 'NestlockWarning', code: `NESTLOCK_${code}` });
 }
 
 /** Warns of arguments that a function does not have, which only JavaScript can pass. */

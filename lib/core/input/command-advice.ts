@@ -1,3 +1,5 @@
+import { visible } from './visible';
+
 /**
  * What to type so that the work of `once` is done again.
  *
@@ -13,7 +15,6 @@ export function forgetCommand(key: string, options: { readonly [name: string]: s
 /** For a shell, on one line. */
 function quoted(text: string): string {
   const json = JSON.stringify(text);
-  if (!/[$`\\!]/.test(json)) return json;
-  const single = text.replaceAll("'", `'\\''`);
-  return /\p{Cc}/u.test(text) ? `$'${json.slice(1, -1).replaceAll("'", "\\'")}'` : `'${single}'`;
+  if (visible(text) !== text) return `$'${visible(json.slice(1, -1), 'shell').replaceAll("'", "\\'")}'`;
+  return /[$`\\!]/.test(json) ? `'${text.replaceAll("'", `'\\''`)}'` : json;
 }

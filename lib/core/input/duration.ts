@@ -1,5 +1,5 @@
 import ms from 'ms';
-import { type Check, expected, show, unwrapped } from './checks';
+import { type Check, emitWarning, expected, show, unwrapped } from './checks';
 import { MAX_TIMER_MS } from '../runtime/clock';
 import { LockConfigError } from '../errors';
 
@@ -55,10 +55,7 @@ function warn(name: string, given: string, time: number, max: number): void {
   const exact = readPart(rounded) === time ? rounded : `${time / 1_000}s`;
   const other = isMonths ? `${Number(number) * 30}d` : `${number}s`;
   const or = readPart(other)! <= max ? `, or "${other}"` : '';
-  process.emitWarning(`"${name}": ${show(given)} is read as "${exact}". Write that${or}.`, {
-    type: 'NestlockWarning',
-    code: 'NESTLOCK_UNIT',
-  });
+  emitWarning('UNIT', `"${name}": ${show(given)} is read as "${exact}". Write that${or}.`);
 }
 
 function read(text: string): number | undefined {

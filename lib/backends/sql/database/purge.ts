@@ -1,3 +1,4 @@
+import { emitWarning } from '../../../core/input/checks';
 import { type Clock, sleepUnref } from '../../../core/runtime/clock';
 import { messageOf } from '../../kit/unavailable';
 import type { Database } from './database';
@@ -79,9 +80,9 @@ export class Purge {
     // Without a code, there was no answer in time, or pg has lost the connection.
     const isAway = !isRefusal(error) && (codeOf(error) !== undefined || /connection/i.test(messageOf(error)));
     if (this.#isClosed || isAway || PASSING.includes(diagnose(error))) return;
-    process.emitWarning(
+    emitWarning(
+      'PURGE',
       `Unused rows of the table "${this.table}" could not be deleted, so it grows (${messageOf(error)}).`,
-      { type: 'NestlockWarning', code: 'NESTLOCK_PURGE' },
     );
   }
 }
