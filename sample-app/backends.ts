@@ -26,7 +26,8 @@ const memory = memoryBackend();
 /** The stores for locks, by the name in LOCK_BACKEND. */
 export const backends: Readonly<Record<string, (options: BackendOptions) => LockBackend>> = {
   memory: () => memory,
-  sqlite: ({ url = join(tmpdir(), 'ticket-shop-locks.db') }) => sqliteBackend({ file: url, commandTimeout }),
+  sqlite: ({ url = join(tmpdir(), 'ticket-shop-locks.db') }) =>
+    sqliteBackend({ file: url, commandTimeout, locationWarning: false }),
   redis: ({ url = 'redis://localhost:6379' }) => redisBackend({ url, commandTimeout }),
   zookeeper: ({ url = 'localhost:2181', ttl }) =>
     zookeeperBackend({ connect: url, sessionTimeout: ttl, commandTimeout }),

@@ -7,10 +7,11 @@ import { withoutPassword } from '../backends/kit/connection-url';
 import { ConnectingBackend, EVERY_FEATURE } from '../backends/kit/connecting-backend';
 import { redisAt } from '../backends/redis/url-store';
 import { fileOf } from '../backends/sqlite/sqlite.backend';
+import { locationWarning, realPathOf } from '../backends/sqlite/location';
 import { SqliteStore } from '../backends/sqlite/store';
 import { zookeeperBackend } from '../backends/zookeeper';
 import type { LockBackend } from '../core/backend';
-import { expected, unwrapped } from '../core/input/checks';
+import { emitWarning, expected, unwrapped } from '../core/input/checks';
 import { LockConfigError } from '../core/errors';
 
 /** How long a file may be blocked, in ms. */
@@ -19,27 +20,36 @@ const FILE_TIMEOUT = 2_000;
 /** Of ZooKeeper, as far as the first slash: `zk1:2181,zk2`. */
 const ADDRESSES = /^(?!(undefined|null)$)[\w.:[\]-]+(,\s*[\w.:[\]-]+)*([/?]|$)/;
 
+/** A backend and, if its SQLite file does not exist yet, the path of that file. */
+export type CliBackend = LockBackend & { readonly newFile?: string };
+
 /** The backend for the URL of any store. Its errors then have advice for users of the command. @throws LockConfigError */
 export function storeOf(
   given: string | undefined,
   { table, createTable }: { table: string | undefined; createTable: boolean },
-): LockBackend {
+): CliBackend {
   adviseForCommand();
   const url = unwrapped(given ?? '');
   if (url === '') throw new LockConfigError('Expected the URL of the store in NESTLOCK_URL, got none.');
-  const [scheme = ''] = /^[a-z][\w+.-]*(?=:\/)/i.exec(url) ?? [];
+  const [scheme = ''] = /^[a-z][\w+.-]+(?=:\/)/i.exec(url) ?? []; // one letter is a Windows drive
   const sql = { url, createTable, ...(table !== undefined && { table }) };
   if (/^postg/i.test(scheme)) return postgresBackend(sql);
   if (/^(mysql|maria)/i.test(scheme)) return mysqlBackend(sql);
   if (table !== undefined) throw new LockConfigError('Expected --table only with a SQL database.');
   if (/^\.{0,2}\/.*\.sock(\?|$)/i.test(url)) return redisAt(url.replace(/^[^?]*/, (path) => resolve(path))); // of a socket
-  const isFile = /^(sqlite3?|file):|^\.{0,2}\/(?!\/)/i.test(url) || (scheme === '' && /\.(db|sqlite3?)$/i.test(url));
+  const isFile =
+    /^(sqlite3?|file):|^\.{0,2}\/(?!\/)|^[a-z]:[\\/]/i.test(url) || (scheme === '' && /\.(db|sqlite3?)$/i.test(url));
   if (!isFile && scheme === '' && !ADDRESSES.test(url))
     throw expected('url', 'a URL such as "redis://localhost:6379"', withoutPassword(url));
   if (!isFile) return scheme === '' || /^(zk|zookeeper)$/i.test(scheme) ? zookeeperBackend(url) : redisAt(url);
-  const file = fileOf('--url', url);
+  const path = fileOf('--url', url);
+  const file = realPathOf(resolve(path));
+  const isNew = !existsSync(file);
+  if (isNew && !createTable)
+    throw new LockConfigError(`There is no file ${file}. Either there are no locks yet, or the URL is wrong.`);
+  const warning = isNew && locationWarning(path, file); // only once, because cron mails the output of every run
+  if (warning) emitWarning('LOCATION', warning);
   // The command that was run goes on if this process is killed, so its lock lasts for its `ttl`.
   const connect = (): SqliteStore => new SqliteStore(file, FILE_TIMEOUT);
-  if (createTable || existsSync(file)) return new ConnectingBackend('sqlite', connect, EVERY_FEATURE);
-  throw new LockConfigError(`There is no file ${file}. Either there are no locks yet, or the URL is wrong.`);
+  return Object.assign(new ConnectingBackend('sqlite', connect, EVERY_FEATURE), isNew && { newFile: file });
 }

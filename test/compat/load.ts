@@ -3,6 +3,7 @@ import type * as nestlock from 'nestlock';
 import type * as mysql from 'nestlock/mysql';
 import type * as postgres from 'nestlock/postgres';
 import type * as redis from 'nestlock/redis';
+import type * as sqlite from 'nestlock/sqlite';
 import type * as zookeeper from 'nestlock/zookeeper';
 import { entriesOf, type Version } from './versions';
 
@@ -13,6 +14,7 @@ interface Entries {
   'nestlock/zookeeper': typeof zookeeper;
   'nestlock/postgres': typeof postgres;
   'nestlock/mysql': typeof mysql;
+  'nestlock/sqlite': typeof sqlite;
 }
 
 /** Loads an entry point of a version into this process, where others may be as well: for the store, they are two processes. */

@@ -1,9 +1,11 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { readlinkSync } from 'node:fs';
+import { readlinkSync, symlinkSync } from 'node:fs';
 import { openDatabase } from '../../lib/backends/sqlite/database';
 import { until } from '../servers/until';
 import { closeLater, newFile, serviceOn, writeSql } from '../sqlite/support';
+import { load } from './load';
+import { releases } from './versions';
 
 /** What is in a file of the first release with `sqliteBackend`. Every later one must understand it, so do not change this text. */
 const FORMAT_1 = `
@@ -116,4 +118,38 @@ it('what a later release adds is kept', async () => {
   const { entry } = database.prepare("SELECT entry FROM lock WHERE key = 'nestlock:held'").get() as { entry: string };
   database.close();
   expect(JSON.parse(entry)).toMatchObject({ added: [2], holders: [{ added: [1] }], queue: [{ added: [1] }, {}] });
+});
+
+// The first three releases have no SQLite backend.
+it.each(releases.slice(3))('$name and this version share a file through a symbolic link', async (release) => {
+  const [{ LockService }, { sqliteBackend }] = [
+    await load(release, 'nestlock'),
+    await load(release, 'nestlock/sqlite'),
+  ];
+  const [file, link] = [newFile(), newFile()];
+  symlinkSync(file, link);
+  const old = new LockService({
+    backend: sqliteBackend({ file: link, commandTimeout: '10s' }),
+    ttl: '5m',
+    shutdownTimeout: 0,
+  });
+  closeLater(() => old.close());
+  const keys = Array.from({ length: 250 }, (_, i) => `order "${i}"\n`);
+  const [first] = await Promise.all(keys.map((key) => old.acquire(key)));
+  const ticket = await old.detach(await old.acquire('export'), { ttl: '1h' });
+  await old.once('invoice', () => undefined, { remember: '1h' });
+
+  const locks = serviceOn(link);
+  await locks.open();
+  let listed = 0;
+  for await (const _ of locks.list()) listed++;
+  expect(listed).toBe(keys.length + 1);
+  for (const key of keys) expect(await locks.tryAcquire(key)).toBeNull();
+  expect(await locks.once('invoice', () => undefined, { remember: '1h' })).toEqual({ ran: false });
+  expect((await locks.resume(ticket)).held).toBe(true);
+
+  const waiting = locks.acquire(keys[0]!);
+  await first!.release();
+  expect((await waiting).fencingToken).toBeGreaterThan(first!.fencingToken);
+  for (const key of [keys[0]!, 'export']) expect(await old.tryAcquire(key)).toBeNull();
 });

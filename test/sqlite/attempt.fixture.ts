@@ -12,7 +12,8 @@ export interface Attempt {
 
 async function main(): Promise<void> {
   const warnings: string[] = [];
-  const backend = sqliteBackend({ file: process.argv[2]!, commandTimeout: '1s' });
+  const [, , file = '', option] = process.argv;
+  const backend = sqliteBackend({ file, commandTimeout: '1s', locationWarning: option === '--location-warning' });
   const locks = new LockService({ backend, warn: (message) => warnings.push(message) });
   const errorOf = (work: Promise<unknown>): Promise<string | undefined> => {
     return work.then(

@@ -207,6 +207,7 @@ describe('a file system that several machines may share', () => {
     const statfs = jest.spyOn(fs, 'statfsSync').mockReturnValue({ type } as fs.StatsFs);
     closeLater(() => statfs.mockRestore());
     await expectRefusal(file, REFUSED);
+    await expectRefusal(file, 'In WSL, use a path outside /mnt, such as ~/locks.db');
     expect(readdirSync(dirname(file))).toEqual([]);
   });
 

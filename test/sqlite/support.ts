@@ -1,5 +1,5 @@
 import { once } from 'node:events';
-import { mkdtempSync, rmSync } from 'node:fs';
+import { mkdtempSync, realpathSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { sqliteBackend } from '../../lib/backends/sqlite';
@@ -34,7 +34,7 @@ export function closeLater(close: () => unknown): void {
 
 /** The path of a file that does not exist yet, in a folder of its own. */
 export function newFile(): string {
-  const folder = mkdtempSync(join(tmpdir(), 'nestlock-sqlite-'));
+  const folder = realpathSync(mkdtempSync(join(tmpdir(), 'nestlock-sqlite-')));
   closeLater(() => rmSync(folder, { recursive: true, force: true }));
   return join(folder, 'locks.db');
 }
@@ -42,7 +42,7 @@ export function newFile(): string {
 /** A service in this process, which is not open yet. */
 export function serviceOn(file: string, init: Partial<LockServiceInit> = {}): LockService {
   const service = new LockService({
-    backend: sqliteBackend({ file, commandTimeout: '10s' }),
+    backend: sqliteBackend({ file, commandTimeout: '10s', locationWarning: false }), // the tests may run in a container
     ...DEFAULTS,
     shutdownTimeout: 0,
     ...init,
@@ -66,8 +66,12 @@ export async function workerOn(
 }
 
 /** What a new process says that boots, and tries to get the lock `k`. */
-export async function attemptOn(file: string, before: readonly string[] = []): Promise<Attempt> {
-  const child = spawnScript(join(__dirname, 'attempt.fixture.ts'), [file], {}, [], before);
+export async function attemptOn(
+  file: string,
+  before: readonly string[] = [],
+  ...options: '--location-warning'[]
+): Promise<Attempt> {
+  const child = spawnScript(join(__dirname, 'attempt.fixture.ts'), [file, ...options], {}, [], before);
   const [attempt] = (await once(child, 'message')) as [Attempt];
   return attempt;
 }

@@ -1,7 +1,8 @@
-import { accessSync, constants, existsSync, realpathSync, statfsSync, statSync } from 'node:fs';
-import { dirname, join } from 'node:path';
-import { machineNow } from '../../core/runtime/clock';
+import { accessSync, constants, existsSync } from 'node:fs';
+import { HAS_MACHINE_CLOCK, machineNow } from '../../core/runtime/clock';
 import { LockConfigError } from '../../core/errors';
+import { messageOf } from '../kit/unavailable';
+import { checkLocation } from './location';
 
 /** What node:sqlite and better-sqlite3 have in common. */
 export interface Database {
@@ -30,53 +31,22 @@ const TABLES = `
   PRAGMA application_id = ${APPLICATION};
   PRAGMA user_version = ${VERSION};`;
 
-/** The numbers that Linux gives to NFS, SMB (3), 9p, FUSE, Ceph, Lustre, AFS, OCFS2, GFS2, and folders of VirtualBox. */
-const NETWORKED = '6969 517b ff534d42 fe534d42 1021997 65735546 c36400 bd00bd0 5346414f 7461636f 1161970 786f4256';
-const OVERLAY = '794c7630';
-
-/** The number of its file system, or of that in which it would be made. */
-function fileSystemOf(file: string): string {
-  const found = [file, dirname(file)].find(existsSync);
-  return process.platform === 'linux' && found !== undefined ? statfsSync(found).type.toString(16) : 'unknown';
-}
-
-/** The file, as messages call it. */
-export function placeOf(file: string): string {
-  return `the file ${file}${fileSystemOf(file) === OVERLAY ? ', which only this container sees' : ''}`;
-}
-
-/** Opens the file, and prepares it if it is new. @throws LockConfigError, or an error of SQLite */
+/** Opens the file, and prepares it if it is new. @param path - a real path @throws LockConfigError, or an error of SQLite */
 export function openDatabase(path: string): Database {
-  if (!existsSync(dirname(path)))
-    throw new LockConfigError(`There is no folder ${dirname(path)} for the file of the locks.`);
+  if (!HAS_MACHINE_CLOCK) {
+    throw new LockConfigError(
+      'The SQLite backend does not support Bun or Deno, whose processes share no monotonic clock. Use Node.js, or another backend.',
+    );
+  }
   if (existsSync(path)) accessSync(path, constants.R_OK | constants.W_OK); // or SQLite would leave files that others cannot write
-  checkPlace(existsSync(path) ? realpathSync(path) : path);
+  checkLocation(path);
   const database = new (loadSqlite())(path);
   try {
-    checkPlace(realpathSync(path)); // the path may have been a link to nothing
     prepare(database, path);
     return database;
   } catch (error) {
     database.close();
     throw error;
-  }
-}
-
-function checkPlace(file: string): void {
-  const stat = statSync(file, { throwIfNoEntry: false });
-  if (stat?.isDirectory())
-    throw new LockConfigError(`${file} is a folder. Name a file in it, such as ${join(file, 'locks.db')}.`);
-  if (NETWORKED.split(' ').includes(fileSystemOf(file))) {
-    throw new LockConfigError(
-      `The file ${file} cannot keep locks, since several machines may share its file system. Use a local disk, or a volume ` +
-        'for containers. For several machines, use another backend.',
-    );
-  }
-  if (fileSystemOf(file) !== fileSystemOf(dirname(file)) || (stat?.nlink ?? 1) > 1) {
-    throw new LockConfigError(
-      `The file ${file} cannot keep locks under two names, since others belong to it by name. ` +
-        'Use one name and, in containers, mount the folder, not only the file.',
-    );
   }
 }
 
@@ -105,11 +75,25 @@ export function loadSqlite(): Driver {
   const builtIn = process.getBuiltinModule('node:sqlite') as { readonly DatabaseSync: Driver } | undefined;
   if (builtIn) return builtIn.DatabaseSync;
   try {
+    // Loading the addon would crash the process with a segmentation fault.
+    if (parseInt(process.versions.node) < 22 && driverVersion() > 12) throw new Error('this version needs Node.js 22');
     const driver = require('better-sqlite3') as Driver;
-    new driver(':memory:').close(); // only now it loads its native part
+    new driver(':memory:').close(); // loads the native addon
     return driver;
   } catch (cause) {
-    const message = `sqliteBackend() needs Node.js 22.13 or newer. On ${process.version}, run: npm install better-sqlite3@12`;
+    const reason = messageOf(cause).split('\n', 1)[0]!;
+    const message = /Cannot find (module|package) 'better-sqlite3['/]/.test(reason)
+      ? `sqliteBackend() needs Node.js 22.13 or newer. On ${process.version}, run: npm install better-sqlite3@12`
+      : `sqliteBackend() cannot load better-sqlite3 (${reason}). Use Node.js 22.13 or newer, or use better-sqlite3 12 and build ` +
+        'its native addon: run "pnpm approve-builds" with pnpm, or "npm rebuild better-sqlite3" with npm.';
     throw new LockConfigError(message, { cause });
+  }
+}
+
+function driverVersion(): number {
+  try {
+    return parseInt((require('better-sqlite3/package.json') as { version: string }).version);
+  } catch {
+    return 0; // a bundle may lack the file
   }
 }

@@ -2,30 +2,36 @@ import { homedir } from 'node:os';
 import { resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import type { LockBackend } from '../../core/backend';
-import { type Check, expected, option, resolveOptions, unwrapped, warnOfSecond } from '../../core/input/checks';
+import { type Check, expected, flag, option, resolveOptions, unwrapped, warnOfSecond } from '../../core/input/checks';
 import { duration } from '../../core/input/duration';
 import type { Duration, OrUndefined } from '../../core/input/options';
 import { ConnectingBackend, EVERY_FEATURE } from '../kit/connecting-backend';
 import { ME } from './entry';
+import { locationWarning, realPathOf } from './location';
 import { SqliteStore } from './store';
 
 /** Options for `sqliteBackend()`. */
 export interface SqliteBackendOptions {
   /**
    * The path or URL of the database file, which is created if it is missing. A relative path is resolved against the working
-   * directory, so processes in different directories use different files.
+   * directory, so processes in different directories use different files. Symbolic links are resolved once, at startup.
    */
   file: string | URL;
   /** How long to wait while another process blocks the file before the call rejects with `LockUnavailableError`. Default: `'2s'`. */
   commandTimeout?: Duration;
+  /**
+   * Whether to warn at startup if other instances may not share the file: in a container, on an unknown file system, inside a `current`
+   * release, or with a relative path in production. Set `false` if you have verified the location. Default: `true`.
+   */
+  locationWarning?: boolean;
 }
 
-/** The whole path of a file that may be given as a URL. */
+/** Returns the path of a file that may be given as a URL. A relative path stays relative. */
 export const fileOf: Check<string> = (name, value) => {
   const text = typeof value === 'string' || value instanceof URL ? unwrapped(String(value)) : '';
   if (/^file:\/(?:\/\/)?(?!\/)/i.test(text)) return fileURLToPath(text);
   const plain = text.replace(/^(?:jdbc:)?(?:sqlite3?|file):(?:\/\/)?/i, '').replace(/^~(?=\/)/, homedir); // shells leave it in a URL
-  if (!/^$|^(undefined|null)$|^:memory:|^\w+:\/\/|[?&]mode=/i.test(plain)) return resolve(plain);
+  if (!/^$|^(undefined|null)$|^:memory:|^\w+:\/\/|[?&]mode=/i.test(plain)) return plain;
   const orMemory = plain.startsWith(':memory') ? ', or use memoryBackend()' : '';
   throw expected(name, `the path of a file such as "locks.db"${orMemory}`, value);
 };
@@ -33,6 +39,7 @@ export const fileOf: Check<string> = (name, value) => {
 const OPTIONS = {
   file: { check: fileOf, otherwise: undefined, refusesUndefined: true },
   commandTimeout: option(duration(10), 2_000),
+  locationWarning: option(flag, true),
 };
 
 /**
@@ -46,6 +53,12 @@ export function sqliteBackend(target: string | URL | OrUndefined<SqliteBackendOp
   warnOfSecond('sqliteBackend', arguments, 'file');
   const isFile = typeof target !== 'object' || target instanceof URL;
   const given = resolveOptions('sqliteBackend', isFile ? { file: target } : target, OPTIONS);
-  const file = given.file ?? fileOf('file', undefined);
-  return new ConnectingBackend('sqlite', () => new SqliteStore(file, given.commandTimeout, ME), EVERY_FEATURE);
+  const path = given.file ?? fileOf('file', undefined);
+  const absolute = resolve(path); // the working directory may change before the first use
+  const connect = (): SqliteStore => {
+    const file = realPathOf(absolute);
+    const warning = given.locationWarning ? () => locationWarning(path, file) : undefined;
+    return new SqliteStore(file, given.commandTimeout, ME, warning);
+  };
+  return new ConnectingBackend('sqlite', connect, EVERY_FEATURE);
 }

@@ -1,14 +1,14 @@
 import { type Claim, familyOf, type Grant, type Holding, type LockBackend } from '../../core/backend';
 import { type LockState, type Loss, provableUntil, type Recollection, type ReleaseAnswer } from '../../core/backend';
 import { Alarm } from '../../core/runtime/alarm';
-import { epochMicros, systemClock } from '../../core/runtime/clock';
+import { epochMicros, setImmediate, systemClock } from '../../core/runtime/clock';
 import { LockConfigError, LockLostError } from '../../core/errors';
 import type { LockStore } from '../kit/connecting-backend';
 import { PendingClaim } from '../kit/pending-claim';
 import { renewalAnswers } from '../kit/renewals';
-import { placeOf } from './database';
-import { Entry, keyOf, nameOf } from './entry';
+import { type Entry, keyOf, nameOf } from './entry';
 import { LockFile } from './lock-file';
+import { Sweeper } from './sweeper';
 
 /** How often the first waiter looks whether the process of a holder has ended, in ms, and the others whether the first one has gone. */
 const LOOK_EVERY = { first: 50, others: 400 };
@@ -33,6 +33,7 @@ interface SqliteGrant extends Grant {
 export class SqliteStore implements LockStore {
   readonly place: string;
   readonly #file: LockFile;
+  readonly #sweeper = new Sweeper(() => this.list(''));
   /** Those of this process that wait in the file's queues, by key and holder. */
   readonly #waiting = new Map<string, Map<string, Attempt>>();
   /** What to call if the file is replaced, by holder. */
@@ -42,14 +43,19 @@ export class SqliteStore implements LockStore {
   /** Whether a claim of this process is the first one in a queue. */
   #isFirst = true;
 
-  /** @param owner - the process whose end frees the locks. Default: none, so they last for their `ttl` */
+  /**
+   * @param file - a real path
+   * @param owner - the process whose end frees the locks. Default: none, so they last for their `ttl`
+   * @param warning - returns the warning for a successful `check`
+   */
   constructor(
-    path: string,
+    file: string,
     commandTimeout: number,
     private readonly owner?: string,
+    private readonly warning?: () => string | undefined,
   ) {
-    this.place = placeOf(path);
-    this.#file = new LockFile(path, commandTimeout, {
+    this.place = `the file ${file}`;
+    this.#file = new LockFile(file, commandTimeout, {
       onWrite: (entry) => this.#advance(entry),
       onSignal: () => void (this.#waiting.size > MANY || this.#look()),
       onReplaced: () => this.#listeners.forEach((listener) => listener({ reason: 'stolen' })),
@@ -59,7 +65,8 @@ export class SqliteStore implements LockStore {
   async check(): Promise<string | undefined> {
     try {
       await this.#file.write(() => this.#draw(0)); // it must be able to write
-      return undefined;
+      this.#sweeper.sweep();
+      return this.warning?.();
     } catch (error) {
       if (error instanceof LockConfigError) throw error;
       return `The locks are not available yet: until they are, each fails with LockUnavailableError. ${(error as Error).message}`;
@@ -126,17 +133,20 @@ export class SqliteStore implements LockStore {
     return this.#file.write(() => this.#file.entry(key).state);
   }
 
+  /** Also deletes the rows of locks that have ended, as every operation on a key does. */
   async *list(prefix: string): ReturnType<NonNullable<LockBackend['list']>> {
-    const sql = `SELECT key, entry FROM lock WHERE key >= ? AND key <> ? ORDER BY key LIMIT ${PAGE}`;
+    const sql = `SELECT key FROM lock WHERE key >= ? AND key <> ? ORDER BY key LIMIT ${PAGE}`;
     const start = nameOf(prefix);
-    for (let last = '', rows: { key: string; entry: string }[]; ; last = rows.at(-1)!.key) {
-      rows = await this.#file.write(() => this.#file.sql(sql).all(last || start, last) as typeof rows);
-      for (const { key, entry } of rows) {
-        if (!key.startsWith(start)) return;
-        const { state } = new Entry(key, entry);
-        if (state.holders.length + state.waiters > 0) yield { key: keyOf(key), ...state };
-      }
-      if (rows.length < PAGE) return;
+    for (let last = ''; ;) {
+      const page = await this.#file.write(() => {
+        const rows = this.#file.sql(sql).all(last || start, last) as { key: string }[];
+        const keys = rows.filter(({ key }) => key.startsWith(start)).map(({ key }) => keyOf(key));
+        return keys.map((key) => ({ key, ...this.#file.entry(key).state }));
+      });
+      yield* page.filter(({ holders, waiters }) => holders.length + waiters > 0);
+      if (page.length < PAGE) return;
+      last = nameOf(page.at(-1)!.key);
+      await new Promise((resolve) => setImmediate(resolve)); // a large table must not block the event loop
     }
   }
 
@@ -173,6 +183,7 @@ export class SqliteStore implements LockStore {
     const waiting = [...this.#waiting.values()].flatMap((attempts) => [...attempts.values()]);
     await Promise.all(waiting.map(({ claim }) => this.#leave(claim)));
     this.#alarm.stop();
+    await this.#sweeper.stop();
     await this.#file.close();
   }
 
@@ -187,6 +198,7 @@ export class SqliteStore implements LockStore {
       if (!attempt) break;
       this.#grantTo(attempt, entry);
     }
+    this.#sweeper.count(entry);
   }
 
   #grantTo({ claim, pending }: Attempt, entry: Entry): void {

@@ -121,6 +121,9 @@ export function epochMicros(): number {
   return wallNow() * 1_000;
 }
 
+/** On Bun and Deno, `machineNow` counts from the start of the process instead. */
+export const HAS_MACHINE_CLOCK = !('bun' in process.versions || 'deno' in process.versions);
+
 /** In ms since the machine was started: the same for all of its processes. Nobody can set it, and it stands still in a suspension. */
 export function machineNow(): number {
   return Number(hrtime()) / 1e6;

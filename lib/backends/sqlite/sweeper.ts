@@ -1,0 +1,44 @@
+import type { Entry } from './entry';
+
+/** The least number of new rows between two sweeps. */
+const MIN_GROWTH = 100;
+
+/**
+ * Schedules the removal of expired tickets and of the locks of crashed processes, whose keys may never be used again. A sweep is due
+ * at startup or after the first new row, and then whenever this process has doubled the table. Locks that are released cause no sweep.
+ */
+export class Sweeper {
+  /** How many rows this process may add before the next sweep. */
+  #allowance = 0;
+  #sweeping: Promise<void> | undefined;
+
+  /** @param list - iterates over the locks in use, and deletes the rows of all others */
+  constructor(private readonly list: () => AsyncIterable<unknown>) {}
+
+  /** Counts an entry that is about to be written, and starts a sweep if one is due. */
+  count({ text, holders, queue }: Entry): void {
+    this.#allowance -= Number(holders.length + queue.length > 0) - Number(text !== undefined);
+    if (this.#allowance < 0) this.sweep();
+  }
+
+  sweep(): void {
+    this.#sweeping ??= this.#sweep();
+  }
+
+  /** Waits for a running sweep, and prevents further sweeps. */
+  async stop(): Promise<void> {
+    await this.#sweeping;
+    this.#sweeping = Promise.resolve();
+  }
+
+  async #sweep(): Promise<void> {
+    let rows = 0;
+    try {
+      for await (const _ of this.list()) rows++;
+    } catch {
+      // Lock calls report the fault.
+    }
+    this.#allowance = Math.max(MIN_GROWTH, rows);
+    this.#sweeping = undefined;
+  }
+}
