@@ -1,11 +1,10 @@
 import { parseArgs } from 'node:util';
-import type { LockBackend } from '../core/backend';
 import { butGot, show, unwrapped, warnOfMistake } from '../core/input/checks';
 import { duration } from '../core/input/duration';
 import { LockConfigError } from '../core/errors';
 import { CALL_OPTIONS, repeatsAfter, SERVICE_OPTIONS } from '../core/input/options';
 import type { Command } from './command';
-import { storeOf } from './store';
+import { type CliBackend, storeOf } from './store';
 import { refuseStrangers } from './strangers';
 import { OF_RUN, OPTIONS } from './usage';
 
@@ -27,7 +26,7 @@ export interface Order {
   readonly json: boolean;
   readonly prefix: string | undefined;
   readonly table: string | undefined;
-  readonly backend: LockBackend;
+  readonly backend: CliBackend;
 }
 
 /** `'help'` and `'version'` if that is all that is wanted. @throws Error for people, with a message that names the cause */

@@ -2,7 +2,7 @@ import { once } from 'node:events';
 import { spawn } from 'cross-spawn';
 import type { Lock } from '../core/lock';
 import { Deadline } from './deadline';
-import { RUNS } from './family';
+import { IS_WINDOWS, RUNS } from './family';
 import { filesFor } from './files';
 import { Canary } from './canary';
 import type { Guard } from './guard';
@@ -32,7 +32,7 @@ export async function runCommand(
 ): Promise<number> {
   // In a terminal, the command stays in the foreground, so that it can ask for a password and hears Ctrl+C itself. Elsewhere it gets a
   // session of its own, so that signals reach at once all that it has started.
-  const detached = process.platform !== 'win32' && !hasTerminal();
+  const detached = !IS_WINDOWS && !hasTerminal();
   const deadline = new Deadline(lock, guard, ttl);
   let canary: Canary | undefined;
   try {
@@ -41,10 +41,10 @@ export async function runCommand(
     const stdio = filesFor(['inherit', 'inherit', 'inherit']);
     const child = spawn(file!, args, { stdio, detached, shell: isScript, env });
     guard.send({ first: child.pid });
-    canary = detached ? undefined : new Canary();
+    canary = detached || IS_WINDOWS ? undefined : new Canary();
     signals.onSignal = (name) => void pass(name, guard, canary);
     const [code, signal] = (await once(child, 'exit')) as [number | null, NodeJS.Signals | null];
-    if (signal === 'SIGKILL') deadline.onKill();
+    if (signal === 'SIGKILL' || (IS_WINDOWS && code === 1)) deadline.onKill();
     process.on('beforeExit', () => leaveTerminal(signal === 'SIGKILL'));
     if (deadline.stopped || signals.mayHaveEnded || signal !== null) await guard.allEnded(onLeft);
     if (deadline.stopped) throw deadline.stopped;

@@ -1,9 +1,11 @@
-import { execFileSync } from 'node:child_process';
+import { execFileSync, spawnSync } from 'node:child_process';
 import { readdirSync, readFileSync } from 'node:fs';
 import { ENDING } from './signals';
 
 /** In the environment of all that a command starts: the runs that it belongs to. */
 export const RUNS = 'NESTLOCK_RUNS';
+
+export const IS_WINDOWS = process.platform === 'win32';
 
 interface Process {
   readonly pid: number;
@@ -37,14 +39,13 @@ export class Family {
 
   /** Those that have not ended. */
   find(): readonly Process[] {
-    if (process.platform === 'win32') return [];
     const all = processes();
     const known = new Set(this.#members.map(idOf));
     const members = new Map<number, Process>();
     // Parents are first, unless the system has begun to count again.
     for (const each of all) if (known.has(idOf(each)) || this.#isOwn(each, members)) members.set(each.pid, each);
     this.#members = [...members.values()];
-    if (!this.#members.some(({ session }) => session === this.#founder)) this.#founder = undefined; // the pid is free again
+    if (!IS_WINDOWS && !this.#members.some(({ session }) => session === this.#founder)) this.#founder = undefined; // the pid is free again
     return this.#members;
   }
 
@@ -66,7 +67,7 @@ export class Family {
 
   /** @param knower - a process whose group has the signal already */
   signal(name: NodeJS.Signals, knower?: number): void {
-    if (process.platform === 'win32') return this.#endOnWindows();
+    if (IS_WINDOWS) return name === 'SIGTERM' || name === 'SIGKILL' ? this.#terminateOnWindows() : undefined;
     const members = this.find();
     const known = knower === undefined ? undefined : processes().find(({ pid }) => pid === knower)?.group;
     const left = members.filter(({ group }) => group !== known);
@@ -79,14 +80,20 @@ export class Family {
     }
   }
 
-  /** There are no signals. */
-  #endOnWindows(): void {
-    try {
-      execFileSync('taskkill', ['/pid', String(this.#founder), '/t', '/f'], { stdio: 'ignore' });
-    } catch {
-      // it has ended
-    }
+  /** Terminates the process tree at once. Windows has no signals to forward: its console sends Ctrl+C to every attached process. */
+  #terminateOnWindows(): void {
+    const pid = this.#founder;
+    if (pid === undefined) return;
+    this.#founder = undefined; // Windows may reuse the pid
+    const { status } = spawnSync('taskkill', ['/pid', String(pid), '/t', '/f'], { stdio: 'ignore', windowsHide: true });
+    if (status !== 0) kill(pid, 'SIGKILL');
   }
+}
+
+/** @throws Error if the processes cannot be listed, in which case no command may start */
+export function checkProcessList(): void {
+  if (!IS_WINDOWS && !processes().some(({ pid }) => pid === process.pid))
+    throw new Error('the output of ps or /proc does not list the running processes');
 }
 
 function kill(pid: number, name: NodeJS.Signals): void {
@@ -103,6 +110,7 @@ function idOf({ pid, started }: Process): string {
 
 /** All of this machine that have not ended. */
 function processes(): Process[] {
+  if (IS_WINDOWS) return []; // `taskkill` finds the child processes
   if (process.platform !== 'linux') return processesOfPs();
   return readdirSync('/proc').flatMap((name) => (/^\d+$/.test(name) ? processOf(name) : []));
 }
@@ -122,7 +130,8 @@ export function processOf(pid: number | string): [Process] | [] {
 
 /** For other systems than Linux. */
 export function processesOfPs(): Process[] {
-  const lines = execFileSync('ps', ['-A', '-o', 'pid=,ppid=,pgid=,stat=,lstart=,comm='], { encoding: 'utf8' });
+  const env = { ...process.env, LC_ALL: 'C' }; // the locale decides how many words `lstart` has
+  const lines = execFileSync('ps', ['-A', '-o', 'pid=,ppid=,pgid=,stat=,lstart=,comm='], { encoding: 'utf8', env });
   const all = lines.matchAll(/^ *(\d+) +(\d+) +(\d+) +([^Z\s]\S*) +(\S+ +\S+ +\S+ +\S+ +\S+) +(.*)$/gm);
   return [...all].map(([, pid, parent, group, , started, name]) => {
     const ids = { pid: Number(pid), parent: Number(parent), group: Number(group), session: Number(group) };

@@ -3,7 +3,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Alarm } from '../core/runtime/alarm';
 import { machineNow, systemClock } from '../core/runtime/clock';
-import { Family } from './family';
+import { checkProcessList, Family } from './family';
 import { END_WITHIN, type Order, type Report } from './guard';
 import { complain } from './output';
 import { signals } from './signals';
@@ -80,4 +80,9 @@ process.title = 'lock-guard'; // so that `pkill -f nestlock` does not end this p
 signals.onSignal = (name) => void heard.set(name, machineNow());
 process.on('message', obey);
 process.on('disconnect', () => void succeed());
-say({});
+try {
+  checkProcessList();
+  say({ now: machineNow() });
+} catch (error) {
+  say({ failure: (error as Error).message });
+}

@@ -1,6 +1,7 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { randomUUID } from 'node:crypto';
 import { once } from 'node:events';
+import { HAS_MACHINE_CLOCK, machineNow } from '../core/runtime/clock';
 import { filesFor } from './files';
 
 /** How long a command may take to end after `nestlock` was killed or has lost the lock, in ms. Then it is killed. */
@@ -27,6 +28,9 @@ export interface Order {
 /** What the guard says: first that it listens, then the names of those that are left. */
 export interface Report {
   readonly left?: readonly string[];
+  /** In the first report: the time on the guard's clock, or why the guard cannot work. */
+  readonly now?: number;
+  readonly failure?: string;
 }
 
 /** The guard could not be started, for example since there are too many processes. */
@@ -39,6 +43,8 @@ export class Guard {
   #process!: ChildProcess;
   /** What each new one has to know, and what none has been told yet. */
   #state: Order = {};
+  /** How far the guard's clock is ahead, in ms. The estimate is never too high, so the guard is never late. */
+  #offset = 0;
   #isListening = false;
   #onListening: (() => void) | undefined;
   #failure: Error | undefined;
@@ -71,8 +77,10 @@ export class Guard {
     this.#onFailure?.(error);
   }
 
-  #onReport({ left }: Report): void {
+  #onReport({ left, now, failure }: Report): void {
     if (left) return this.#onLeft?.(left);
+    if (now === undefined) return this.#fail(new Error(failure));
+    if (!HAS_MACHINE_CLOCK) this.#offset = now - machineNow();
     this.#isListening = true;
     this.#deliver(this.#state);
     this.#onListening?.();
@@ -101,7 +109,8 @@ export class Guard {
 
   #deliver(order: Order): void {
     // It may have died unnoticed. That is no failure: the next one is told.
-    this.#process.send(order, (error) => error && (this.#state = { ...order, ...this.#state }));
+    const message = { ...order, until: order.until && order.until + this.#offset };
+    this.#process.send(message, (error) => error && (this.#state = { ...order, ...this.#state }));
     const { first, until, report } = this.#state;
     this.#state = { first, until, report };
   }

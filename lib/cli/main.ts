@@ -3,6 +3,7 @@ import { signals } from './signals'; // first, since a signal may come early
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { LockError, LockUnavailableError } from '../core/errors';
+import { visible } from '../core/input/visible';
 import { LockService } from '../core/lock-service';
 import { type Order, readArguments } from './arguments';
 import { forget, free, list } from './operator';
@@ -16,7 +17,7 @@ async function main(args: readonly string[]): Promise<number> {
   try {
     order = readArguments(args, process.env);
   } catch (error) {
-    complain(`nestlock: ${(error as Error).message}\nRun "nestlock --help" for all options.`);
+    complain(`nestlock: ${visible((error as Error).message)}\nRun "nestlock --help" for all options.`);
     return Code.misused;
   }
   if (order === 'help') return print(USAGE);
@@ -30,7 +31,7 @@ async function obey(order: Order): Promise<number> {
   const say = sayFor(order);
   try {
     const warn = (message: string): void => say('warning', message, { message });
-    onWarnings(warn);
+    onWarnings(warn, order.json);
     const locks = new LockService({ backend, warn, ...(prefix !== undefined && { prefix }) });
     try {
       return await { run, list, free, forget }[name](locks, order, say);
@@ -49,12 +50,13 @@ function versionOf(path: string): string {
   return (JSON.parse(readFileSync(path, 'utf8')) as { version: string }).version;
 }
 
-/** Ours are shown like everything else that the command says. */
-function onWarnings(warn: (message: string) => void): void {
+/** Logs nestlock's warnings, and with `--json` all warnings, like the CLI's other messages. */
+function onWarnings(warn: (message: string) => void, json: boolean): void {
   const others = process.listeners('warning');
   process.removeAllListeners('warning');
   process.on('warning', (warning) => {
-    if (warning.name === 'NestlockWarning') warn(warning.message);
+    if (warning.name === 'ExperimentalWarning' && warning.message.includes('SQLite')) return; // cron would mail every run
+    if (warning.name === 'NestlockWarning' || (json && others.length > 0)) warn(warning.message);
     else for (const listener of others) listener(warning);
   });
 }

@@ -1,19 +1,25 @@
 import ms from 'ms';
+import { visible } from '../core/input/visible';
 import type { LockService } from '../core/lock-service';
 import type { Order } from './arguments';
-import { labelOf, print, type Say, visible } from './output';
+import { jsonOf, labelOf, print, type Say } from './output';
 
 export async function list(locks: LockService, { key, json }: Order): Promise<number> {
   const rows: string[][] = [];
   for await (const lock of locks.list({ startsWith: key })) {
     if (json) {
-      print(JSON.stringify(lock, (_, value: unknown) => (typeof value === 'bigint' ? value.toString() : value)));
+      print(jsonOf(lock));
       continue;
     }
     const holders = lock.holders.length > 0 ? lock.holders : [undefined];
     for (const [i, holder] of holders.entries()) {
       const time = holder?.remainingTime === undefined ? '' : ms(Math.round(holder.remainingTime));
-      rows.push([i === 0 ? lock.key : '', labelOf(holder), time, i === 0 ? String(lock.waiters) : ''].map(visible));
+      rows.push([
+        i === 0 ? visible(lock.key) : '',
+        visible(labelOf(holder)),
+        time,
+        i === 0 ? String(lock.waiters) : '',
+      ]);
     }
   }
   if (json) return 0;

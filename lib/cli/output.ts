@@ -1,6 +1,7 @@
 import { writeSync } from 'node:fs';
 import { Writable } from 'node:stream';
 import type { LockHolder } from '../core/backend';
+import { visible } from '../core/input/visible';
 
 /** How long to wait before the next try if a pipe is full, in ms. */
 const PAUSE = 10;
@@ -47,7 +48,7 @@ export interface Say {
 
 export function sayFor({ key, json }: { readonly key: string; readonly json: boolean }): Say {
   const line: Say['line'] = (event, text, details) =>
-    json ? JSON.stringify({ event, key, ...details }) : `nestlock: ${text}`;
+    json ? jsonOf({ event, key, ...details }) : `nestlock: ${visible(text)}`;
   const say = (...args: Parameters<Say>): void => complain(line(...args));
   return Object.assign(say, { line });
 }
@@ -59,10 +60,10 @@ export function print(text: string): number {
 }
 
 export function labelOf(holder: Pick<LockHolder, 'label'> | undefined): string {
-  return visible(holder?.label ?? (holder ? 'another process' : 'nobody'));
+  return holder?.label ?? (holder ? 'another process' : 'nobody');
 }
 
-/** Without characters that a terminal would obey. */
-export function visible(text: string): string {
-  return text.replace(/\p{C}/gu, (character) => `\\u{${character.codePointAt(0)!.toString(16)}}`);
+export function jsonOf(value: object): string {
+  const json = JSON.stringify(value, (_, each: unknown) => (typeof each === 'bigint' ? each.toString() : each));
+  return visible(json, 'json');
 }

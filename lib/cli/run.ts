@@ -11,7 +11,7 @@ import type { Order } from './arguments';
 import { runCommand } from './command';
 import { StoppedError } from './deadline';
 import { Guard, GuardError } from './guard';
-import { labelOf, type Say, visible } from './output';
+import { labelOf, type Say } from './output';
 import { signals } from './signals';
 
 /** Exit codes of our own. Two are those of sysexits.h for a temporary failure and a broken protocol, two those of shells. */
@@ -91,6 +91,8 @@ class Run {
   async #runOnceAvailable(): Promise<number> {
     const { wait, isPatient, backend } = this.order;
     const until = systemClock.now() + wait;
+    const file = backend.newFile;
+    if (file) this.#tell('new file', `creating the lock file ${file}`, { file });
     this.#guard = this.#startGuard();
     for (let told = ''; ;) {
       try {
@@ -155,7 +157,7 @@ class Run {
 
   #onLeft = (left: readonly string[]): void => {
     this.#onLeft = () => undefined;
-    this.#tell('left', `keeps the lock ${this.#shown}, since others are left: ${visible(left.join(', '))}`, { left });
+    this.#tell('left', `keeps the lock ${this.#shown}, since others are left: ${left.join(', ')}`, { left });
   };
 
   /** @throws the error if it is not one of the command */

@@ -66,7 +66,7 @@ class Signals {
 
   /** Ends this process by Ctrl+C if that has ended the command: only then does a shell leave its loop. */
   finish(code: number): void {
-    if (code !== codeOf('SIGINT') || !this.#received.has('SIGINT')) return;
+    if (code !== codeOf('SIGINT') || !this.#received.has('SIGINT') || process.platform === 'win32') return;
     this.ignore();
     process.kill(process.pid, 'SIGINT');
   }

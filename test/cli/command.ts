@@ -22,8 +22,9 @@ export class Command {
   readonly ended: Promise<Ended>;
   private readonly child: ChildProcessWithoutNullStreams;
 
-  constructor(args: readonly string[], env: NodeJS.ProcessEnv) {
-    this.child = spawn(process.execPath, [...MAIN, ...args], { cwd: ROOT, env: ownEnv(env) });
+  /** @param node - the binary and the arguments that start the CLI */
+  constructor(args: readonly string[], env: NodeJS.ProcessEnv, [node, ...main] = [process.execPath, ...MAIN]) {
+    this.child = spawn(node, [...main, ...args], { cwd: ROOT, env: ownEnv(env) });
     this.child.stdout.on('data', (data: Buffer) => (this.out += data.toString()));
     this.child.stderr.on('data', (data: Buffer) => (this.told += data.toString()));
     this.ended = once(this.child, 'close').then(([code]) => ({ code, out: this.out, told: this.told }));

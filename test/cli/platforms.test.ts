@@ -1,0 +1,110 @@
+// Simulates Windows and macOS with stand-ins for their system programs. test/matrix/windows runs Node.js for Windows under Wine.
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { redisBackend } from '../../lib/backends/redis';
+import { LockService } from '../../lib/core/lock-service';
+import { program } from '../servers/program';
+import { type RedisServer, startRedis } from '../servers/redis';
+import { until } from '../servers/until';
+import { Command, MAIN } from './command';
+import { Job } from './job';
+
+const folder = mkdtempSync(join(tmpdir(), 'nestlock-platforms-'));
+let redis: RedisServer;
+let locks: LockService;
+beforeAll(async () => {
+  redis = await startRedis();
+  locks = new LockService({ backend: redisBackend({ url: redis.url, commandTimeout: '15s' }) });
+});
+afterAll(async () => {
+  await locks.close();
+  await redis.stop();
+  rmSync(folder, { recursive: true, force: true });
+});
+
+const NODE: [string, ...string[]] = [
+  process.execPath,
+  ...MAIN.slice(0, -1),
+  '--require',
+  './test/cli/platform.fixture.ts',
+  MAIN.at(-1)!,
+];
+
+/** Runs the CLI with a PATH that contains only the given shell scripts. */
+function runOn(platform: string, scripts: Record<string, string>, ...args: string[]): Command {
+  const PATH = mkdtempSync(join(folder, 'bin-'));
+  for (const [name, script] of Object.entries(scripts))
+    writeFileSync(join(PATH, name), `#!/bin/sh\nPATH=/usr/bin:/bin\n${script}`, { mode: 0o755 });
+  const env = { PATH, SIMULATED_PLATFORM: platform, NESTLOCK_URL: redis.url, LC_ALL: 'zh_CN.UTF-8' };
+  return new Command(['run', ...args], env, NODE);
+}
+
+describe('on Windows', () => {
+  /** Records its arguments, and kills the process and its children. */
+  const taskkillLogging = (log: string): string => `echo "$@" >>${log}; kill -KILL $(cat /proc/$2/task/$2/children) $2`;
+
+  test('a successful run prints nothing with --quiet', async () => {
+    const run = runOn('win32', {}, 'quiet', '--quiet', '--', process.execPath, '-e', 'setTimeout(() => {}, 500)');
+    expect(await run.ended).toEqual({ code: 0, out: '', told: '' });
+  });
+
+  test('resizing the console or Ctrl+C does not kill the command, but a lost lock terminates the process tree', async () => {
+    const [job, log] = [new Job(folder, 'tree'), new Job(folder, 'taskkill')];
+    const scripts = { taskkill: taskkillLogging(join(folder, 'taskkill')) };
+    const run = runOn(
+      'win32',
+      scripts,
+      'tree',
+      '--ttl',
+      '9s',
+      '--',
+      '/bin/sh',
+      '-c',
+      `${job.words('never').join(' ')}; echo end`,
+    );
+    await job.begins();
+    for (const signal of ['SIGWINCH', 'SIGINT'] as const) run.signal(signal);
+    const { length } = job.lines;
+    await until('more work', () => job.lines.length > length + 50);
+    expect(log.lines).toEqual([]);
+    await locks.free('tree');
+    expect(await run.ended).toMatchObject({ code: 76, out: '' });
+    expect(log.lines).toEqual([expect.stringMatching(/^\/pid \d+ \/t \/f$/)]);
+    expect(await job.linesBeside(locks, 'tree')).toBe(0);
+  });
+
+  test('without taskkill, the command itself is terminated before the lock of a suspended CLI expires', async () => {
+    const job = new Job(folder, 'suspended');
+    const run = runOn('win32', {}, 'suspended', '--ttl', '3s', '--', ...job.words('never'));
+    await job.begins();
+    run.signal('SIGSTOP');
+    const overlap = await job.linesBeside(locks, 'suspended');
+    run.signal('SIGCONT');
+    expect(overlap).toBe(0);
+    expect(await run.ended).toMatchObject({ code: 76 });
+  });
+});
+
+describe('on macOS', () => {
+  test('signals reach the command in a locale that changes the date format of ps', async () => {
+    const localised = `sed -E 's/[A-Z][a-z]{2} [A-Z][a-z]{2} +([0-9]+) /二 12月\\1 /'`;
+    const ps = `${await program('ps', 'procps')} "$@" | if [ "$LC_ALL" = C ]; then cat; else LC_ALL=C ${localised}; fi`;
+    const job = new Job(folder, 'locale');
+    const run = runOn('darwin', { ps }, 'locale', '--', ...job.words(500));
+    await job.begins();
+    run.signal('SIGTERM');
+    expect(await job.linesBeside(locks, 'locale')).toBe(0);
+    expect(job.signals).toEqual(['SIGTERM']);
+    await run.ended;
+  });
+
+  test.each([
+    ['is missing', {}, 'ENOENT'],
+    ['prints an unknown format', { ps: 'echo PID COMMAND' }, 'does not list the running processes'],
+  ])('the command does not start if ps %s', async (_, scripts, reason) => {
+    const { code, out, told } = await runOn('darwin', scripts, 'no-ps', '--quiet', '--', '/bin/echo', 'ran').ended;
+    expect({ code, out }).toEqual({ code: 75, out: '' });
+    expect(told.trimEnd().split('\n')).toEqual([expect.stringContaining(reason)]);
+  });
+});

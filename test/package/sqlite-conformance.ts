@@ -1,0 +1,24 @@
+/** A program that runs all conformance cases on SQLite files concurrently, and prints their number and the failures. */
+export const SQLITE_CONFORMANCE = `
+  const { mkdtempSync } = require('node:fs');
+  const { join } = require('node:path');
+  const { setTimeout: sleep } = require('node:timers/promises');
+  const { memoryBackend } = require('nestlock');
+  const { sqliteBackend } = require('nestlock/sqlite');
+  const { faultyBackend, lockBackendCases } = require('nestlock/testing');
+  const folder = mkdtempSync(join(__dirname, 'locks-'));
+  const lost = { lose: 'request' };
+  const down = { acquire: lost, renew: lost, release: lost, inspect: lost };
+  const harness = (file) => ({
+    ...{ ttl: 2_000, renewedTtl: 3_000, advance: (ms) => sleep(ms), residue: async () => [] },
+    connect: async () => sqliteBackend(file),
+    connectCuttable: async () => {
+      const faults = {};
+      return { backend: faultyBackend(sqliteBackend(file), faults), cut: () => void Object.assign(faults, down) };
+    },
+    unreachable: async () => faultyBackend(memoryBackend(), down),
+  });
+  const cases = lockBackendCases(['acquire', 'shared', 'permits', 'fifo', 'handoff', 'leases', 'fair', 'reacquire']);
+  const play = ({ name, run }, i) => run(harness(join(folder, i + '.db'))).then(() => [], (error) => [name + ': ' + error]);
+  Promise.all(cases.map(play)).then((failed) => console.log(JSON.stringify({ played: cases.length, failed: failed.flat() })));
+`;
