@@ -19,7 +19,8 @@ const esModules = ['@nestjs', '@tokenizer', '@borewit', 'file-type', 'strtok3', 
 /** Packed releases, which test/compat unpacks into a cache. They use `import()`, which jest does not know. */
 const releases = ['\\.cache/nestlock', 'nestlock'];
 
-const FAILOVER = 'matrix/failover';
+/** These tests need Wine or servers from conda-forge. They run only if an argument names their folder. */
+const omitted = ['matrix/failover', 'matrix/windows'].filter((name) => !process.argv.some((arg) => arg.includes(name)));
 
 /** @type {import('jest').Config} */
 module.exports = {
@@ -27,8 +28,7 @@ module.exports = {
   testEnvironment: '<rootDir>/test/environment.ts',
   testSequencer: '<rootDir>/scripts/test-order.cjs',
   testMatch: ['<rootDir>/test/**/*.test.ts'],
-  // The failover tests need servers from conda-forge. They run only if an argument names their folder.
-  testPathIgnorePatterns: ['/node_modules/', ...(process.argv.some((arg) => arg.includes(FAILOVER)) ? [] : [FAILOVER])],
+  testPathIgnorePatterns: ['/node_modules/', ...omitted],
   modulePathIgnorePatterns: ['<rootDir>/dist/', '<rootDir>/dist-sample/'],
   setupFiles: ['reflect-metadata'],
   moduleNameMapper,

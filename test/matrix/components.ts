@@ -32,8 +32,8 @@ export const DRIVERS: Readonly<Record<Driver, DriverPackage>> = PACKAGES;
 
 /** A component whose version a row can choose. */
 export type Installable = 'Node.js' | Server | Driver;
-/** ZooKeeper comes from apt, and `node:sqlite` is part of Node.js. */
-export type Component = Installable | 'ZooKeeper' | 'node:sqlite';
+/** ZooKeeper and Wine come from apt, `node:sqlite` is part of Node.js, and windows/wine.ts installs Node.js for Windows. */
+export type Component = Installable | 'ZooKeeper' | 'node:sqlite' | 'Wine' | 'Node.js for Windows';
 
 export type Versions = Partial<Record<Component, string>>;
 

@@ -7,6 +7,7 @@ import { startPostgres } from '../servers/postgres';
 import { startRedis } from '../servers/redis';
 import { startZooKeeper } from '../servers/zookeeper';
 import { type Component, importName, isDriver, type Versions } from './components';
+import { Wine } from './windows/wine';
 
 const numberIn = (text: string): string => /\d+(\.\d+)+/.exec(text)![0];
 
@@ -51,6 +52,13 @@ async function probe(component: Component): Promise<Versions> {
         const [row] = await server.query<{ version: string }>('SELECT VERSION() AS version');
         return /mariadb/i.test(row!.version) ? {} : { MySQL: numberIn(row!.version) };
       });
+    case 'Wine':
+      return ask(Wine.start(), async (wine) => ({
+        Wine: numberIn(await wine.output(['--version'])),
+        'Node.js for Windows': numberIn(await wine.output(['node', '--version'])),
+      }));
+    case 'Node.js for Windows':
+      return {}; // reported with Wine
     case 'ZooKeeper':
       return ask(startZooKeeper(), async (server) => ({ ZooKeeper: numberIn(await server.fourLetter('srvr')) }));
   }

@@ -134,4 +134,9 @@ export const ROWS: readonly Row[] = [
       { uses: ['MySQL', 'mysql2'], files: ['matrix/failover/mysql'] },
     ],
   },
+  {
+    name: 'windows',
+    versions: {},
+    suites: [{ uses: ['Wine', 'Node.js for Windows'], files: ['matrix/windows/wine'] }],
+  },
 ];
