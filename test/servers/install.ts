@@ -15,8 +15,11 @@ const NEEDED = [
 
 /**
  * Before all tests, since installing may take longer than a test may. Tests that are run by themselves install what they need
- * when they come to it. What cannot be installed is reported by the tests that need it.
+ * when they come to it. Programs that cannot be installed are listed here, and fail only the tests that need them.
  */
 export default async function install(): Promise<void> {
-  if (process.env['NESTLOCK_TEST_SERVERS'] === 'install') await Promise.allSettled(NEEDED.map((find) => find()));
+  if (process.env['NESTLOCK_TEST_SERVERS'] !== 'install') return;
+  const results = await Promise.allSettled(NEEDED.map((find) => find()));
+  const missing = results.flatMap((result) => (result.status === 'rejected' ? [(result.reason as Error).message] : []));
+  for (const message of new Set(missing)) process.stderr.write(`${message}\n`);
 }
