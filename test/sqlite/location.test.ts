@@ -17,7 +17,7 @@ function simulateFileSystem(type: number): void {
 /** Opens a backend, and returns its startup warning and the location that it logs. */
 async function start(file: string, options: Partial<SqliteBackendOptions> = {}) {
   const backend = sqliteBackend({ file, commandTimeout: '10s', ...options });
-  closeLater(() => backend.close());
+  closeLater(() => backend.close!());
   return { warning: await backend.open!(), place: backend.place };
 }
 

@@ -41,7 +41,7 @@ it('escapes the key and the error of a failed leader, and keeps the lines of the
 
 it('escapes the input that an error quotes', async () => {
   const { locks } = withMemory();
-  await expect(locks.acquire('k', { [HOSTILE]: true })).rejects.toThrow(`Unknown option "${ESCAPED}"`);
+  await expect(locks.acquire('k', { [HOSTILE]: true } as object)).rejects.toThrow(`Unknown option "${ESCAPED}"`);
 });
 
 it('escapes process warnings', () => {
