@@ -1,4 +1,4 @@
-/** A program that runs all conformance cases on SQLite files concurrently, and prints their number and the failures. */
+/** A program that runs the conformance cases on SQLite files, and prints their number and the failures. An argument limits concurrency. */
 export const SQLITE_CONFORMANCE = `
   const { mkdtempSync } = require('node:fs');
   const { join } = require('node:path');
@@ -20,5 +20,11 @@ export const SQLITE_CONFORMANCE = `
   });
   const cases = lockBackendCases(['acquire', 'shared', 'permits', 'fifo', 'handoff', 'leases', 'fair', 'reacquire']);
   const play = ({ name, run }, i) => run(harness(join(folder, i + '.db'))).then(() => [], (error) => [name + ': ' + error]);
-  Promise.all(cases.map(play)).then((failed) => console.log(JSON.stringify({ played: cases.length, failed: failed.flat() })));
+  const [pending, results] = [cases.entries(), []];
+  const playPending = async () => {
+    for (const [i, each] of pending) results.push(await play(each, i));
+  };
+  Promise.all(Array.from({ length: Number(process.argv[2] ?? cases.length) }, playPending)).then(() =>
+    console.log(JSON.stringify({ played: results.length, failed: results.flat() })),
+  );
 `;

@@ -58,7 +58,8 @@ it("the README's quick start sends each report from one of two instances", async
 
 it('the SQLite backend passes the conformance kit', async () => {
   write('cases.cjs', SQLITE_CONFORMANCE);
-  const output = await wine.output(['node', '--no-warnings', 'cases.cjs'], project.dir);
+  // File operations are slow under Wine, and more concurrent cases would block the event loop for seconds.
+  const output = await wine.output(['node', '--no-warnings', 'cases.cjs', '4'], project.dir);
   const { played, failed } = JSON.parse(output) as { played: number; failed: string[] };
   expect(failed).toEqual([]);
   expect(played).toBeGreaterThan(100);
