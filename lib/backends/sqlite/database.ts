@@ -84,7 +84,7 @@ export function loadSqlite(): Driver {
     const reason = messageOf(cause).split('\n', 1)[0]!;
     const message = /Cannot find (module|package) 'better-sqlite3['/]/.test(reason)
       ? `sqliteBackend() needs Node.js 22.13 or newer. On ${process.version}, run: npm install better-sqlite3@12`
-      : `sqliteBackend() cannot load better-sqlite3 (${reason}). Use Node.js 22.13 or newer, or use better-sqlite3 12 and build ` +
+      : `sqliteBackend() cannot load better-sqlite3 (${reason}). Use Node.js 22.13 or newer, or install better-sqlite3@12 and build ` +
         'its native addon: run "pnpm approve-builds" with pnpm, or "npm rebuild better-sqlite3" with npm.';
     throw new LockConfigError(message, { cause });
   }
