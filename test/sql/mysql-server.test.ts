@@ -106,7 +106,8 @@ describe(MYSQL_PRODUCT, () => {
   (IS_MYSQL ? describe : describe.skip)('only MySQL', () => {
     it('acquireWithin without savepoints retries its own query on a new connection', async () => {
       const proxy = await on().proxy();
-      const locks = await on().service({ strategy: 'transaction', url: proxy.url });
+      // Only a query on a reused connection is retried. With a larger pool, the background purge could cause a new connection.
+      const locks = await on().service({ strategy: 'transaction', url: proxy.url, options: { connectionLimit: 1 } });
       const connection = await createConnection(on().server.url);
       closeLater(() => connection.end());
       await connection.beginTransaction();

@@ -1,5 +1,6 @@
 import fs, { mkdirSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { sqliteBackend } from '../../lib/backends/sqlite';
 import { openDatabase } from '../../lib/backends/sqlite/database';
 import { LockConfigError } from '../../lib/core/errors';
@@ -262,6 +263,7 @@ describe('a file that is in use', () => {
     const [locks, other] = [serviceOn(file), await workerOn(file)];
     const lock = await locks.acquire('k');
     for (const end of ['-wal', '-shm']) rmSync(file + end);
+    await sleep(150); // a process checks its files at most every 100 ms
     const next = other.ask('acquire', 'k', {});
     await until('the loss', () => !lock.held, 20_000); // long before a renewal would tell
     await lock.release();

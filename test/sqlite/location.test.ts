@@ -126,9 +126,10 @@ describe('a symbolic link to the file', () => {
   it('does not hide that "-wal" and "-shm" were deleted', async () => {
     const [file, link] = [newFile(), newFile()];
     symlinkSync(file, link);
-    const [locks, other] = [serviceOn(link), await workerOn(link)];
+    const locks = serviceOn(link);
     const lock = await locks.acquire('k', { ttl: '1h' });
     for (const suffix of ['-wal', '-shm']) rmSync(file + suffix);
+    const other = await workerOn(link);
     const next = other.ask('acquire', 'k', {});
     await until('the loss', () => !lock.held, 20_000);
     await lock.release();
