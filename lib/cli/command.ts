@@ -2,11 +2,11 @@ import { once } from 'node:events';
 import { spawn } from 'cross-spawn';
 import type { Lock } from '../core/lock';
 import { Deadline } from './deadline';
-import { IS_WINDOWS, RUNS } from './family';
+import { RUNS } from './family';
 import { filesFor } from './files';
 import { Canary } from './canary';
 import type { Guard } from './guard';
-import { codeOf, signals } from './signals';
+import { codeOf, IS_WINDOWS, signals } from './signals';
 import { hasTerminal, leaveTerminal } from './terminal';
 
 /** What to run. */

@@ -1,11 +1,9 @@
 import { execFileSync, spawnSync } from 'node:child_process';
 import { readdirSync, readFileSync } from 'node:fs';
-import { ENDING } from './signals';
+import { ENDING, IS_WINDOWS } from './signals';
 
 /** In the environment of all that a command starts: the runs that it belongs to. */
 export const RUNS = 'NESTLOCK_RUNS';
-
-export const IS_WINDOWS = process.platform === 'win32';
 
 interface Process {
   readonly pid: number;

@@ -1,5 +1,8 @@
 import { constants } from 'node:os';
 
+/** Windows has no signals: it only emulates a few, and sending any of them kills the process. */
+export const IS_WINDOWS = process.platform === 'win32';
+
 /** Those that ask a program to end. */
 export const ENDING: readonly NodeJS.Signals[] = ['SIGINT', 'SIGTERM', 'SIGHUP', 'SIGQUIT'];
 /** Further ones that end a program which does not know them. */
@@ -66,7 +69,7 @@ class Signals {
 
   /** Ends this process by Ctrl+C if that has ended the command: only then does a shell leave its loop. */
   finish(code: number): void {
-    if (code !== codeOf('SIGINT') || !this.#received.has('SIGINT') || process.platform === 'win32') return;
+    if (code !== codeOf('SIGINT') || !this.#received.has('SIGINT') || IS_WINDOWS) return;
     this.ignore();
     process.kill(process.pid, 'SIGINT');
   }

@@ -32,8 +32,7 @@ export function loadDriver<T>({ caller, name, versions, load, alternative = '', 
     );
   }
   return load('driver', (cause) => {
-    const reason = messageOf(cause).split('\n', 1)[0]!.replace(/\.$/, '');
-    const isMissing = new RegExp(`Cannot find (module|package) '${name}['/]`).test(reason);
+    const { reason, isMissing } = loadFailure(name, cause);
     throw new LockConfigError(
       isMissing
         ? `${user} needs the package "${name}". Run: npm install ${name}${worded(alternative)}`
@@ -41,4 +40,10 @@ export function loadDriver<T>({ caller, name, versions, load, alternative = '', 
       { cause },
     );
   }) as T;
+}
+
+/** Returns the first line of the error from loading a package, and whether the package is not installed. */
+export function loadFailure(name: string, error: unknown): { reason: string; isMissing: boolean } {
+  const reason = messageOf(error).split('\n', 1)[0]!.replace(/\.$/, '');
+  return { reason, isMissing: new RegExp(`Cannot find (module|package) '${name}['/]`).test(reason) };
 }

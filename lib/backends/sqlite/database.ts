@@ -1,7 +1,7 @@
 import { accessSync, constants, existsSync } from 'node:fs';
 import { HAS_MACHINE_CLOCK, machineNow } from '../../core/runtime/clock';
 import { LockConfigError } from '../../core/errors';
-import { messageOf } from '../kit/unavailable';
+import { loadFailure } from '../kit/driver';
 import { checkLocation } from './location';
 
 /** What node:sqlite and better-sqlite3 have in common. */
@@ -81,8 +81,8 @@ export function loadSqlite(): Driver {
     new driver(':memory:').close(); // loads the native addon
     return driver;
   } catch (cause) {
-    const reason = messageOf(cause).split('\n', 1)[0]!;
-    const message = /Cannot find (module|package) 'better-sqlite3['/]/.test(reason)
+    const { reason, isMissing } = loadFailure('better-sqlite3', cause);
+    const message = isMissing
       ? `sqliteBackend() needs Node.js 22.13 or newer. On ${process.version}, run: npm install better-sqlite3@12`
       : `sqliteBackend() cannot load better-sqlite3 (${reason}). Use Node.js 22.13 or newer, or install better-sqlite3@12 and build ` +
         'its native addon: run "pnpm approve-builds" with pnpm, or "npm rebuild better-sqlite3" with npm.';

@@ -56,7 +56,10 @@ export class SqliteStore implements LockStore {
   ) {
     this.place = `the file ${file}`;
     this.#file = new LockFile(file, commandTimeout, {
-      onWrite: (entry) => this.#advance(entry),
+      onWrite: (entry) => {
+        this.#advance(entry);
+        this.#sweeper.count(entry);
+      },
       onSignal: () => void (this.#waiting.size > MANY || this.#look()),
       onReplaced: () => this.#listeners.forEach((listener) => listener({ reason: 'stolen' })),
     });
@@ -198,7 +201,6 @@ export class SqliteStore implements LockStore {
       if (!attempt) break;
       this.#grantTo(attempt, entry);
     }
-    this.#sweeper.count(entry);
   }
 
   #grantTo({ claim, pending }: Attempt, entry: Entry): void {
