@@ -10,6 +10,8 @@ export interface UrlFormat {
   readonly what: string;
   /** What to do about several hosts, for messages. */
   readonly severalHosts?: Advice;
+  /** Whether the URL may list several hosts, with commas. */
+  readonly allowsSeveralHosts?: boolean;
   /** Whether there may be a user without a host, since a parameter names the socket. */
   readonly hasSockets?: boolean;
 }
@@ -58,6 +60,8 @@ export function connectionUrl(format: UrlFormat): Check<string> {
       );
     }
     const url = `${known}://${authority}${rest}`.replace(/%(?![\da-f]{2})/gi, '%25');
+    // The MongoDB driver would take the rest of a password with "@" for the host, and show it in errors.
+    if (format.allowsSeveralHosts) return url.replace(/(?<=^[^/]*\/\/[^/?]*)@(?=[^/?]*@)/g, '%40');
     const isSeveral = host.includes(',');
     if (!isSeveral && URL.canParse(format.hasSockets ? url.replace(/@(?=[/?]|$)/, '@localhost') : url)) return url;
     return fail(

@@ -47,3 +47,12 @@ export function loadFailure(name: string, error: unknown): { reason: string; isM
   const reason = messageOf(error).split('\n', 1)[0]!.replace(/\.$/, '');
   return { reason, isMissing: new RegExp(`Cannot find (module|package) '${name}['/]`).test(reason) };
 }
+
+/** Returns the driver's class that defines the method, even if the object is of a subclass with another constructor. */
+export function driverClassOf(instance: object, method: string): new (...args: unknown[]) => unknown {
+  let found = instance;
+  for (let level: unknown = instance; level; level = Object.getPrototypeOf(level)) {
+    if (Object.hasOwn(level, method)) found = level;
+  }
+  return found.constructor as new (...args: unknown[]) => unknown;
+}

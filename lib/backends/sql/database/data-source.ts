@@ -18,12 +18,3 @@ export function poolBehind(given: object): object | undefined {
   const nodes = (poolCluster as { _nodes?: { MASTER?: { pool?: unknown } } } | undefined)?._nodes;
   return (master ?? pool ?? nodes?.MASTER?.pool) as object | undefined;
 }
-
-/** The class of the driver that has the method, even if the pool is of a subclass with another constructor. */
-export function driverClassOf(pool: object, method: string): new (...args: unknown[]) => unknown {
-  let found = pool;
-  for (let level: unknown = pool; level; level = Object.getPrototypeOf(level)) {
-    if (Object.hasOwn(level, method)) found = level;
-  }
-  return found.constructor as new (...args: unknown[]) => unknown;
-}

@@ -1,5 +1,6 @@
 import { messageOf } from '../../../kit/unavailable';
-import { codeOf, type Fault, isUnsent } from '../failures';
+import { isUnsent } from '../../../kit/requests';
+import { codeOf, type Fault } from '../failures';
 
 export const Code = {
   lockWaitTimeout: 1205,

@@ -1,7 +1,6 @@
 import { readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { loadDriver } from '../../../kit/driver';
-import { driverClassOf } from '../data-source';
+import { driverClassOf, loadDriver } from '../../../kit/driver';
 import type { Connection, Result, StatementDetails } from '../database';
 import { withValues } from '../names';
 import { poolSizeFor, type SqlSettings } from '../options';

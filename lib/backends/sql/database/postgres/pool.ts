@@ -1,6 +1,5 @@
 import { createHash } from 'node:crypto';
-import { loadDriver } from '../../../kit/driver';
-import { driverClassOf } from '../data-source';
+import { driverClassOf, loadDriver } from '../../../kit/driver';
 import type { Connection, Result, StatementDetails } from '../database';
 import { literal, withValues } from '../names';
 import { poolSizeFor, type SqlSettings } from '../options';

@@ -1,0 +1,179 @@
+import { type Claim, type Grant, provableUntil } from '../../../core/backend';
+import { PendingClaim } from '../pending-claim';
+import { Outage, retry } from '../requests';
+import { type RowClaim, rowClaimOf } from '../row-names';
+import { firstToken, LeaseGrant } from './grant';
+import type { Releases } from './releases';
+import { acquiredBy, awaitedBy, isNext, type LeaseRow, MARK_RETRY, timeLeft } from './row';
+import type { RowQueue, RowWaiter } from './row-queue';
+import type { LeaseRows } from './rows';
+import type { LeaseContext } from './statements';
+
+interface AttemptContext {
+  readonly context: LeaseContext;
+  readonly rows: LeaseRows;
+  readonly releases: Releases;
+  hasWaiters(row: string): boolean;
+  queueOf(row: string): RowQueue;
+}
+
+/** A claim until it is granted, refused or cancelled. */
+export class LeaseAttempt implements RowWaiter {
+  readonly #pending: PendingClaim;
+  readonly #row: RowClaim;
+  readonly #since: number;
+  readonly #outage: Outage;
+  #request: Promise<number | undefined> | undefined;
+  /** When the last request that may have acquired the lock was sent. */
+  #sentAt = 0;
+  /** Whether later shared claims may be waiting for this one. */
+  #isMarked = false;
+  /** Whether this shared claim waits for an exclusive holder only. */
+  #isNext = false;
+  /** Whether a failed request may have acquired the lock. */
+  #mayBeGranted = false;
+
+  constructor(
+    private readonly strategy: AttemptContext,
+    private readonly claim: Claim,
+  ) {
+    this.#row = rowClaimOf('lease', claim);
+    this.#since = strategy.context.clock.now();
+    this.#outage = new Outage(strategy.context);
+    this.#pending = new PendingClaim(claim, () => this.#cancelIfSent());
+    void this.#start();
+  }
+
+  get result(): Promise<Grant | null> {
+    return this.#pending.result;
+  }
+
+  async #start(): Promise<void> {
+    const { strategy, claim } = this;
+    const mustQueue = claim.wait && strategy.hasWaiters(this.#row.row);
+    if (!mustQueue && (await this.#ask(strategy.releases.released(this.#row.row))) === undefined) return;
+    claim.contended();
+    if (!claim.wait) {
+      this.#pending.resolve(null);
+      this.#cancelIfSent(); // a repeated request may still acquire the lock
+    } else if (!this.#pending.isSettled) this.#joinQueue();
+  }
+
+  #joinQueue(): void {
+    const queue = this.strategy.queueOf(this.#row.row);
+    queue.join(this);
+    const leave = (): void => queue.leave(this);
+    this.result.then(leave, leave);
+  }
+
+  /** As the first waiter of its queue. */
+  ask(): Promise<number | undefined> {
+    this.#outage.onWait();
+    return this.#ask();
+  }
+
+  /** @param released - an unanswered release, which the request must not overtake on another connection */
+  async #ask(released?: Promise<unknown>): Promise<number | undefined> {
+    const { strategy } = this;
+    const send = async (): Promise<number | undefined> => {
+      if (this.#pending.isSettled) return undefined;
+      // Wait for a late request instead of sending a second one: cancelling it would also release the lock of the second.
+      this.#request ??= strategy.releases.tasks.add(
+        this.#takeOrWait(released).finally(() => (this.#request = undefined)),
+      );
+      return strategy.releases.orRefused(this.#row.row, this.#request);
+    };
+    try {
+      return await retry(send, this.#outage.mayRetry);
+    } catch (error) {
+      if (this.#pending.reject(error)) this.#cancelIfSent();
+      return undefined;
+    }
+  }
+
+  /** Takes the row if it is free. Otherwise, a claim that waits says so in the row. Resolves as `ask` does. */
+  async #takeOrWait(released?: Promise<unknown>): Promise<number | undefined> {
+    const { strategy, claim } = this;
+    const { tables } = strategy.context;
+    await released;
+    try {
+      while (!this.#pending.isSettled) {
+        const heldFor = await (claim.mode === 'shared' ? this.#share() : this.#take());
+        if (heldFor !== 'no row') return heldFor;
+        await tables!.addRow(this.#row.row);
+      }
+      return undefined;
+    } catch (error) {
+      if (this.#pending.isSettled) this.#cancelIfSent();
+      throw error;
+    }
+  }
+
+  async #share(): Promise<number | 'no row' | undefined> {
+    const { strategy } = this;
+    this.#sentAt = strategy.context.clock.now();
+    if (this.#isNext) {
+      const fence = await strategy.rows.send(
+        (statements, database) => statements.share(database, this.#row),
+        this.#onDoubt,
+      );
+      if (fence !== undefined) return this.#grant(fence, this.#sentAt);
+    }
+    let isTaken = false;
+    const next = (row: LeaseRow): LeaseRow => {
+      const taken = acquiredBy(this.#row, row, this.#waited);
+      isTaken = taken !== undefined;
+      return taken ?? (this.claim.wait ? awaitedBy(this.#row, row, this.#waited) : row);
+    };
+    const row = await strategy.rows.change(this.#row.row, next, this.#onDoubt);
+    if (!row) return 'no row';
+    if (isTaken) return this.#grant(firstToken(this.#row, row), row.readAt);
+    this.#isNext = this.claim.wait && isNext(this.#row, row, this.#waited);
+    return timeLeft(row);
+  }
+
+  async #take(): Promise<number | 'no row' | undefined> {
+    const { strategy, claim } = this;
+    this.#sentAt = strategy.context.clock.now();
+    const fence = await strategy.rows.send(
+      (statements, database) => statements.take(database, this.#row),
+      this.#onDoubt,
+    );
+    if (fence !== undefined) return this.#grant(fence, this.#sentAt);
+    if (this.#pending.isSettled) return undefined;
+    const row = await strategy.rows.read(this.#row.row);
+    if (!row) return 'no row';
+    const taken = acquiredBy(this.#row, row, this.#waited);
+    if (!taken && !claim.wait) return timeLeft(row);
+    this.#isMarked = claim.wait;
+    const next = taken ?? awaitedBy(this.#row, row, this.#waited);
+    const isDone = next === row || (await strategy.rows.replace(row, next, this.#onDoubt));
+    if (!isDone) return MARK_RETRY; // not at once: while the lock changes hands fast, the row would change again
+    return taken ? this.#grant(firstToken(this.#row, taken), row.readAt) : timeLeft(row);
+  }
+
+  get #waited(): number {
+    return this.strategy.context.clock.now() - this.#since;
+  }
+
+  readonly #onDoubt = (): void => void (this.#mayBeGranted = true);
+
+  #grant(fence: bigint, sentAt: number): undefined {
+    const validUntil = provableUntil(sentAt, this.claim.ttl);
+    // A repeated request may still arrive after the release.
+    const onReleased = (): void => (this.#mayBeGranted ? this.#cancel() : undefined);
+    const grant = new LeaseGrant(this.strategy.releases, this.#row, fence, validUntil, onReleased);
+    if (!this.#pending.resolve(grant)) this.#cancel();
+  }
+
+  /** Cancels the claim if a request was sent. One that is still running does this when it ends. */
+  #cancelIfSent(): void {
+    if (this.#mayBeGranted) this.#cancel();
+    if (this.#isMarked) this.strategy.releases.unmark(this.#row, this.#request);
+  }
+
+  #cancel(): void {
+    const { commandTimeout } = this.strategy.context;
+    this.strategy.releases.cancel(this.#row, this.#sentAt + this.claim.ttl + commandTimeout);
+  }
+}

@@ -1,0 +1,31 @@
+import type { Grant, ReleaseAnswer } from '../../../core/backend';
+import type { RowClaim } from '../row-names';
+import type { Releases } from './releases';
+import type { LeaseRow } from './row';
+
+export class LeaseGrant implements Grant {
+  #released: Promise<ReleaseAnswer> | undefined;
+
+  constructor(
+    private readonly releases: Releases,
+    readonly claim: RowClaim,
+    readonly fence: bigint,
+    readonly validUntil: number,
+    private readonly onReleased = (): void => undefined,
+  ) {}
+
+  get fences(): number {
+    return this.claim.fences;
+  }
+
+  release(): Promise<ReleaseAnswer> {
+    if (this.#released) return this.#released;
+    const releasing = this.releases.release(this.claim);
+    releasing.then(this.onReleased, this.onReleased);
+    return (this.#released = this.releases.orRefused(this.claim.row, releasing));
+  }
+}
+
+export function firstToken({ fences }: RowClaim, { fence }: LeaseRow): bigint {
+  return BigInt(fence - fences + 1);
+}

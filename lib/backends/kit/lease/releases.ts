@@ -1,0 +1,96 @@
+import type { ReleaseAnswer } from '../../../core/backend';
+import { sleepUnref } from '../../../core/runtime/clock';
+import { LockUnavailableError } from '../../../core/errors';
+import { PendingTasks } from '../pending-tasks';
+import { asUnavailable, orUnavailable, retry, untilExpired } from '../requests';
+import type { RowClaim } from '../row-names';
+import { withoutEntry } from './row';
+import type { LeaseRows } from './rows';
+
+/** How often a cancelled claim is released until it is known not to hold the lock, in ms. */
+const CANCEL_EVERY = 500;
+
+/** Removes holders and marks from their rows, and retries in the background. */
+export class Releases {
+  /** Requests that must end before the connections are closed. */
+  readonly tasks = new PendingTasks();
+  /** The unanswered releases, by row. */
+  readonly #releases = new Map<string, Promise<unknown>>();
+  /** The last errors of these releases, by row. */
+  readonly #failures = new Map<string, unknown>();
+  #isClosing = false;
+
+  constructor(private readonly rows: LeaseRows) {}
+
+  /** Retries in the background until the lock has expired. */
+  release(claim: RowClaim): Promise<ReleaseAnswer> {
+    const releasing = this.tasks.add(this.#release(claim, this.rows.context.clock.now() + claim.ttl));
+    this.#releases.set(claim.row, releasing);
+    const end = (): void => {
+      if (this.#releases.get(claim.row) !== releasing) return;
+      this.#releases.delete(claim.row);
+      this.#failures.delete(claim.row);
+    };
+    releasing.then(end, end);
+    return releasing;
+  }
+
+  /** Makes sure in the background that the claim does not hold the lock, since a late request may still acquire it. */
+  cancel(claim: RowClaim, deadline: number): void {
+    void this.tasks.add(this.#cancel(claim, deadline));
+  }
+
+  /** Removes the mark of an exclusive claim that no longer waits. If that fails, the mark expires. */
+  unmark(claim: RowClaim, request?: Promise<unknown>): void {
+    const unmark = async (): Promise<void> => {
+      await request?.catch(() => undefined); // it may leave another mark
+      await this.#end({ ...claim, mode: 'shared' }).catch(() => undefined);
+    };
+    void this.tasks.add(unmark());
+  }
+
+  /** Resolves when the release that this process has sent for the row is answered, or given up. */
+  released(row: string): Promise<unknown> | undefined {
+    return this.#releases.get(row)?.catch(() => undefined);
+  }
+
+  /** Works like `orUnavailable` for a request that waits for the row's release. After a timeout, reports the release's last error. */
+  async orRefused<T>(row: string, promise: Promise<T>): Promise<T> {
+    try {
+      return await orUnavailable(this.rows.context, promise);
+    } catch (error) {
+      const isOver = error instanceof LockUnavailableError && error.cause === undefined;
+      if (!isOver || !this.#failures.has(row)) throw error;
+      throw asUnavailable(this.rows.context.dialect.name, this.#failures.get(row));
+    }
+  }
+
+  async close(): Promise<void> {
+    this.#isClosing = true;
+    await orUnavailable(this.rows.context, this.tasks.done()).catch(() => undefined);
+  }
+
+  async #release(claim: RowClaim, deadline: number): Promise<ReleaseAnswer> {
+    let mayBeReleased = false;
+    const end = (): Promise<boolean> => this.#end(claim, () => (mayBeReleased = true));
+    const wasHeld = await retry(end, async (error) => {
+      if (this.#releases.has(claim.row)) this.#failures.set(claim.row, error);
+      return !this.#isClosing && untilExpired(this.rows.context.clock, deadline);
+    });
+    return wasHeld || mayBeReleased ? 'released' : 'lost';
+  }
+
+  async #cancel(claim: RowClaim, deadline: number): Promise<void> {
+    do {
+      if (await this.#end(claim).catch(() => false)) return;
+      await sleepUnref(this.rows.context.clock, CANCEL_EVERY);
+    } while (this.rows.context.clock.now() < deadline && !this.#isClosing);
+  }
+
+  /** Removes the holder or the mark. Resolves with `false` if there was none. */
+  async #end(claim: RowClaim, onDoubt?: () => void): Promise<boolean> {
+    if (claim.mode !== 'shared')
+      return this.rows.send((statements, database) => statements.release(database, claim), onDoubt);
+    return (await this.rows.change(claim.row, (row) => withoutEntry(claim.holder, row), onDoubt)) !== undefined;
+  }
+}
