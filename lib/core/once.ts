@@ -1,5 +1,5 @@
 import type { Holding, LockBackend, Recollection } from './backend';
-import { type Clock, sleep } from './runtime/clock';
+import { type Clock, sleep, systemClock } from './runtime/clock';
 import { LockLostError, LockUnavailableError } from './errors';
 import type { Hold } from './holding/hold';
 
@@ -44,24 +44,29 @@ export interface Memory {
  * try fails late, the next one does not take the place of work that is due after it.
  */
 export class OnceCall {
-  #madeAt: number | undefined;
+  #madeAt = Infinity;
+  #calledAt: number | undefined;
 
   /** @param ms - work is repeated if its call was made longer ago than this, before this one */
   constructor(
     private readonly memory: Memory,
     private readonly ms: number,
+    private readonly clock: Clock = systemClock,
   ) {}
 
   /** Whether the work need not be done. To be asked when the call is made, and again under the lock. */
   async isDone(holding?: Holding): Promise<boolean> {
+    const sentAt = this.clock.now();
+    this.#calledAt ??= sentAt;
     const { now, began } = await this.memory.recall(holding);
-    this.#madeAt ??= now;
+    // An outage can delay the first request, which makes the call look newer than it is. The request under the lock corrects that.
+    this.#madeAt = Math.min(this.#madeAt, now - (sentAt - this.#calledAt));
     return began !== undefined && this.#madeAt - began < this.ms;
   }
 
   /** Remembers the work. @throws LockLostError if the lock was lost before that */
   async remember(holding: Holding): Promise<void> {
-    await this.memory.remember({ began: this.#madeAt!, ms: this.ms + FOR_WAITERS }, holding);
+    await this.memory.remember({ began: this.#madeAt, ms: this.ms + FOR_WAITERS }, holding);
   }
 
   /**
