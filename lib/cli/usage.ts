@@ -17,10 +17,10 @@ Options for run:
   --quiet           Log only warnings and errors.
 
 Common options:
-  --url <url>       URL of the store: redis://, postgres://, mysql://, sqlite:/path/to/locks.db, or zk1:2181 for ZooKeeper.
+  --url <url>       URL of the store: redis://, postgres://, mysql://, mongodb://, sqlite:/path/to/locks.db, or zk1:2181 for ZooKeeper.
                     Default: $NESTLOCK_URL. Prefer the variable, because other local users can see arguments.
   --prefix <text>   The application's "prefix" option. Default: $NESTLOCK_PREFIX, or "nestlock:".
-  --table <name>    The SQL backend's "table" option, if the application sets it.
+  --table <name>    The backend's "table" or "collection" option, if the application sets it.
   --json            Print one JSON object per line.
 
 If a key starts with a dash, put "--" before it: nestlock free -- -7, nestlock run -- -7 -- <command>

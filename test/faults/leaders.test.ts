@@ -6,7 +6,7 @@ import { Random } from '../chaos/random';
 import { spawnScript } from '../processes/spawn';
 import { until } from '../servers/until';
 import type { Term } from './leader.fixture';
-import { STORES } from './stores';
+import { type Store, STORES } from './stores';
 
 /** Of the locks, and of the sessions of ZooKeeper, in ms. */
 const TTL = 3_000;
@@ -47,7 +47,7 @@ class Candidate {
 
 const { 'postgres-transaction': _, 'mysql-transaction': __, ...stores } = STORES;
 
-test.concurrent.each(Object.entries(stores))(
+test.concurrent.each(Object.entries<Store>(stores).filter(([, store]) => !store.isLeftOut))(
   '%s: when leaders are shut down, killed and stopped, there is always a next one, and never two at once',
   async (name, store) => {
     const random = new Random(1);

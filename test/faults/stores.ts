@@ -2,6 +2,8 @@ import type { SqlStrategy } from '../../lib/backends/sql/database/options';
 import type { BackendChoice } from '../processes/backend-choice';
 import { LockDatabase } from '../servers/lock-database';
 import { startMariaDb } from '../servers/mariadb';
+import { startMongo } from '../servers/mongodb';
+import { HAS_MONGO } from '../servers/mongodb-program';
 import { startPostgres } from '../servers/postgres';
 import type { Target } from '../servers/proxy';
 import { startRedis } from '../servers/redis';
@@ -25,6 +27,8 @@ export interface Store {
   readonly endsWithHolder?: boolean;
   /** Nothing can end it, and there are no connections to it. */
   readonly isFile?: boolean;
+  /** Its server is not available on this machine. */
+  readonly isLeftOut?: boolean;
   /** Default: true. */
   readonly hasShared?: boolean;
 }
@@ -52,6 +56,11 @@ export const STORES = {
   'postgres-transaction': sql('postgres', 'transaction', () => startPostgres()),
   'mysql-lease': sql('mysql', 'lease', () => startMariaDb()),
   'mysql-transaction': sql('mysql', 'transaction', () => startMariaDb()),
+  mongodb: {
+    start: () => startMongo(),
+    connect: ({ url }, { commandTimeout }) => ['mongodb', { url: url!, commandTimeout }],
+    isLeftOut: !HAS_MONGO,
+  },
   sqlite: {
     start: async () => new LockDatabase(),
     connect: ({ url }, { commandTimeout }) => ['sqlite', { file: url!, commandTimeout }],

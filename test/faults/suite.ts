@@ -14,7 +14,7 @@ export function describeFaults(name: keyof typeof STORES): void {
 
   const canHappen = ({ needsServer = false }: Case): boolean => !needsServer || store.isFile !== true;
 
-  describe(name, () => {
+  (store.isLeftOut ? describe.skip : describe)(name, () => {
     for (const fault of CALLER_FAULTS.filter(canHappen))
       test.concurrent(fault.name, () => Scene.play(store, place, fault));
     for (const fault of SERVER_FAULTS.filter(canHappen)) test(fault.name, () => Scene.play(store, place, fault));

@@ -9,13 +9,14 @@ const BACKENDS: readonly Row[] = [
   REDIS,
   [/postgres|\bpg\b|BoundPool/i, 'postgresBackend("postgres://…")', 'postgres'],
   [/mysql|maria|PromisePool/i, 'mysqlBackend("mysql://…")', 'mysql'],
+  [/mongo|NativeConnection/i, 'mongoBackend("mongodb://…")', 'mongodb'],
   [/zookeeper|\bzk\b/i, 'zookeeperBackend("zk1:2181")', 'zookeeper'],
   [/sqlite|\.db\b/i, 'sqliteBackend("locks.db")', 'sqlite'],
 ];
 
 /** How options begin that say where a store is. */
 const STORE =
-  /^(url|uri|dsn|host|port|connection|client|store|type|driver|redis|valkey|postgres|mysql|zookeeper|sqlite)/i;
+  /^(url|uri|dsn|host|port|connection|client|store|type|driver|redis|valkey|postgres|mysql|mongo|zookeeper|sqlite)/i;
 
 /** What to write instead of a URL, a name or a client of a store. `undefined` if the value is none of them. */
 export function backendFor(value: unknown): string | undefined {
