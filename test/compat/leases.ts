@@ -1,18 +1,22 @@
 import { randomUUID } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { until } from '../servers/until';
-import { itWorks } from './meetings';
+import { itWorks as itWorksWith } from './meetings';
 import { countHolders, passOn, type Member } from './service';
 import { releases, type Version } from './versions';
 
 /** Two writers leave a reader of another version so many sections at most until it gets its turn. */
 const TURNS = 200;
 
-/** Those that have `detach` and `once`. */
-const withTickets = releases.slice(2);
+/**
+ * Declares the tests in which two versions share the leases of one store.
+ *
+ * @param withBackend - the releases that have the store's backend
+ */
+export function describeLeases(start: (version: Version) => Promise<Member>, withBackend = releases): void {
+  const withTickets = withBackend.filter((release) => releases.indexOf(release) >= 2); // and with `once`
+  const itWorks: typeof itWorksWith = (scene, play, those = withBackend) => itWorksWith(scene, play, those);
 
-/** What two versions do with leases of one store. */
-export function describeLeases(start: (version: Version) => Promise<Member>): void {
   itWorks('a shared holder passes the lock on to an exclusive waiter', async (first, second) => {
     await passOn(await start(first), await start(second), { mode: 'shared' });
   });

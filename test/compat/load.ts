@@ -1,5 +1,6 @@
 import { realpath } from 'node:fs/promises';
 import type * as nestlock from 'nestlock';
+import type * as mongodb from 'nestlock/mongodb';
 import type * as mysql from 'nestlock/mysql';
 import type * as postgres from 'nestlock/postgres';
 import type * as redis from 'nestlock/redis';
@@ -14,6 +15,7 @@ interface Entries {
   'nestlock/zookeeper': typeof zookeeper;
   'nestlock/postgres': typeof postgres;
   'nestlock/mysql': typeof mysql;
+  'nestlock/mongodb': typeof mongodb;
   'nestlock/sqlite': typeof sqlite;
 }
 
