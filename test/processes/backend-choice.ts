@@ -1,3 +1,4 @@
+import { mongoBackend, type MongoBackendOptions } from '../../lib/backends/mongodb';
 import { redisBackend, type RedisBackendOptions } from '../../lib/backends/redis';
 import type { MysqlBackendOptions } from '../../lib/backends/sql/mysql';
 import * as mysql from '../../lib/backends/sql/mysql';
@@ -14,6 +15,7 @@ export type BackendChoice =
   | ['zookeeper', ZooKeeperBackendOptions]
   | ['postgres', PostgresBackendOptions]
   | ['mysql', MysqlBackendOptions]
+  | ['mongodb', MongoBackendOptions]
   | ['sqlite', SqliteBackendOptions];
 
 /** Servers may need longer than by default, since tests share the machine. */
@@ -29,6 +31,8 @@ export function makeBackend([kind, options]: BackendChoice): LockBackend {
       return postgres.postgresBackend({ ...PATIENT, ...options });
     case 'mysql':
       return mysql.mysqlBackend({ ...PATIENT, ...options });
+    case 'mongodb':
+      return mongoBackend(options); // the default commandTimeout is longer than PATIENT's
     case 'sqlite':
       return sqliteBackend({ ...PATIENT, ...options });
   }

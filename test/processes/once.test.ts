@@ -6,6 +6,8 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Random } from '../chaos/random';
 import { startMariaDb } from '../servers/mariadb';
+import { startMongo } from '../servers/mongodb';
+import { HAS_MONGO } from '../servers/mongodb-program';
 import { startPostgres } from '../servers/postgres';
 import { startRedis } from '../servers/redis';
 import type { Duty, Seen } from './once.fixture';
@@ -67,6 +69,7 @@ const ALL = Array.from({ length: TASKS }, (_, i) => i + 1);
 test.each([
   ['redis', startRedis],
   ['postgres', startPostgres],
+  ...(HAS_MONGO ? [['mongodb', startMongo] as const] : []),
 ] as const)(
   '%s: work that has succeeded is never begun again, and only counts with its lock, whoever is killed or stopped',
   async (kind, startServer) => {

@@ -1,5 +1,7 @@
 import { Random } from '../chaos/random';
 import { startMariaDb } from '../servers/mariadb';
+import { startMongo } from '../servers/mongodb';
+import { HAS_MONGO } from '../servers/mongodb-program';
 import { startPostgres } from '../servers/postgres';
 import { startRedis } from '../servers/redis';
 import type { BackendChoice } from './backend-choice';
@@ -11,6 +13,7 @@ test.each([
   ['redis', startRedis],
   ['postgres', startPostgres],
   ['mysql', startMariaDb],
+  ...(HAS_MONGO ? [['mongodb', startMongo] as const] : []),
 ] as const)(
   '%s: a detached lock outlives processes that are killed or stopped, one try after the other',
   async (kind, startServer) => {
