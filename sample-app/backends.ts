@@ -1,6 +1,7 @@
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { type LockBackend, memoryBackend } from 'nestlock';
+import { mongoBackend } from 'nestlock/mongodb';
 import { mysqlBackend } from 'nestlock/mysql';
 import { postgresBackend, type SqlStrategy } from 'nestlock/postgres';
 import { redisBackend } from 'nestlock/redis';
@@ -35,6 +36,8 @@ export const backends: Readonly<Record<string, (options: BackendOptions) => Lock
     postgresBackend({ url, strategy, commandTimeout, ...(strategy === 'optimistic' && FOR_CROWDS) }),
   mysql: ({ url = DATABASE_URLS.mysql, strategy }) =>
     mysqlBackend({ url, strategy, commandTimeout, ...(strategy === 'optimistic' && FOR_CROWDS) }),
+  // The default commandTimeout of this backend is already longer, so that callers can wait through an election.
+  mongodb: ({ url = 'mongodb://localhost:27017/ticket_shop' }) => mongoBackend(url),
 };
 
 /**

@@ -1,4 +1,6 @@
 import { startMariaDb } from '../../test/servers/mariadb';
+import type * as mongodb from '../../test/servers/mongodb';
+import { HAS_MONGO } from '../../test/servers/mongodb-program';
 import { startPostgres } from '../../test/servers/postgres';
 import { startRedis } from '../../test/servers/redis';
 import { startZooKeeper } from '../../test/servers/zookeeper';
@@ -22,9 +24,23 @@ export const demoBackends: Readonly<Record<string, DemoBackend>> = {
   zookeeper: { start: startZooKeeperWithUrl },
   postgres: { start: startPostgres },
   mysql: { start: startMariaDb },
+  mongodb: { start: startMongoReplicaSet },
 };
 
 async function startZooKeeperWithUrl(): Promise<LockServer> {
   const server = await startZooKeeper();
   return { url: server.connectString, stop: () => server.stop() };
+}
+
+/** Starts a replica set with one member. A standalone server has no change streams, so waiters would have to poll. */
+async function startMongoReplicaSet(): Promise<LockServer> {
+  if (!HAS_MONGO) {
+    throw new Error(
+      'Cannot start MongoDB, because neither mongod nor micromamba is in PATH. ' +
+        'Install one of them, or use your own server with --url mongodb://HOST/DATABASE',
+    );
+  }
+  // eslint-disable-next-line @typescript-eslint/no-require-imports -- the other backends must not load the MongoDB driver
+  const { startReplicaSet } = require('../../test/servers/mongodb') as typeof mongodb;
+  return startReplicaSet({ size: 1 });
 }

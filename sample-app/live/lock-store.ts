@@ -16,6 +16,7 @@ export const STORE_NAMES: Readonly<Record<string, string>> = {
   zookeeper: 'ZooKeeper',
   postgres: 'PostgreSQL',
   mysql: 'MySQL',
+  mongodb: 'MongoDB',
 };
 
 /** The store of the settings, or else a new one: a file, or a Redis where SQLite does not work. */

@@ -1,10 +1,11 @@
-import { spawn } from 'node:child_process';
+import { spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
 import { existsSync, mkdtempSync, readdirSync, rmdirSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { parseFlags } from '../../sample-app/demo/flags';
 import { ownEnv } from '../processes/own-env';
+import { whereMongoRuns } from '../servers/mongodb-program';
 
 const root = join(__dirname, '../..');
 const demo = join(root, 'dist-sample/sample-app/demo');
@@ -96,6 +97,26 @@ describe('the demo', () => {
     expect(ticks.on).toBeGreaterThan(1);
     expect(runs.on).toBe(ticks.on);
     expect(runs.off).toBeGreaterThan(ticks.off);
+  });
+
+  whereMongoRuns(describe)('with MongoDB', () => {
+    it('locks two processes on a replica set that it starts', async () => {
+      const fleet = ['--backend', 'mongodb', '--processes', '2'];
+      const { code, stdout, problems } = await runDemo(...fleet, '--buyers', '60', '--seats', '20');
+      expect({ code, problems }).toEqual({ code: 0, problems: '' });
+      expect(stdout).toContain('2 app processes, locks in mongodb.');
+      expect(row(stdout, 'seats oversold').off).toBeGreaterThan(0);
+      expect(row(stdout, 'seats sold').on).toBe(20);
+    });
+  });
+
+  it('says what to do if neither mongod nor micromamba is installed', () => {
+    const env = ownEnv({ PATH: '', CI: undefined, NESTLOCK_TEST_PROGRAMS: undefined });
+    const args = [join(demo, 'main.js'), '--backend', 'mongodb'];
+    // Outside the repository's root, the demo does not find a server that it has installed earlier.
+    const { status, stderr } = spawnSync(process.execPath, args, { cwd: demo, env, encoding: 'utf8' });
+    expect(status).toBe(1);
+    expect(stderr).toMatch(/neither mongod nor micromamba is in PATH.*--url mongodb:/);
   });
 
   it('locks two processes without a server, and leaves no file behind', async () => {

@@ -8,17 +8,25 @@ import { readSettings } from '../../sample-app/settings';
 
 const root = join(__dirname, '../..');
 
-test('what npm start loads is little: no driver of a store that it does not use, and TypeORM only for a database', () => {
+/** Returns the names of the packages that these modules of the sample app load. */
+function packagesLoadedBy(...modules: string[]): string[] {
   const script = `
-    require('./dist-sample/sample-app/create-app');
-    require('./dist-sample/sample-app/live/live.module');
+    ${modules.map((name) => `require('./dist-sample/sample-app/${name}');`).join('')}
     const names = Object.keys(require.cache).map((path) => path.split('node_modules/').at(-1).split('/')[0]);
     console.log(JSON.stringify([...new Set(names)]));`;
-  const loaded = JSON.parse(
-    execFileSync(process.execPath, ['-e', script], { cwd: root, encoding: 'utf8' }),
-  ) as string[];
+  return JSON.parse(execFileSync(process.execPath, ['-e', script], { cwd: root, encoding: 'utf8' })) as string[];
+}
+
+test('the demo does not load the MongoDB driver before it needs the driver', () => {
+  const loaded = packagesLoadedBy('fleet/servers', 'demo/phase');
+  expect(loaded).toContain('ioredis');
+  expect(loaded).not.toContain('mongodb');
+});
+
+test('what npm start loads is little: no driver of a store that it does not use, and TypeORM only for a database', () => {
+  const loaded = packagesLoadedBy('create-app', 'live/live.module');
   expect(loaded).toContain('class-validator');
-  const heavy = ['typeorm', 'ioredis', 'pg', 'mysql2', 'zookeeper', 'better-sqlite3'];
+  const heavy = ['typeorm', 'ioredis', 'pg', 'mysql2', 'mongodb', 'zookeeper', 'better-sqlite3'];
   expect(loaded.filter((name) => heavy.includes(name))).toEqual([]);
 });
 
