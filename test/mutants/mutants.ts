@@ -1,4 +1,5 @@
 import { core } from './list/core';
+import { mongodb } from './list/mongodb';
 import { nest } from './list/nest';
 import { oneMachine } from './list/one-machine';
 import { redis } from './list/redis';
@@ -6,7 +7,7 @@ import { sql } from './list/sql';
 import { zookeeper } from './list/zookeeper';
 import type { Mutant } from './mutant';
 
-export const MUTANTS: readonly Mutant[] = [...core, ...nest, ...redis, ...sql, ...zookeeper, ...oneMachine];
+export const MUTANTS: readonly Mutant[] = [...core, ...nest, ...redis, ...sql, ...mongodb, ...zookeeper, ...oneMachine];
 
 /** The text of its file with the fault. @throws Error if the file has changed so that the fault no longer fits */
 export function mutated({ name, file, from, to }: Mutant, source: string): string {

@@ -39,6 +39,22 @@ describe('once', () => {
     ]);
   });
 
+  test('counts from the call if an outage delays the first request to the store', async () => {
+    const clock = new FakeClock();
+    const store = memoryBackend({ clock });
+    const [recall, outage] = [store.recall!.bind(store), gate()];
+    const locks = new LockService({ backend: store });
+    const job = jest.fn();
+    await locks.once('job', job, { remember: '5s' });
+    store.recall = (...args) => outage.opened.then(() => recall(...args));
+    const delayed = track(locks.once('job', job, { remember: '5s' }));
+    await clock.advance(12_000);
+    outage.open();
+    await clock.advance(0);
+    expect(delayed.value).toEqual({ ran: false });
+    await expect(locks.once('job', job, { remember: '5s' })).resolves.toMatchObject({ ran: true });
+  });
+
   test('lets the next call do what the first one failed to do, and rejects as the work does', async () => {
     const { clock, locks } = withMemory();
     const end = gate();

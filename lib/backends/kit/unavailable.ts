@@ -91,3 +91,8 @@ export function messageOf(error: unknown): string {
   if (Array.isArray(errors) && errors.length > 0) return messageOf(errors[0]); // of an AggregateError
   return typeof code === 'string' ? code : message;
 }
+
+/** Returns the boot warning for a store that may work later. */
+export function notAvailableYet(store: string, error: unknown): string {
+  return `${store} is not available yet (${messageOf(error).replace(/\.$/, '')}): until it is, every lock fails with LockUnavailableError.`;
+}

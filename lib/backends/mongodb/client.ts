@@ -5,104 +5,76 @@ import { LockConfigError } from '../../core/errors';
 import { driverClassOf, loadDriver } from '../kit/driver';
 import { messageOf } from '../kit/unavailable';
 
-export interface ClientSettings {
+export interface MongoSettings {
   /** A URL, a Mongoose `Connection`, a `MongoClient` or a `Db`. */
   readonly target: string | object;
   readonly options: (MongoClientOptions & { readonly dbName?: string }) | undefined;
+  readonly collection: string;
   readonly commandTimeout: number;
 }
 
-interface MongooseConnection {
-  readonly db: Db | undefined;
-  getClient(): MongoClient;
-  asPromise(): Promise<unknown>;
-}
-
-interface Recipe {
-  readonly Client: typeof MongoClient;
-  readonly url: string;
-  readonly options?: MongoClientOptions;
-  /** Default: the database of the URL. */
-  readonly database?: string;
-}
-
-export interface Link {
-  readonly client: MongoClient;
-  readonly db: Db;
-}
+type Recipe = readonly [Client: typeof MongoClient, url: string, options?: MongoClientOptions, database?: string];
 
 /** The options of the application's client that say how to reach the server. */
-const COPIED =
-  `appName replicaSet directConnection serverApi maxPoolSize runtimeAdapters srvServiceName srvMaxHosts srvAllowedHostsSuffix
-  srvHostValidator proxyHost proxyPort proxyUsername proxyPassword family lookup hints localAddress autoSelectFamily
+const COPIED = `appName dbName replicaSet directConnection serverApi maxPoolSize runtimeAdapters srvServiceName srvMaxHosts
+  srvAllowedHostsSuffix srvHostValidator proxyHost proxyPort proxyUsername proxyPassword family lookup hints localAddress autoSelectFamily
   autoSelectFamilyAttemptTimeout tls tlsCAFile tlsCRLFile tlsCertificateKeyFile ca cert crl key pfx passphrase secureContext servername
-  rejectUnauthorized checkServerIdentity allowPartialTrustChain ciphers ecdhCurve minDHSize secureProtocol ALPNProtocols`.split(
-    /\s+/,
-  );
+  rejectUnauthorized checkServerIdentity allowPartialTrustChain ciphers ecdhCurve minDHSize secureProtocol ALPNProtocols`;
 
 /** Creates the backend's client, without connecting it. @throws LockConfigError if the driver is missing or rejects the settings */
-export async function createClient({ target, options, commandTimeout }: ClientSettings): Promise<Link> {
-  const recipe: Recipe = typeof target === 'string' ? { Client: loadClient(), url: target } : await recipeOf(target);
+export async function createClient({ target, options, commandTimeout }: MongoSettings): Promise<[MongoClient, Db]> {
+  const [Client, url, copied, database] = await recipeOf(target);
   try {
-    const client = new recipe.Client(recipe.url, {
-      ...recipe.options,
+    const client = new Client(url, {
+      ...copied,
       // Together, these two fail the requests to a frozen primary within 7 s, before its successor is elected.
       heartbeatFrequencyMS: 2_000,
       connectTimeoutMS: 5_000,
-      // Much shorter than commandTimeout: a lease counts from before its request, so the wait for an election happens between requests.
+      // Much shorter than commandTimeout: a lease counts from before its request, so a call waits for an election between requests.
       serverSelectionTimeoutMS: Math.ceil(Math.max(commandTimeout / 10, Math.min(commandTimeout / 2, 2_000))),
       socketTimeoutMS: Math.ceil(commandTimeout) + 2_000, // frees the connections of abandoned requests
       maxIdleTimeMS: 60_000,
       ...options,
       retryWrites: false, // the lease rule retries, and must know which requests were never sent
     });
-    const db = client.db(options?.dbName ?? recipe.database, {
-      readPreference: 'primary',
-      readConcern: { level: 'local' } as ReadConcern, // a compare-and-set with a majority write confirms every read
-      writeConcern: { w: 'majority', wtimeoutMS: Math.ceil(commandTimeout) },
-    });
-    return { client, db };
+    const readConcern = { level: 'local' } as ReadConcern; // a compare-and-set confirms the read before a lock is granted
+    const writeConcern = { w: 'majority', wtimeoutMS: Math.ceil(commandTimeout) } as const;
+    return [client, client.db(options?.dbName ?? database, { readPreference: 'primary', readConcern, writeConcern })];
   } catch (error) {
-    const reason = messageOf(error).replaceAll(recipe.url, '…').replace(/\.$/, '');
+    const reason = messageOf(error).replaceAll(url, '…').replace(/\.$/, '');
     throw new LockConfigError(`The MongoDB driver rejected the URL or the options: ${reason}.`);
   }
 }
 
-async function recipeOf(target: object): Promise<Recipe> {
+async function recipeOf(target: string | object): Promise<Recipe> {
+  if (typeof target === 'string') return [loadClient(), target];
   if ('databaseName' in target) return copyOf((target as Db).client, (target as Db).databaseName);
-  if (!('getClient' in target)) return copyOf(target as MongoClient, (target as MongoClient).db().databaseName);
-  const connection = target as MongooseConnection;
-  if (!connection.db) await connection.asPromise(); // the database is only known after the first connect
-  if (!connection.db) throw new Error('the Mongoose connection has not been opened');
-  return copyOf(connection.getClient(), connection.db.databaseName);
+  if (!('getClient' in target)) return copyOf(target as MongoClient);
+  const mongoose = target as { db?: Db; getClient(): MongoClient; asPromise(): Promise<unknown> };
+  if (!mongoose.db) await mongoose.asPromise(); // the database is only known after the first connect
+  if (!mongoose.db) throw new Error('the Mongoose connection has not been opened');
+  return copyOf(mongoose.getClient(), mongoose.db.databaseName);
 }
 
-function copyOf(client: MongoClient, database: string): Recipe {
+function copyOf(client: MongoClient, database?: string): Recipe {
   const { srvHost, hosts, loadBalanced, credentials, dbName } = client.options;
   const { username, password, source, mechanism, mechanismProperties } = credentials ?? {};
-  // Until the client has connected, a default authSource may still be replaced by the TXT record of an SRV host.
-  const isDefaultSource = hosts.length === 0 && source === dbName;
+  const names = COPIED.split(/\s+/).filter((name) => srvHost || !name.startsWith('srv'));
   const options = {
-    ...Object.fromEntries(Object.entries(client.options).filter(([name]) => COPIED.includes(name))),
-    ...(!srvHost && { srvServiceName: undefined, srvMaxHosts: undefined }), // the driver rejects its own defaults
+    ...Object.fromEntries(Object.entries(client.options).filter(([name]) => names.includes(name))),
     ...(username && { auth: { username, password } }),
-    ...{ dbName, authMechanism: mechanism, authMechanismProperties: mechanismProperties },
-    authSource: isDefaultSource ? undefined : source,
+    ...{ authMechanism: mechanism, authMechanismProperties: mechanismProperties },
+    // Until the client has connected, the TXT record of an SRV host may still replace a default authSource.
+    authSource: hosts.length === 0 && source === dbName ? undefined : source,
   } as MongoClientOptions;
-  const address = srvHost ? `mongodb+srv://${srvHost}` : `mongodb://${hosts.map(hostOf).join()}`;
-  const Client = driverClassOf(client, 'db') as typeof MongoClient;
-  return { Client, url: `${address}/${loadBalanced ? '?loadBalanced=true' : ''}`, options, database };
-}
-
-function hostOf(host: { readonly socketPath: string | undefined; toString(): string }): string {
-  return host.socketPath ? encodeURIComponent(host.socketPath) : host.toString();
+  const seeds = hosts.map((host) => (host.socketPath ? encodeURIComponent(host.socketPath) : host.toString()));
+  const url = `mongodb${srvHost ? '+srv' : ''}://${srvHost ?? seeds.join()}/${loadBalanced ? '?loadBalanced=true' : ''}`;
+  return [driverClassOf(client, 'db') as typeof MongoClient, url, options, database];
 }
 
 function loadClient(): typeof MongoClient {
   return loadDriver<{ MongoClient: typeof MongoClient }>({
-    caller: 'mongoBackend',
-    name: 'mongodb',
-    versions: ['5', '6', '7', '8'],
+    ...{ caller: 'mongoBackend', name: 'mongodb', versions: ['5', '6', '7', '8'] },
     alternative: { inCode: ', or pass the Mongoose connection', inCommand: '' },
     load(part, fail) {
       try {

@@ -3,7 +3,7 @@ import { LockConfigError } from '../../core/errors';
 import { worded } from '../kit/advice';
 import { Timeouts } from '../kit/timeouts';
 import { isCluster, type OwnRedisClient, type RedisClient, statusOf } from './client';
-import { messageOf } from '../kit/unavailable';
+import { messageOf, notAvailableYet } from '../kit/unavailable';
 import { adviceFor, isUnknownCommand, refusalOf, silenceOf, withoutPassword } from './failures';
 import type { RedisSettings } from './options';
 import { majorityOf } from './replicas';
@@ -29,10 +29,7 @@ export async function checkServer(client: OwnRedisClient, settings: RedisSetting
     if (/NOPERM/.test(message))
       return `Redis could not be checked at boot (${message}). Allow the user to run this command.`;
     const advice = adviceFor(error);
-    return (
-      `Redis is not available yet (${message}): until it is, every lock fails with LockUnavailableError.` +
-      (advice ? ` ${advice}.` : '')
-    );
+    return notAvailableYet('Redis', message) + (advice ? ` ${advice}.` : '');
   }
 }
 
