@@ -45,7 +45,7 @@ export function readArguments(args: readonly string[], env: NodeJS.ProcessEnv): 
   if (rest.length > 0) throw new LockConfigError(`Expected nothing after the key of ${name}, ${butGot(rest[0])}`);
   const foreign = name === 'run' ? undefined : Object.keys(OF_RUN).find((option) => Object.hasOwn(values, option));
   if (foreign !== undefined) warnOfMistake('ARGUMENT', `--${foreign} has no effect with ${name}, only with run.`);
-  if (name === 'list' && /^(redis|postgres|mysql|sqlite|zk)\w*:/i.test(key))
+  if (name === 'list' && /^(redis|postgres|mysql|mongodb|sqlite|zk)[\w+]*:/i.test(key))
     throw new LockConfigError('Expected how the keys begin, got a URL. Write --url before it.');
   const { wait, once, ttl, skip = false, shared = false, permits, quiet = false, json = false, table } = values;
   const { prefix = env['NESTLOCK_PREFIX'] } = values;

@@ -110,9 +110,7 @@ whereMongoRuns(describe)('the statements of MongoDB', () => {
     await failCommands(server, { appName: 'unconfirmed', failCommands: commands, writeConcernError });
     await expect(locks.acquire('unconfirmed')).rejects.toMatchObject({ name: 'LockUnavailableError' });
     const other = serviceOn({ url: server.url });
-    expect(
-      await until('the lock', () => other.tryRun('unconfirmed', () => true).then(({ acquired }) => acquired)),
-    ).toBe(true);
+    expect(await until('the lock', () => other.tryRun('unconfirmed', () => true).then(({ ran }) => ran))).toBe(true);
   });
 
   test('work is not recorded as done if its lock was lost', async () => {
