@@ -1,6 +1,10 @@
+/** `warmUpDelay` is the retry delay of polling contenders during the warm-up: 100 callers that poll faster overload the server. */
+const mongodb = { warmUpKeys: 16, contestWarmUpMs: 2_000, warmUpDelay: 400, patienceMs: 30_000 };
+
 /**
  * How long things take, in ms, and how often they are done. `zookeeper` is what is different there: Java takes long to warm
- * up, and a lock that is used for the first time costs more than later.
+ * up, and a lock that is used for the first time costs more than later. `mongodb` has longer rounds, because a majority
+ * write takes milliseconds.
  */
 export const plans = {
   quick: {
@@ -24,6 +28,7 @@ export const plans = {
       usedKeys: true,
       pairs: { rounds: 12, restarts: 0 },
     },
+    mongodb: { ...mongodb, roundMs: 500, warmUpMs: 3_000, pairs: { rounds: 12, restarts: 0 }, rounds: 3 },
   },
   long: {
     name: 'long',
@@ -46,5 +51,6 @@ export const plans = {
       usedKeys: true,
       pairs: { rounds: 20, restarts: 2 },
     },
+    mongodb: { ...mongodb, roundMs: 1_000, warmUpMs: 6_000, pairs: { rounds: 12, restarts: 2 }, rounds: 7 },
   },
 };

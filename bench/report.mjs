@@ -40,19 +40,32 @@ const widthsOf = (lines) => lines[0].map((_, i) => Math.max(3, ...lines.map((cel
 /** The first column is text, the others are numbers. */
 const pad = (cell, width, column) => (column === 0 ? cell.padEnd(width) : cell.padStart(width));
 
-/** @returns the text of results.md */
+/** Returns the text of results.md, without the systems that have their own section. */
 export function asReport({ facts, rows, tables }) {
-  return (
-    [
-      '# Results',
-      'Written by `npm run bench`. What each case does, and how it is counted, is in [README.md](README.md).',
-      facts.map(([name, value]) => `- ${name}: ${value}`).join('\n'),
-      asMarkdown(rowsTable(rows)),
-      '## All figures',
-      ...tables.flatMap((table) => [`### ${table.title}`, ...(table.note ? [table.note] : []), asMarkdown(table)]),
-      '',
-    ]
-      .join('\n\n')
-      .trimEnd() + '\n'
-  );
+  return paragraphs([
+    '# Results',
+    'Written by `npm run bench`. What each case does, and how it is counted, is in [README.md](README.md).',
+    ...summaryOf(facts, rows),
+    '## All figures',
+    ...tables.flatMap(withHeading),
+  ]);
 }
+
+/** Replaces the section with this title in the text of results.md, or appends the section. */
+export function withSection(report, title, { facts, rows, tables }) {
+  const heading = `## ${title}`;
+  const section = paragraphs([heading, ...summaryOf(facts, rows), ...tables.flatMap(withHeading)]);
+  const sections = report.split(/^(?=## )/m);
+  const index = sections.findIndex((text) => text.startsWith(`${heading}\n`));
+  sections[index === -1 ? sections.length : index] = section;
+  return paragraphs(sections);
+}
+
+const summaryOf = (facts, rows) => [
+  facts.map(([name, value]) => `- ${name}: ${value}`).join('\n'),
+  asMarkdown(rowsTable(rows)),
+];
+
+const withHeading = (table) => [`### ${table.title}`, ...(table.note ? [table.note] : []), asMarkdown(table)];
+
+const paragraphs = (texts) => `${texts.map((text) => text.trimEnd()).join('\n\n')}\n`;

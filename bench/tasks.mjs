@@ -1,21 +1,25 @@
 // What a process of a contender can be told to do. Times are in ms, on the clock that all processes share.
+import { randomUUID } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { now } from './clock.mjs';
 
 const tick = async () => {};
 const forever = () => new Promise(() => {});
 
-/** Takes and gives back free locks, one loop for each key. `cpu` is the time of this process for one of them, in µs. */
-export async function cycle(lock, { keys, until }) {
+/**
+ * Acquires and releases uncontended locks, in one loop per key. With `newKeys`, each cycle adds a random suffix to its key.
+ * `cpu` is the CPU time of this process per cycle, in µs.
+ */
+export async function cycle(lock, { keys, until, newKeys }) {
   const started = now();
   const before = process.cpuUsage();
   let cycles = 0;
   const loop = async (key) => {
-    for (; now() < until; cycles++) await lock.run(key, tick);
+    for (; now() < until; cycles++) await lock.run(newKeys ? `${key}:${randomUUID()}` : key, tick);
   };
   await Promise.all(keys.map(loop));
   const { user, system } = process.cpuUsage(before);
-  return { rate: (cycles / (now() - started)) * 1e3, cpu: (user + system) / cycles };
+  return { cycles, rate: (cycles / (now() - started)) * 1e3, cpu: (user + system) / cycles };
 }
 
 /**

@@ -12,12 +12,13 @@ export function poolsOf(bench, contenders, processes) {
  * Gives the figures of each contender.
  */
 export async function contended(bench, { contenders, pools, rounds, ...shape }) {
+  const { warmUpDelay = 1 } = bench.plan;
   const entrants = contenders.map((contender) => ({ ...contender, rounds: [] }));
   for (let round = 0; round < rounds; round++) {
     for (const entrant of round % 2 === 0 ? entrants : entrants.toReversed()) {
       if (entrant.setting === 'default' && round >= bench.plan.defaultRounds) continue;
       const pool = pools.get(entrant.library);
-      if (!pool.running) await warmUp(bench, pool, { ...shape, retryDelay: entrant.retryDelay && 1 });
+      if (!pool.running) await warmUp(bench, pool, { ...shape, retryDelay: entrant.retryDelay && warmUpDelay });
       const key = `bench:hot:${keys++}`;
       entrant.rounds.push(await measure(bench, pool, { ...shape, retryDelay: entrant.retryDelay, key }));
     }

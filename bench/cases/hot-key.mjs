@@ -26,6 +26,20 @@ export async function hotKey(bench, { title, processes, waiters, goal, waitGoal,
   };
 }
 
+/** Runs only the crowds with empty critical sections, for a store on which all workloads of `hotKey` would take too long. */
+export async function hotKeyCrowds(bench, { title, processes, waiters, goal }) {
+  const { contenders, plan } = bench;
+  const pools = poolsOf(bench, contenders, processes);
+  const shape = { waiters, sectionMs: 0, crowds: true, rounds: plan.rounds };
+  const figures = await contended(bench, { contenders, pools, ...shape });
+  for (const pool of pools.values()) pool.stop();
+  return {
+    rows: compare(title, figures, { goal }),
+    tables: [figuresTable(`${title}: crowds`, figures)],
+    problems: problemsOf(figures),
+  };
+}
+
 /** Two processes want the lock at once: how long does the second one wait, if the section of the first takes `sectionMs`? */
 export async function nextInLine(bench, { title, sectionMs }) {
   const { contenders, plan } = bench;

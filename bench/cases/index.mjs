@@ -1,9 +1,11 @@
 import { rivals } from '../contenders/redis/index.mjs';
+import { openMongo } from '../systems/mongodb.mjs';
 import { openRedis } from '../systems/redis.mjs';
 import { openMysql, openPostgres } from '../systems/sql.mjs';
 import { openZooKeeper } from '../systems/zookeeper.mjs';
 import { renewal, waiting } from './counted.mjs';
 import { handOver, hotKey, nextInLine } from './hot-key.mjs';
+import { mongoCases } from './mongodb.mjs';
 import { sqlCases } from './sql.mjs';
 import { freeLock, uncontended } from './uncontended.mjs';
 
@@ -11,7 +13,10 @@ const bare = { library: 'bare', name: 'bare commands' };
 const curator = { library: 'curator', name: 'Curator' };
 const bares = ['bare', 'bare (Java)'];
 
-/** The cases under the names for `--only`, by the system that they need. Each gives `{ rows, tables?, problems? }`. */
+/**
+ * The cases under the names for `--only`, by the system that they need. Each gives `{ rows, tables?, problems? }`. A system
+ * with a `section` has its own part of results.md, which `--update` can replace.
+ */
 export const systems = {
   redis: {
     open: openRedis,
@@ -63,4 +68,5 @@ export const systems = {
   },
   postgres: { open: openPostgres, cases: sqlCases('postgres', 'PostgreSQL') },
   mysql: { open: openMysql, cases: sqlCases('mysql', 'MariaDB') },
+  mongodb: { open: openMongo, cases: mongoCases, section: 'MongoDB' },
 };

@@ -1,6 +1,6 @@
 import { now } from '../clock.mjs';
 import { number } from '../report.mjs';
-import { median, percentile } from '../statistics.mjs';
+import { median, percentile, sum } from '../statistics.mjs';
 
 /**
  * Free locks, taken and given back: as many loops as there are keys.
@@ -44,6 +44,35 @@ export async function freeLock(bench, { title, rivals, goal, unconfirmedGoal, fi
   };
 }
 
+/**
+ * Locks a new key in each cycle, and counts the requests. The goal refers to the first of the `rivals`; the others get a row
+ * without a goal. All contenders alternate in the same rounds.
+ */
+export async function newKeyLock(bench, { title, rivals, goal, requestGoal }) {
+  const [base] = rivals;
+  const libraries = [...rivals, 'nestlock'];
+  const figures = await inTurn(bench, { libraries, base, ...bench.plan.pairs, keys: 1, newKeys: true });
+  const { nestlock } = figures;
+  const rowOf = (rival) => {
+    const { rate, ratio } = figures[rival];
+    return rateRow(title, nestlock, nestlock.ratio / ratio, `${rival} ${number(rate)}/s`, rival === base && goal);
+  };
+  const requestRow = {
+    title: `${title}: requests`,
+    nestlock: number(nestlock.requests),
+    against: `${base} ${number(figures[base].requests)}`,
+    result: `${number(nestlock.requests)} requests`,
+    goal: `≤ ${number(requestGoal)}`,
+    met: nestlock.requests <= requestGoal,
+  };
+  const { head, body } = figuresTable(title, figures, base);
+  const withRequests = (cells) => [...cells, number(figures[cells[0]].requests)];
+  return {
+    rows: [...rivals.map(rowOf), requestRow],
+    tables: [{ title, head: [...head, 'requests per cycle'], body: body.map(withRequests) }],
+  };
+}
+
 const rateRow = (title, { rate }, ratio, against, goal) => ({
   title,
   nestlock: `${number(rate)}/s`,
@@ -79,11 +108,11 @@ async function allInTurn(bench, { base, own, rivals, keys, isSide }) {
  * library has a process of its own, and new ones from time to time: what one costs its process (promise hooks, garbage)
  * the others do not pay, and a process that came out slow does not decide.
  */
-async function inTurn(bench, { libraries, base, rounds, restarts, keys }) {
-  const seen = Object.fromEntries(libraries.map((library) => [library, { rates: [], ratios: [], cpus: [] }]));
+async function inTurn(bench, { libraries, base, rounds, restarts, keys, newKeys }) {
+  const seen = Object.fromEntries(libraries.map((library) => [library, []]));
   const all = Array.from({ length: Math.max(keys, bench.plan.warmUpKeys) }, (_, i) => `bench:free:${i}`);
   const measure = async (pool, ms, count = keys) => {
-    const [result] = await pool.call('cycle', { keys: all.slice(0, count), until: now() + ms });
+    const [result] = await pool.call('cycle', { keys: all.slice(0, count), until: now() + ms, newKeys });
     return result;
   };
 
@@ -95,21 +124,22 @@ async function inTurn(bench, { libraries, base, rounds, restarts, keys }) {
       const results = {};
       for (const pool of round % 2 === 0 ? pools : pools.toReversed())
         results[pool.library] = await measure(pool, bench.plan.roundMs);
-      for (const library of libraries) {
-        const { rate, cpu } = results[library];
-        seen[library].rates.push(rate);
-        seen[library].ratios.push(rate / results[base].rate);
-        seen[library].cpus.push(cpu);
-      }
+      for (const [library, result] of Object.entries(results))
+        seen[library].push({ ...result, ratio: result.rate / results[base].rate });
     }
     for (const pool of pools) pool.stop();
   }
-  return Object.fromEntries(Object.entries(seen).map(([library, figures]) => [library, summary(figures)]));
+  return Object.fromEntries(Object.entries(seen).map(([library, results]) => [library, summary(results)]));
 }
 
-const summary = ({ rates, ratios, cpus }) => ({
-  rate: median(rates),
-  cpu: median(cpus),
-  ratio: median(ratios),
-  quarters: [percentile(ratios, 0.25), percentile(ratios, 0.75)],
-});
+function summary(results) {
+  const each = (name) => results.map((result) => result[name]);
+  const requests = results.flatMap(({ commands = {} }) => Object.values(commands));
+  return {
+    rate: median(each('rate')),
+    cpu: median(each('cpu')),
+    ratio: median(each('ratio')),
+    quarters: [percentile(each('ratio'), 0.25), percentile(each('ratio'), 0.75)],
+    requests: sum(requests) / sum(each('cycles')),
+  };
+}

@@ -2,11 +2,13 @@ import { rmSync } from 'node:fs';
 import { Redis } from 'ioredis';
 import { allContenders } from '../contenders/redis/index.mjs';
 import { fileFor } from '../contenders/redis/nestlock-sqlite.mjs';
+import { versionsOf } from '../facts.mjs';
 import { startRedis } from '../servers/redis.mjs';
 import { sum } from '../statistics.mjs';
 import { nodeWorker, Workers } from '../workers.mjs';
 
 const TTL = 30_000;
+const LIBRARIES = ['@verrou/core', 'ioredis', 'redis-semaphore', 'redlock', 'redlock-universal'];
 
 /** What the cases work with: a Redis, processes, and the plan of how long to measure. */
 export async function openRedis({ url: given, plan }) {
@@ -32,7 +34,7 @@ export async function openRedis({ url: given, plan }) {
 
     async facts() {
       const [, version] = /redis_version:(\S+)/.exec(await redis.info('server'));
-      return [['Redis', version]];
+      return [...versionsOf(...LIBRARIES), ['Redis', version]];
     },
 
     close() {

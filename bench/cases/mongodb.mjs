@@ -1,0 +1,25 @@
+import { hotKeyCrowds } from './hot-key.mjs';
+import { newKeyLock } from './uncontended.mjs';
+
+export const mongoCases = {
+  'mongodb-cycle': ({ replicaSet }) => freeLock(replicaSet, 'Replica set'),
+  'mongodb-processes': ({ replicaSet }) =>
+    hotKey(replicaSet, 'Replica set', { waiters: 25, goal: 1, delays: { short: 200, medium: 400, long: 800 } }),
+  'mongodb-handover': ({ replicaSet }) =>
+    hotKey(replicaSet, 'Replica set', { waiters: 1, delays: { short: 1, medium: 5, long: 25 } }),
+  'mongodb-standalone-cycle': ({ standalone }) => freeLock(standalone, 'Standalone'),
+  'mongodb-standalone-processes': ({ standalone }) =>
+    hotKey(standalone, 'Standalone', { waiters: 25, goal: 1, delays: { short: 50, medium: 150, long: 450 } }),
+};
+
+const freeLock = (bench, name) =>
+  newKeyLock(bench, { title: `${name}: free lock, new keys`, rivals: bench.rivals, goal: 0.9, requestGoal: 2.1 });
+
+/** Runs each rival with each of the retry `delays` (ms), because the best delay depends on the load and on the machine. */
+function hotKey(bench, name, { waiters, goal, delays }) {
+  const withEachDelay = (library) =>
+    Object.entries(delays).map(([setting, retryDelay]) => ({ library, setting, retryDelay }));
+  const contenders = [{ library: 'nestlock' }, ...bench.rivals.flatMap(withEachDelay)];
+  const title = `${name}: hot key, 4 processes × ${waiters}`;
+  return hotKeyCrowds({ ...bench, contenders }, { title, processes: 4, waiters, goal });
+}

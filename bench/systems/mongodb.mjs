@@ -1,0 +1,41 @@
+import { require } from 'tsx/cjs/api';
+import { versionsOf } from '../facts.mjs';
+import { nodeWorker, Workers } from '../workers.mjs';
+
+const TTL = 30_000;
+
+/** Starts a replica set of three members and a standalone server. Each case runs on one of the two. */
+export async function openMongo({ plan }) {
+  // The tests' module also installs mongod, for which Debian has no package.
+  const { startMongo, startReplicaSet } = require('../../test/servers/mongodb.ts', import.meta.url);
+  const [set, server] = await Promise.all([startReplicaSet(), startMongo()]);
+  const mongoPlan = { ...plan, ...plan.mongodb };
+  return {
+    replicaSet: deployment(set.url, mongoPlan, ['bare', 'bare retryWrites=false', 'mongo-locks']),
+    standalone: deployment(server.url, mongoPlan, ['bare', 'mongo-locks']), // has no retryable writes
+
+    async facts() {
+      const { version } = await server.command({ buildInfo: 1 });
+      return [['MongoDB', version], ...versionsOf('mongodb', 'mongo-locks')];
+    },
+
+    close: () => Promise.all([set.stop(), server.stop()]),
+  };
+}
+
+/** @param rivals - each is the name of a file in contenders/mongodb, and optionally an option of the URL */
+function deployment(url, plan, rivals) {
+  return {
+    plan,
+    rivals,
+    workers(library, count = 1) {
+      const [file, ...options] = library.split(' ');
+      const address = [url, 'w=majority', ...options].join('&');
+      return new Workers(library, count, () => nodeWorker('mongodb', file, address, String(TTL)));
+    },
+
+    async startCount() {
+      return async (results) => results.reduce((total, { commands }) => total + commands.requests, 0);
+    },
+  };
+}
