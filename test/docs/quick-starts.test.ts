@@ -11,6 +11,8 @@ import { postgresBackend } from 'nestlock/postgres';
 import { Pool } from 'pg';
 import { DataSource, EntitySchema } from 'typeorm';
 import { type MariaDbServer, startMariaDb } from '../servers/mariadb';
+import { type MongoServer, startMongo } from '../servers/mongodb';
+import { HAS_MONGO } from '../servers/mongodb-program';
 import { type PostgresServer, startPostgres } from '../servers/postgres';
 import { type RedisServer, startRedis } from '../servers/redis';
 import { until } from '../servers/until';
@@ -22,16 +24,18 @@ let redis: RedisServer;
 let zookeeper: ZooKeeperServer;
 let postgres: PostgresServer;
 let mariadb: MariaDbServer;
+let mongo: MongoServer | undefined;
 const folder = mkdtempSync(join(tmpdir(), 'nestlock-docs-'));
 const apps: INestApplicationContext[] = [];
 
 beforeAll(async () => {
   Logger.overrideLogger(false);
-  [redis, zookeeper, postgres, mariadb] = await Promise.all([
+  [redis, zookeeper, postgres, mariadb, mongo] = await Promise.all([
     startRedis(),
     startZooKeeper(),
     startPostgres(),
     startMariaDb(),
+    HAS_MONGO ? startMongo() : undefined,
   ]);
 });
 afterEach(async () => {
@@ -39,7 +43,7 @@ afterEach(async () => {
 });
 afterAll(async () => {
   rmSync(folder, { recursive: true, force: true });
-  await Promise.all([redis, zookeeper, postgres, mariadb].map((server) => server?.stop()));
+  await Promise.all([redis, zookeeper, postgres, mariadb, mongo].map(async (server) => server?.stop()));
 });
 
 /** The block that a comment before it says is to be run: `<!-- run: quick start -->`. */
@@ -150,6 +154,11 @@ describe('the quick start of each backend', () => {
       excludesProcesses: true,
       replace: () => ({ "'mysql://user:password@db/app'": patient({ url: mariadb.url }) }),
     },
+    {
+      name: 'mongodb',
+      excludesProcesses: true,
+      replace: () => ({ "'mongodb://user:password@db1,db2,db3/app'": patient({ url: mongo!.url }) }),
+    },
   ];
 
   /** Each time with a backend of its own, as another process has. */
@@ -166,7 +175,9 @@ describe('the quick start of each backend', () => {
     expect(quickStarts.map(({ name }) => name).sort()).toEqual(names.sort());
   });
 
-  it.each(quickStarts)('gives locks: $name', async ({ name, excludesProcesses, replace }) => {
+  const runnable = quickStarts.filter(({ name }) => name !== 'mongodb' || HAS_MONGO);
+
+  it.each(runnable)('gives locks: $name', async ({ name, excludesProcesses, replace }) => {
     const block = blockToRun(`docs/backends/${name}.md`, 'quick start');
     const [one, other] = [await boot(block, replace()), await boot(block, replace())];
     expect(one.get<{ name: string }>(getLockBackendToken()).name).toContain(name);
