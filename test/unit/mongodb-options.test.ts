@@ -52,12 +52,11 @@ describe("the backend's client", () => {
     'w=0&readPreference=secondary',
     'w=1&journal=false&retryWrites=true&readConcernLevel=available',
     'readPreference=nearest&readPreferenceTags=dc:east&maxStalenessSeconds=120',
-  ])('uses majority writes and primary reads despite %s', async (parameters) => {
+  ])('uses journaled majority writes and primary reads despite %s', async (parameters) => {
     for (const target of [`${URL}?${parameters}`, new MongoClient(`${URL}?${parameters}`)]) {
       const [client, db] = await clientFor(target, { writeConcern: { w: 0 } });
       const { writeConcern, readPreference } = db.collection('nestlock');
-      expect({ ...writeConcern }).toMatchObject({ w: 'majority' });
-      expect(writeConcern?.journal).toBeUndefined();
+      expect({ ...writeConcern }).toMatchObject({ w: 'majority', j: true });
       expect(readPreference?.mode).toBe('primary');
       expect(client.options.retryWrites).toBe(false);
     }

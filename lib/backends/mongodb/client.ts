@@ -38,7 +38,8 @@ export async function createClient({ target, options, commandTimeout }: MongoSet
       retryWrites: false, // the lease rule retries, and must know which requests were never sent
     });
     const readConcern = { level: 'local' } as ReadConcern; // a compare-and-set confirms the read before a lock is granted
-    const writeConcern = { w: 'majority', wtimeoutMS: Math.ceil(commandTimeout) } as const;
+    // A standalone MongoDB 4.2 does not journal majority writes by default.
+    const writeConcern = { w: 'majority', journal: true, wtimeoutMS: Math.ceil(commandTimeout) } as const;
     return [client, client.db(options?.dbName ?? database, { readPreference: 'primary', readConcern, writeConcern })];
   } catch (error) {
     const reason = messageOf(error).replaceAll(url, '…').replace(/\.$/, '');

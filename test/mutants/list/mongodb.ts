@@ -10,6 +10,14 @@ export const mongodb: readonly Mutant[] = [
     suspects: ['mongodb/failover.test.ts'],
   },
   {
+    name: 'mongodb-skips-journal',
+    breaks: 'A granted lock survives the crash of a standalone server.',
+    file: 'backends/mongodb/client.ts',
+    from: 'journal: true, ',
+    to: '',
+    suspects: ['unit/mongodb-options.test.ts'],
+  },
+  {
     name: 'mongodb-reads-from-secondaries',
     breaks: "The application's read preference does not apply to locks.",
     file: 'backends/mongodb/client.ts',
