@@ -24,6 +24,8 @@ export interface Place {
   readonly commandTimeout: number;
   /** How long the faults of the servers last at most, in parts of a ttl. Default: 1.5. */
   readonly longestFault?: number;
+  /** The shortest and longest fault of the servers in ms, if a failover takes a fixed time. Overrides `longestFault`. */
+  readonly faultDuration?: readonly [number, number];
   /** Default: true. */
   readonly hasShared?: boolean;
   /** Default: true. */

@@ -1,3 +1,4 @@
+import { mongoPlace, partedMongoPlace } from './mongodb-places';
 import type { Place } from './place';
 import { clusterPlace, partedSentinelPlace, redisPlace, sentinelPlace } from './redis-places';
 import { mariadbPlace, partedPostgresPlace, postgresPlace } from './sql-places';
@@ -22,4 +23,6 @@ export const PLACES: Readonly<Record<string, (ttl?: number) => Promise<Place>>> 
   'mysql-lease': () => mariadbPlace('lease'),
   'mysql-transaction': () => mariadbPlace('transaction'),
   'mysql-optimistic': () => mariadbPlace('optimistic'),
+  mongodb: mongoPlace,
+  'mongodb-parted': partedMongoPlace,
 };

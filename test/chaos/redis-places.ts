@@ -3,12 +3,13 @@ import type { RedisBackendOptions } from '../../lib/backends/redis';
 import { addressOf, keysIn, onCluster, onOneServer, onSentinel, type RedisPlace } from '../conformance/redis-harness';
 import { startCluster } from '../servers/cluster';
 import { startProxy, type Target, type TcpProxy } from '../servers/proxy';
-import { type RedisServer, startRedis } from '../servers/redis';
+import { startRedis } from '../servers/redis';
 import { type SentinelGroup, startSentinel } from '../servers/sentinel';
 import { until } from '../servers/until';
 import { type Hosts, partedPlace } from './parting';
 import type { BrokenChoice } from './plan';
 import type { Link, Place, ServerFault } from './place';
+import { pause, restart } from './server-faults';
 
 const TTL = 2_000;
 const COMMAND_TIMEOUT = 1_000;
@@ -143,16 +144,4 @@ function placeOn(
       return (await Promise.all(running.map(keysIn))).flat();
     },
   };
-}
-
-async function restart(server: RedisServer, ms: number): Promise<void> {
-  await server.kill();
-  await sleep(ms);
-  await server.start();
-}
-
-async function pause(server: RedisServer, ms: number): Promise<void> {
-  server.pause();
-  await sleep(ms);
-  server.resume();
 }

@@ -62,7 +62,8 @@ export async function run({ place, seed, duration, members = 4, membersOnly, kee
     await Promise.all(slots.map((slot) => slot.start()));
     const { ttl } = place.promises;
     const serverFaults = membersOnly ? [] : Object.keys(place.faults);
-    const plan = schedule({ seed, duration, ttl, members, serverFaults, longestServerFault: place.longestFault });
+    const { longestFault: longestServerFault, faultDuration: serverFaultDuration } = place;
+    const plan = schedule({ seed, duration, ttl, members, serverFaults, longestServerFault, serverFaultDuration });
     await suffer(plan, { place, members: slots, seed, duration, disturbances });
     await Promise.all(slots.map((slot) => slot.end()));
     await stopAsking();

@@ -16,6 +16,8 @@ export interface ScheduleOptions {
   readonly serverFaults: readonly string[];
   /** In parts of a ttl. Default: 1.5. */
   readonly longestServerFault?: number | undefined;
+  /** The shortest and longest fault of the servers, in ms. Overrides `longestServerFault`. */
+  readonly serverFaultDuration?: readonly [number, number] | undefined;
   /** What can happen to each member. Default: what can happen to a process that takes locks itself. */
   readonly kindsOf?: (slot: number) => readonly Kind[];
   /** How many ms of peace come after each time of faults. Default: 12 s, since some promises can only be checked in peace. */
@@ -59,6 +61,7 @@ const usualKinds = (slot: number): readonly Kind[] =>
 export function schedule(options: ScheduleOptions): { readonly members: Fault[][]; readonly servers: Fault[] } {
   const { seed, duration, ttl, members, serverFaults, longestServerFault = 1.5 } = options;
   const { kindsOf = usualKinds, peace = 12_000 } = options;
+  const [shortest, longest] = options.serverFaultDuration ?? [0.1 * ttl, longestServerFault * ttl];
   const random = new Random(seed);
   const inTime = (pause: readonly [number, number], make: (at: number) => Fault): Fault[] => {
     const faults: Fault[] = [];
@@ -82,7 +85,7 @@ export function schedule(options: ScheduleOptions): { readonly members: Fault[][
     });
   };
   const serverFault = (at: number): Fault => {
-    return { at, kind: random.pick(serverFaults), ms: random.between(0.1 * ttl, longestServerFault * ttl) };
+    return { at, kind: random.pick(serverFaults), ms: random.between(shortest, longest) };
   };
   return {
     members: Array.from({ length: members }, (_, slot) => memberFaults(slot)),

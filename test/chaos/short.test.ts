@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { memoryBackend } from '../../lib/backends/memory/memory.backend';
 import { LockService } from '../../lib/core/lock-service';
+import { whereMongoRuns } from '../servers/mongodb-program';
 import { whereNetworksWork } from '../servers/network';
 
 /** How many at once: more would only wait for each other's processes. */
@@ -35,6 +36,8 @@ const PARTED = ['redis-sentinel-parted', 'zookeeper-parted', 'postgres-lease-par
 const NAME = '%s keeps its promises under random faults';
 test.concurrent.each(WHOLE)(NAME, keepsItsPromises);
 whereNetworksWork(test.concurrent).each(PARTED)(NAME, keepsItsPromises);
+// The election of a replica set takes longer than these runs.
+whereMongoRuns(test.concurrent).each(['mongodb'])(NAME, keepsItsPromises);
 
 test.concurrent('"nestlock run" keeps its promises under random faults', async () => {
   const args = ['--command', '--backend', 'redis', '--minutes', '0.3', '--seed', '47'];

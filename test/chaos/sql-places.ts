@@ -1,4 +1,3 @@
-import { setTimeout as sleep } from 'node:timers/promises';
 import type { SqlStrategy } from '../../lib/backends/sql/database/options';
 import type { BackendChoice } from '../processes/backend-choice';
 import { type MariaDbServer, startMariaDb } from '../servers/mariadb';
@@ -7,6 +6,7 @@ import { startProxy } from '../servers/proxy';
 import type { Promises } from './checker';
 import { type Hosts, partedPlace } from './parting';
 import type { Place, SharedTable } from './place';
+import { pause, restart } from './server-faults';
 
 const TTL = 2_000;
 const COMMAND_TIMEOUT = 1_000;
@@ -92,16 +92,8 @@ function placeOn(
     hasShared: strategy === 'lease',
     hasHandles: strategy === 'lease',
     faults: {
-      restart: async (ms) => {
-        await server.kill();
-        await sleep(ms);
-        await server.start();
-      },
-      pause: async (ms) => {
-        server.pause();
-        await sleep(ms);
-        server.resume();
-      },
+      restart: (ms) => restart(server, ms),
+      pause: (ms) => pause(server, ms),
       'end a connection': endOne,
       'end another connection': endOne,
       ...hosts?.faults(async () => server),
