@@ -28,6 +28,8 @@ test.each([
   ['unix:///run/redis', 'redis'],
   ['postgres://db/app', 'postgres'],
   ['mysql://db/app', 'mysql'],
+  ['mongodb://db1:27017,db2:27017/app?replicaSet=set', 'mongodb'],
+  ['mongodb+srv://cluster.db.example/app', 'mongodb'],
   ['zk1:2181,zk2:2181/app', 'zookeeper'],
   ['zk1:2181/app?root=/shop', 'zookeeper'],
   ['zk://zk1', 'zookeeper'],

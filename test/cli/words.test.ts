@@ -77,6 +77,7 @@ test.each<[string[], string]>([
   [['list', '--url', '//me:s3cret@db'], 'a URL such as "redis://localhost:6379", got "…".'],
   [['list', '--url', '$REDIS_URL'], 'got "$REDIS_URL". Is an environment variable unset?'],
   [['free', 'k', 'redis://me:s3cret@db'], 'Expected nothing after the key of free, got "redis://…".'],
+  [['list', 'mongodb+srv://me:s3cret@db/app'], 'got a URL. Write --url before it.'],
   [['list', '--url', 'undefined'], 'got "undefined". Is an environment variable unset?'],
   [['list', '--url', 'sqlite:~/none/locks.db'], `There is no file ${homedir()}/none/locks.db.`],
 ])('%j is refused, with the cure', (args, message) => {

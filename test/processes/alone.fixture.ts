@@ -1,4 +1,5 @@
 // Run by alone.test.ts in a process of its own, which has nothing else to do.
+import { subscribe } from 'node:diagnostics_channel';
 import { createRequire } from 'node:module';
 import type * as IoRedis from 'ioredis';
 import type * as NodeRedis from 'redis';
@@ -47,6 +48,14 @@ const WORK = {
   async 'a call, and close()'(locks: LockService) {
     await locks.run(KEY, () => undefined);
     await locks.close();
+  },
+  /** A second service waits in the store, and not in the first service's queue. */
+  async 'a wait, and close()'(locks: LockService) {
+    const other = new LockService({ backend: backendOf(way), waitTimeout: Infinity });
+    const lock = await locks.acquire(KEY);
+    subscribe('nestlock:contended', () => setTimeout(() => void lock.release(), 500));
+    await other.run(KEY, () => undefined);
+    await Promise.all([locks.close(), other.close()]);
   },
   async 'a section that waits for its signal'(locks: LockService) {
     const wait = ({ signal }: { signal: AbortSignal }): Promise<unknown> => {

@@ -3,6 +3,9 @@ import { join } from 'node:path';
 import { type RedisCluster, startCluster } from '../servers/cluster';
 import { LockDatabase } from '../servers/lock-database';
 import { type MariaDbServer, startMariaDb } from '../servers/mariadb';
+import { type ReplicaSet, startReplicaSet } from '../servers/mongodb';
+import { whereMongoRuns } from '../servers/mongodb-program';
+import { freePort, HOST } from '../servers/ports';
 import { type PostgresServer, startPostgres } from '../servers/postgres';
 import { type RedisServer, startRedis } from '../servers/redis';
 import { type SentinelGroup, startSentinel } from '../servers/sentinel';
@@ -73,4 +76,22 @@ describe.each(Object.entries(WAYS))('%s', (_, way) => {
     '%s keeps its process alive',
     async (work) => expect(await endOf(way(), work)).toBe(0),
   );
+});
+
+// An open MongoClient keeps its process alive, so this backend must be closed.
+whereMongoRuns(describe)('MongoDB', () => {
+  let set: ReplicaSet;
+  beforeAll(async () => {
+    set = await startReplicaSet({ size: 1 });
+  });
+  afterAll(() => set?.stop());
+
+  it.concurrent('the process exits after close(), although a waiter has opened a change stream', async () => {
+    expect(await endOf(['mongodb', { url: set.url }], 'a wait, and close()')).toBe(0); // otherwise the test times out
+  });
+
+  it.concurrent('close() resolves before the process exits, although the server is down', async () => {
+    const url = `mongodb://${HOST}:${await freePort()}/none`;
+    expect(await endOf(['mongodb', { url, commandTimeout: 1_000 }], 'the end')).toBe(0);
+  });
 });
