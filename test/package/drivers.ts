@@ -1,15 +1,16 @@
+import { freePort, HOST } from '../servers/ports';
 import { entries } from './entries';
 import type { Project } from './project';
 
 export interface Driver {
-  /** What makes a backend with it, at an address where nobody is. */
+  /** An expression that creates the backend. The variable `address` names a port without a server. */
   readonly backend: string;
   /** What is said when it is used and not installed. */
   readonly missing: string;
 }
 
 const driver = (name: string, target: string, missing: string): Driver => ({
-  backend: `require('nestlock/${name}').${name}Backend('${target}')`,
+  backend: `require('nestlock/${name}').${name}Backend(\`${target}\`)`,
   missing: `${name}Backend() needs the package ${missing}`,
 });
 
@@ -17,12 +18,17 @@ const driver = (name: string, target: string, missing: string): Driver => ({
 export const DRIVERS: Readonly<Record<string, Driver>> = {
   ioredis: driver(
     'redis',
-    'redis://127.0.0.1:1',
+    'redis://${address}',
     '"ioredis". Run: npm install ioredis. Or pass a client of node-redis: redisBackend(createClient({ url })).',
   ),
-  zookeeper: driver('zookeeper', '127.0.0.1:1', '"zookeeper". Run: npm install zookeeper'),
-  pg: driver('postgres', 'postgres://127.0.0.1:1/app', '"pg". Run: npm install pg'),
-  mysql2: driver('mysql', 'mysql://127.0.0.1:1/app', '"mysql2". Run: npm install mysql2'),
+  zookeeper: driver('zookeeper', '${address}', '"zookeeper". Run: npm install zookeeper'),
+  pg: driver('postgres', 'postgres://${address}/app', '"pg". Run: npm install pg'),
+  mysql2: driver('mysql', 'mysql://${address}/app', '"mysql2". Run: npm install mysql2'),
+  mongodb: {
+    // The default commandTimeout would retry for much longer.
+    backend: `require('nestlock/mongodb').mongoBackend({ url: 'mongodb://' + address + '/app', commandTimeout: '1s' })`,
+    missing: 'mongoBackend() needs the package "mongodb". Run: npm install mongodb, or pass the Mongoose connection',
+  },
 };
 
 /** What becomes of the boot, and of a lock, with each driver; and with none. */
@@ -31,6 +37,7 @@ export async function tryDrivers(project: Project): Promise<unknown> {
   const source = `
     for (const entry of ${JSON.stringify(entries)}) require(entry);
     const { LockService, memoryBackend } = require('nestlock');
+    const address = '${HOST}:${await freePort()}';
     const said = ({ name, message }) => name + ': ' + message;
 
     async function main() {

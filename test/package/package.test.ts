@@ -4,6 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import ts from 'typescript';
 import manifest from '../../package.json';
+import { freePort, HOST } from '../servers/ports';
 import { compiled } from './compiled';
 import { describeDrivers, DRIVERS } from './drivers';
 import { describeEachEntry, describeEntries, describeTypes, entries } from './entries';
@@ -63,8 +64,12 @@ describe('the packed package', () => {
       expect(packages.filter((name) => !name.startsWith('.')).sort()).toEqual(['ms', 'nestlock', ...OF_COMMAND].sort());
       const command = (...args: string[]) => spawnSync(join(folder, 'node_modules/.bin/nestlock'), args);
       expect(command('--version').stdout.toString()).toBe(`${manifest.version}\n`);
-      const { status, stderr } = command('list', '--url', 'redis://localhost');
-      expect([status, stderr.toString()]).toEqual([2, expect.stringContaining('npm install ioredis')]);
+      const address = `${HOST}:${await freePort()}`;
+      for (const [scheme, driver] of Object.entries({ redis: 'ioredis', mongodb: 'mongodb' })) {
+        const { status, stderr } = command('list', '--url', `${scheme}://me:s3cret@${address}`);
+        expect([status, stderr.toString()]).toEqual([2, expect.stringContaining(`npm install ${driver}`)]);
+        expect(stderr.toString()).not.toContain('s3cret');
+      }
     } finally {
       await rm(folder, { recursive: true, force: true });
     }
@@ -97,14 +102,18 @@ describe('the packed package', () => {
     });
 
     it('that name no types of the drivers', () => {
-      const names = [...Object.keys(DRIVERS), 'typeorm'].join('|');
+      const names = [...Object.keys(DRIVERS), 'typeorm', 'mongoose', 'bson'].join('|');
       expect(those(new RegExp(`(from |import\\(|require\\(|types=)['"](${names})['"/]`))).toEqual([]);
     });
   });
 });
 
 describe('on Nest 12', () => {
-  describeTypes(() => project, { shop, zookeeper: users.zookeeper, sql: users.sql }, ['node10', 'nodenext', 'bundler']);
+  describeTypes(() => project, { shop, zookeeper: users.zookeeper, sql: users.sql, mongodb: users.mongodb }, [
+    'node10',
+    'nodenext',
+    'bundler',
+  ]);
   describeHandlers(() => project);
 
   describe.each(NODES)('on %s', (_, node) => {

@@ -142,3 +142,40 @@ export async function work(lock: Lock): Promise<void> {
   await mysql.transactionOf<PoolConnection>(lock).execute('SELECT ?', [1]);
 }
 `;
+
+/** Without the MongoDB driver. */
+export const mongodb = `
+import { LockModule } from 'nestlock';
+import { mongoBackend, type MongoBackendOptions, type MongoConnection } from 'nestlock/mongodb';
+
+const options: MongoBackendOptions = { url: 'mongodb://db/app', collection: 'locks', commandTimeout: '30s', options: { tls: true } };
+export const modules = [
+  LockModule.forRoot({ backend: mongoBackend('mongodb://db/app') }),
+  LockModule.forRoot({ instance: 'jobs', backend: mongoBackend(options) }),
+];
+export const backendOf = (connection: MongoConnection) => mongoBackend({ connection });
+
+// @ts-expect-error
+mongoBackend(7);
+// @ts-expect-error
+mongoBackend({ uri: 'mongodb://db/app' });
+// @ts-expect-error
+mongoBackend({ connection: new Map() });
+`;
+
+/** With the types of `mongodb` and Mongoose, without a cast. */
+export const mongoose = `
+import { MongoClient, type MongoClientOptions } from 'mongodb';
+import { createConnection } from 'mongoose';
+import { mongoBackend } from 'nestlock/mongodb';
+
+const client = new MongoClient('mongodb://db/app');
+const options: MongoClientOptions = { maxPoolSize: 5 };
+export const backends = [
+  mongoBackend(client),
+  mongoBackend(client.db('app')),
+  mongoBackend(createConnection()),
+  mongoBackend({ connection: client, options }),
+  mongoBackend({ connection: createConnection(), collection: 'locks' }),
+];
+`;

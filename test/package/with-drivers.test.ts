@@ -4,6 +4,8 @@ import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import ts from 'typescript';
 import { startMariaDb } from '../servers/mariadb';
+import { startMongo } from '../servers/mongodb';
+import { HAS_MONGO } from '../servers/mongodb-program';
 import { startPostgres } from '../servers/postgres';
 import { startRedis } from '../servers/redis';
 import { compiled, fixture } from './compiled';
@@ -16,7 +18,7 @@ import { describeRunner, RUNNERS } from './runners';
 import * as users from './users';
 
 const REDIS = ['ioredis', 'ioredis5', 'iovalkey', 'redis', 'redis5'];
-const PACKAGES = [...REDIS, 'pg', '@types/pg', 'mysql2', '@types/node'];
+const PACKAGES = [...REDIS, 'pg', '@types/pg', 'mysql2', 'mongodb', 'mongoose', '@types/node'];
 const TOOLS = ['@nestjs/platform-express', 'esbuild', 'webpack', ...RUNNERS.vitest];
 
 /** What is not installed, and Nest loads only if it is. */
@@ -27,7 +29,7 @@ let servers: readonly { readonly url: string; stop(): Promise<void> }[] = [];
 
 beforeAll(async () => {
   const making = makeProject({ nest: '12', packages: [...PACKAGES, ...TOOLS] });
-  servers = await Promise.all([startRedis(), startPostgres(), startMariaDb()]);
+  servers = await Promise.all([startRedis(), startPostgres(), startMariaDb(), ...(HAS_MONGO ? [startMongo()] : [])]);
   process.env['STORES'] = servers.map(({ url }) => url).join();
   project = await making;
   await writeFile(join(project.dir, 'stores.mjs'), compiled(fixture('stores'), ts.ModuleKind.ESNext));
@@ -38,16 +40,19 @@ afterAll(async () => {
   await project?.remove();
 });
 
-describeTypes(() => project, { ioredis: users.ioredis, redis: users.redis, pg: users.pg, mysql2: users.mysql2 }, [
-  'nodenext',
-]);
-describeDrivers(() => project, ['ioredis', 'pg', 'mysql2']);
+describeTypes(
+  () => project,
+  { ioredis: users.ioredis, redis: users.redis, pg: users.pg, mysql2: users.mysql2, mongoose: users.mongoose },
+  ['nodenext'],
+);
+describeDrivers(() => project, ['ioredis', 'pg', 'mysql2', 'mongodb']);
 
 const FOUND = {
   redis: 'LockTimeoutError',
   clients: ['LockTimeoutError', 'LockTimeoutError'],
   postgres: 'LockTimeoutError',
   mysql: 'LockTimeoutError',
+  mongodb: HAS_MONGO ? ['LockTimeoutError', 'LockTimeoutError'] : [],
   transactions: [[{ one: 1 }], [{ one: 1 }]],
   left: ['ready', 'ready'],
 };
