@@ -4,6 +4,7 @@ export const SERVERS = {
   Valkey: 'valkey-server',
   PostgreSQL: 'postgresql',
   MySQL: 'mysql-server',
+  MongoDB: 'mongodb',
 } as const;
 
 interface DriverPackage {
@@ -22,6 +23,7 @@ const PACKAGES = {
   iovalkey: { name: 'iovalkey' },
   pg: { name: 'pg' },
   mysql2: { name: 'mysql2' },
+  mongodb: { name: 'mongodb' },
   zookeeper: { name: 'zookeeper', isNative: true },
   'better-sqlite3': { name: 'better-sqlite3', isNative: true },
 } as const;

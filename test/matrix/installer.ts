@@ -31,7 +31,8 @@ export class Installer {
   async server(server: Server, wanted: string): Promise<Installed> {
     const name = SERVERS[server];
     const version = wanted === 'latest' ? latestOf(await this.#micromamba('search', '--json', name), name) : wanted;
-    const prefix = await this.#once(`${name}-${version}`, (folder) =>
+    // MongoDB's server and driver have the same package name.
+    const prefix = await this.#once(`conda-${name}-${version}`, (folder) =>
       this.#micromamba('create', '--yes', '--quiet', '--prefix', folder, `${name}==${version}`),
     );
     return { version, path: join(prefix, 'bin') };

@@ -2,6 +2,7 @@
 // the drivers as the tests do, and asks each server for its product and version.
 import { loadSqlite } from '../../lib/backends/sqlite/database';
 import { startMariaDb } from '../servers/mariadb';
+import { startMongo } from '../servers/mongodb';
 import { packageVersion } from '../servers/package-version';
 import { startPostgres } from '../servers/postgres';
 import { startRedis } from '../servers/redis';
@@ -52,6 +53,10 @@ async function probe(component: Component): Promise<Versions> {
         const [row] = await server.query<{ version: string }>('SELECT VERSION() AS version');
         return /mariadb/i.test(row!.version) ? {} : { MySQL: numberIn(row!.version) };
       });
+    case 'MongoDB':
+      return ask(startMongo(), async (server) => ({
+        MongoDB: (await server.command({ buildInfo: 1 }))['version'] as string,
+      }));
     case 'Wine':
       return ask(Wine.start(), async (wine) => ({
         Wine: numberIn(await wine.output(['--version'])),

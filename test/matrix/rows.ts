@@ -41,6 +41,15 @@ const bothDatabases = (file: string): Suite => ({ uses: ['PostgreSQL', 'pg', 'My
 const SQL = [POSTGRES, MYSQL_CONFORMANCE, MYSQL_FAULTS];
 const SQL_POOLS = bothDatabases('sql/application-pool');
 
+const MONGODB: Suite = {
+  uses: ['MongoDB', 'mongodb'],
+  files: [
+    ...['conformance/mongodb', 'faults/mongodb', 'compat/mongodb'],
+    ...['access', 'change-stream', 'connections', 'statements'].map((name) => `mongodb/${name}`),
+  ],
+};
+const MONGODB_FAILOVER: Suite = { uses: MONGODB.uses, files: ['mongodb/failover'] };
+
 const ZOOKEEPER: Suite = { uses: ['ZooKeeper', 'zookeeper'], files: ['conformance/zookeeper', 'faults/zookeeper'] };
 
 /** nestlock loads better-sqlite3 only if Node.js has no `node:sqlite`. */
@@ -65,20 +74,36 @@ export const ROWS: readonly Row[] = [
       Redis: '6.2.5',
       PostgreSQL: '10.6',
       MySQL: '8.0.19',
+      MongoDB: '4.2.10', // the first with the command `hello`
       ioredis: '5.0.0',
       'node-redis 5': '5.1.1', // nestlock cannot copy a Cluster client of an earlier version
       iovalkey: '0.1.0',
       pg: '8.0.3', // earlier versions cannot connect on Node.js 14 or later
       mysql2: '3.0.0',
+      mongodb: '5.1.0', // 5.0 has an unhandled rejection when a change stream is closed
       zookeeper: '7.0.0',
       'better-sqlite3': '12.0.0',
     },
-    suites: [redis('Redis'), redisClients('Redis'), ...SQL, SQL_POOLS, ZOOKEEPER, sqlite('better-sqlite3')],
+    suites: [
+      redis('Redis'),
+      redisClients('Redis'),
+      ...SQL,
+      SQL_POOLS,
+      MONGODB,
+      MONGODB_FAILOVER,
+      ZOOKEEPER,
+      sqlite('better-sqlite3'),
+    ],
   },
   {
     name: 'oldest-valkey',
     versions: { 'Node.js': '22.13.0', Valkey: '9.0.3' }, // also the first Node.js with `node:sqlite`
     suites: [redis('Valkey'), sqlite('node:sqlite')],
+  },
+  {
+    name: 'mongodb-6',
+    versions: { MongoDB: '6.0.16', mongodb: '6.0.0' },
+    suites: [MONGODB],
   },
   {
     name: 'newest',
@@ -87,13 +112,15 @@ export const ROWS: readonly Row[] = [
       Redis: '8.8.0',
       PostgreSQL: '18.6',
       MySQL: '9.6.0',
+      MongoDB: '8.3.7',
       ioredis: '6.2.0',
       'node-redis': '6.4.0',
       iovalkey: '0.4.0',
       pg: '8.23.1',
       mysql2: '3.27.0',
+      mongodb: '8.0.0',
     },
-    suites: [redis('Redis'), ...SQL, sqlite('node:sqlite')],
+    suites: [redis('Redis'), ...SQL, MONGODB, MONGODB_FAILOVER, sqlite('node:sqlite')],
   },
   {
     name: 'latest',
@@ -118,8 +145,15 @@ export const ROWS: readonly Row[] = [
   {
     name: 'latest-valkey',
     // ZooKeeper is in this row because zookeeper 7.3 does not compile for Node.js 26.
-    versions: { 'Node.js': '24.24.0', Valkey: 'latest', ...LATEST_REDIS_DRIVERS, zookeeper: 'latest' },
-    suites: [redis('Valkey'), redisClients('Valkey'), ZOOKEEPER],
+    versions: {
+      'Node.js': '24.24.0',
+      Valkey: 'latest',
+      MongoDB: 'latest',
+      ...LATEST_REDIS_DRIVERS,
+      mongodb: 'latest',
+      zookeeper: 'latest',
+    },
+    suites: [redis('Valkey'), redisClients('Valkey'), MONGODB, ZOOKEEPER],
   },
   {
     name: 'orms',
