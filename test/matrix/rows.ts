@@ -45,9 +45,11 @@ const MONGODB: Suite = {
   uses: ['MongoDB', 'mongodb'],
   files: [
     ...['conformance/mongodb', 'faults/mongodb', 'compat/mongodb'],
-    ...['access', 'change-stream', 'connections', 'statements'].map((name) => `mongodb/${name}`),
+    ...['access', 'change-stream', 'statements'].map((name) => `mongodb/${name}`),
   ],
 };
+/** Uses Mongoose, whose own driver needs MongoDB 4.4. */
+const MONGODB_CLIENTS: Suite = { uses: MONGODB.uses, files: ['mongodb/connections'] };
 const MONGODB_FAILOVER: Suite = { uses: MONGODB.uses, files: ['mongodb/failover'] };
 
 const ZOOKEEPER: Suite = { uses: ['ZooKeeper', 'zookeeper'], files: ['conformance/zookeeper', 'faults/zookeeper'] };
@@ -101,9 +103,14 @@ export const ROWS: readonly Row[] = [
     suites: [redis('Valkey'), sqlite('node:sqlite')],
   },
   {
+    name: 'mongodb-5',
+    versions: { MongoDB: '5.0.3', mongodb: '5.7.0' }, // the `Db` of driver 5.5 does not expose its client
+    suites: [MONGODB_CLIENTS],
+  },
+  {
     name: 'mongodb-6',
     versions: { MongoDB: '6.0.16', mongodb: '6.0.0' },
-    suites: [MONGODB],
+    suites: [MONGODB, MONGODB_CLIENTS],
   },
   {
     name: 'newest',
@@ -120,7 +127,7 @@ export const ROWS: readonly Row[] = [
       mysql2: '3.27.0',
       mongodb: '8.0.0',
     },
-    suites: [redis('Redis'), ...SQL, MONGODB, MONGODB_FAILOVER, sqlite('node:sqlite')],
+    suites: [redis('Redis'), ...SQL, MONGODB, MONGODB_CLIENTS, MONGODB_FAILOVER, sqlite('node:sqlite')],
   },
   {
     name: 'latest',
@@ -153,7 +160,7 @@ export const ROWS: readonly Row[] = [
       mongodb: 'latest',
       zookeeper: 'latest',
     },
-    suites: [redis('Valkey'), redisClients('Valkey'), MONGODB, ZOOKEEPER],
+    suites: [redis('Valkey'), redisClients('Valkey'), MONGODB, MONGODB_CLIENTS, ZOOKEEPER],
   },
   {
     name: 'orms',
