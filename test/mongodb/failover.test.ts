@@ -90,7 +90,7 @@ whereMongoRuns(test)(
       const warn = jest.fn();
       const locks = closeLater(new LockService({ backend: mongoBackend(server.url), ttl: LONG, warn }));
       await locks.open();
-      expect(warn).toHaveBeenCalledWith(expect.stringMatching(/not available yet \(connect ECONNREFUSED/));
+      expect(warn).toHaveBeenCalledWith(expect.stringMatching(/not available yet \(.*connect ECONNREFUSED/));
       const start = performance.now();
       const call = locks
         .run('k', () => 'ran')

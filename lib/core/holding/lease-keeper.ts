@@ -27,7 +27,7 @@ export class LeaseKeeper {
     this.#alarm = new Alarm(clock).unref();
   }
 
-  add(lease: Lease, now = lease.receivedAt, due = DUE): void {
+  add(lease: Lease, now = lease.receivedAt, due = this.backend.renewsAfter ?? DUE): void {
     lease.dueAt = dueTime(lease, now, due);
     lease.isInFlight = false;
     this.#leases.add(lease);
@@ -85,7 +85,7 @@ export class LeaseKeeper {
       } else {
         lease.validUntil = Math.max(lease.validUntil, answer - lease.surplus);
         lease.renewalError = undefined;
-        lease.dueAt = dueTime(lease, now, DUE);
+        lease.dueAt = dueTime(lease, now, this.backend.renewsAfter ?? DUE);
         this.events.renewed(lease);
       }
       this.#wake(wakeTime(lease), now);

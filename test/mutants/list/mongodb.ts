@@ -18,6 +18,14 @@ export const mongodb: readonly Mutant[] = [
     suspects: ['unit/mongodb-options.test.ts'],
   },
   {
+    name: 'mongodb-renews-late',
+    breaks: 'With the default ttl, a holder keeps its lease through an outage of 24 s.',
+    file: 'backends/mongodb/mongodb.backend.ts',
+    from: 'renewsAfter: 0.1',
+    to: 'renewsAfter: 0.3',
+    suspects: ['unit/mongodb-renewal.test.ts'],
+  },
+  {
     name: 'mongodb-reads-from-secondaries',
     breaks: "The application's read preference does not apply to locks.",
     file: 'backends/mongodb/client.ts',
