@@ -66,7 +66,7 @@ export class LeaseAttempt implements RowWaiter {
     this.result.then(leave, leave);
   }
 
-  /** As the first waiter of its queue. */
+  /** Retries as the first waiter of the queue. */
   ask(): Promise<number | undefined> {
     this.#outage.onWait();
     return this.#ask();
@@ -91,7 +91,7 @@ export class LeaseAttempt implements RowWaiter {
     }
   }
 
-  /** Takes the row if it is free. Otherwise, a claim that waits says so in the row. Resolves as `ask` does. */
+  /** Takes the row if it is free. Otherwise, records a waiting claim in the row. Resolves as `ask` does. */
   async #takeOrWait(released?: Promise<unknown>): Promise<number | undefined> {
     const { strategy, claim } = this;
     const { tables } = strategy.context;
@@ -148,7 +148,7 @@ export class LeaseAttempt implements RowWaiter {
     this.#isMarked = claim.wait;
     const next = taken ?? awaitedBy(this.#row, row, this.#waited);
     const isDone = next === row || (await strategy.rows.replace(row, next, this.#onDoubt));
-    if (!isDone) return MARK_RETRY; // not at once: while the lock changes hands fast, the row would change again
+    if (!isDone) return MARK_RETRY; // under heavy contention, an immediate retry would conflict again
     return taken ? this.#grant(firstToken(this.#row, taken), row.readAt) : timeLeft(row);
   }
 
@@ -166,7 +166,7 @@ export class LeaseAttempt implements RowWaiter {
     if (!this.#pending.resolve(grant)) this.#cancel();
   }
 
-  /** Cancels the claim if a request was sent. One that is still running does this when it ends. */
+  /** Cancels the claim if a request was sent. A pending request cancels the claim when it settles. */
   #cancelIfSent(): void {
     if (this.#mayBeGranted) this.#cancel();
     if (this.#isMarked) this.strategy.releases.unmark(this.#row, this.#request);

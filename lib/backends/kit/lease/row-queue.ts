@@ -2,7 +2,7 @@ import { randomInt } from 'node:crypto';
 import { Alarm } from '../../../core/runtime/alarm';
 import type { LeaseContext } from './statements';
 
-/** The pause between two tries without notifications, in ms: at least the first value, and less than the second. */
+/** The pause between two attempts without notifications, in ms: at least the first value, and less than the second. */
 const POLL_INTERVAL = [25, 75] as const;
 /** The longest wait for a notification, in ms: one may be lost, and the mark must be renewed within `MARK_TTL`. */
 const MAX_INTERVAL = 2_000;
@@ -12,7 +12,7 @@ export interface RowWaiter {
   ask(): Promise<number | undefined>;
 }
 
-/** The waiters for one row in this process. Only the first tries: after a notification, an expiry or an interval. */
+/** The waiters for one row in this process. Only the first waiter retries: after a notification, an expiry or an interval. */
 export class RowQueue {
   readonly #waiters = new Set<RowWaiter>();
   readonly #stopListening: () => void;
