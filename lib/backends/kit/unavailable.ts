@@ -8,7 +8,7 @@ export const USE_TLS = {
 };
 
 const PASS_AUTHORITY =
-  'If it is your own certificate, pass that of its authority as "ca" in "tls" (Redis), "ssl" (SQL) or "options" (MongoDB)';
+  'If it is your own certificate, pass that of its authority as "ca" in the options "tls" (Redis) or "ssl" (SQL), or in "options" (MongoDB)';
 
 /** Errors of TLS, with advice. From https://nodejs.org/api/tls.html#x509-certificate-error-codes and from OpenSSL. */
 const TLS: readonly (readonly [RegExp, Advice])[] = [
