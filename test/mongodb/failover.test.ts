@@ -34,7 +34,7 @@ whereMongoRuns(describe)('a replica set of three members', () => {
         .then((result) => results.push(result));
       expect(await serviceOn({ url }).tryAcquire(fault)).toBeNull();
       expect(await until('the call that was made during the fault', () => results[0])).toBe('ran');
-      expect(await Promise.race([waiting, 'waiting'])).toBe('waiting');
+      expect(await Promise.race([waiting, Promise.resolve('waiting')])).toBe('waiting');
       expect(lock.held).toBe(true);
       await lock.release();
       const next = await waiting;
