@@ -38,7 +38,7 @@ const TLS: readonly (readonly [RegExp, Advice])[] = [
 
 /** The message is `what: reason in cause. advice.`, as in "Redis did not answer: ECONNREFUSED. Start the server." */
 export function unavailable(what: string, cause?: unknown, advice = adviceForTls(cause)): LockUnavailableError {
-  const reason = cause === undefined ? '' : messageOf(cause).replace(/\.$/, '');
+  const reason = cause === undefined ? '' : reasonOf(cause);
   const because = reason === '' ? '' : `: ${reason}`;
   return new LockUnavailableError(`${what}${because}.${advice === undefined ? '' : ` ${advice}.`}`, { cause });
 }
@@ -92,7 +92,10 @@ export function messageOf(error: unknown): string {
   return typeof code === 'string' ? code : message;
 }
 
+/** Returns the error's message without its final full stop, for use inside a sentence. */
+export const reasonOf = (error: unknown): string => messageOf(error).replace(/\.$/, '');
+
 /** Returns the boot warning for a store that may work later. */
 export function notAvailableYet(store: string, error: unknown): string {
-  return `${store} is not available yet (${messageOf(error).replace(/\.$/, '')}): until it is, every lock fails with LockUnavailableError.`;
+  return `${store} is not available yet (${reasonOf(error)}): until it is, every lock fails with LockUnavailableError.`;
 }

@@ -3,7 +3,7 @@
 import type { Db, MongoClient, MongoClientOptions, ReadConcern } from 'mongodb';
 import { LockConfigError } from '../../core/errors';
 import { driverClassOf, loadDriver } from '../kit/driver';
-import { messageOf } from '../kit/unavailable';
+import { messageOf, reasonOf } from '../kit/unavailable';
 
 export interface MongoSettings {
   /** A URL, a Mongoose `Connection`, a `MongoClient` or a `Db`. */
@@ -42,7 +42,7 @@ export async function createClient({ target, options, commandTimeout }: MongoSet
     const writeConcern = { w: 'majority', journal: true, wtimeoutMS: Math.ceil(commandTimeout) } as const;
     return [client, client.db(options?.dbName ?? database, { readPreference: 'primary', readConcern, writeConcern })];
   } catch (error) {
-    const reason = messageOf(error).replaceAll(url, '…').replace(/\.$/, '');
+    const reason = reasonOf(messageOf(error).replaceAll(url, '…'));
     throw new LockConfigError(`The MongoDB driver rejected the URL or the options: ${reason}.`);
   }
 }

@@ -1,4 +1,5 @@
 import { LockConfigError } from '../../core/errors';
+import { notAvailableYet } from '../kit/unavailable';
 import { adviceFor, unavailable } from './failures';
 import type { ZooKeeperSettings } from './options';
 import type { Session } from './session';
@@ -13,7 +14,7 @@ export async function checkServer(sessions: Sessions, settings: ZooKeeperSetting
   }
   if (!session.isUsable) {
     const why = problem?.message ?? `no answer from ${settings.connect} within ${settings.commandTimeout} ms`;
-    return `ZooKeeper is not available yet (${why}): until it is, every lock fails with LockUnavailableError.`;
+    return notAvailableYet('ZooKeeper', why);
   }
   if (timeout === settings.sessionTimeout) return undefined;
   return (

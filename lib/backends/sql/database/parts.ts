@@ -14,11 +14,6 @@ const MOST = 50_000;
 /** How long a part should take, in ms. */
 const TARGET = 100;
 
-/** Where rows with names that begin like this end: all names are in ASCII, and have no two tildes in a row. */
-export function endOf(beginning: string): string {
-  return `${beginning}~~`;
-}
-
 /**
  * Goes through rows by their names: a big table would take too long at once. Parts get greater while the database is fast, and are repeated
  * with fewer rows if it is too slow.

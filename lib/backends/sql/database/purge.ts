@@ -1,10 +1,11 @@
 import { emitWarning } from '../../../core/input/checks';
 import { type Clock, sleepUnref } from '../../../core/runtime/clock';
 import { messageOf } from '../../kit/unavailable';
+import { endOf } from '../../kit/row-names';
 import type { Database } from './database';
 import type { Dialect } from './dialect';
 import { codeOf } from './failures';
-import { endOf, inParts } from './parts';
+import { inParts } from './parts';
 
 /** How long an unused row is kept, in ms. The tokens of a new row start at the clock, which may have been set back. */
 const KEEP = 24 * 60 * 60_000;
