@@ -33,6 +33,12 @@ whereMongoRuns(describe)('the MongoDB page, on a replica set', () => {
   let otherLocks: LockService;
   let beforeTicketIsSaved: () => unknown;
 
+  /** Creates the page's `BookingService` after replacing parts of its source. */
+  function editedService(replacements: Record<string, string>): Bookings {
+    const edited = runFile(page, 'src/booking.service.ts', replacements);
+    return new edited['BookingService'](locks, connection.model('Ticket'), connection.model('Invoice'));
+  }
+
   /** Starts an instance of the page's `AppModule`, with its `BookingService`. */
   async function boot(): Promise<INestApplicationContext> {
     const { AppModule } = runFile(page, 'src/app.module.ts', { 'mongodb://user:password@db1,db2,db3/app': set.url });
@@ -90,24 +96,14 @@ whereMongoRuns(describe)('the MongoDB page, on a replica set', () => {
     });
 
     it('is necessary, because the transaction alone oversells', async () => {
-      const ownKeys = runFile(page, 'src/booking.service.ts', { '`event:${event}`': 'customer' });
-      const service: Bookings = new ownKeys['BookingService'](
-        locks,
-        connection.model('Ticket'),
-        connection.model('Invoice'),
-      );
+      const service = editedService({ '`event:${event}`': 'customer' });
       beforeTicketIsSaved = barrier(2);
       await Promise.all(['bob', 'eve'].map((customer) => service.book('ballet', 1, customer)));
       expect(await count('tickets', { event: 'ballet' })).toBe(2);
     });
 
     it('aborts the transaction if the lock was lost', async () => {
-      const limited = runFile(page, 'src/booking.service.ts', { '}),\n    );': '}), { maxHold: 100 });' });
-      const service: Bookings = new limited['BookingService'](
-        locks,
-        connection.model('Ticket'),
-        connection.model('Invoice'),
-      );
+      const service = editedService({ '}),\n    );': '}), { maxHold: 100 });' });
       beforeTicketIsSaved = () => {
         const lock = locks.current();
         return until('the loss of the lock', () => lock?.held === false);

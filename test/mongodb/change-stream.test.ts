@@ -1,12 +1,9 @@
 import { setTimeout as sleep } from 'node:timers/promises';
-import { Timeouts } from '../../lib/backends/kit/timeouts';
-import { LockCollection } from '../../lib/backends/mongodb/collection';
 import { ReleaseStream } from '../../lib/backends/mongodb/release-stream';
-import { systemClock as clock } from '../../lib/core/runtime/clock';
 import { type MongoServer, type ReplicaSet, startReplicaSet } from '../servers/mongodb';
 import { whereMongoRuns } from '../servers/mongodb-program';
 import { until } from '../servers/until';
-import { closeLater, documentsOf, LONG, profile, serviceOn } from './support';
+import { closeLater, collectionAt, documentsOf, profile, serviceOn } from './support';
 
 whereMongoRuns(describe)('waiters on a replica set', () => {
   let set: ReplicaSet;
@@ -30,13 +27,7 @@ whereMongoRuns(describe)('waiters on a replica set', () => {
 
   /** Listens for the releases of the key "k", and resolves when the change stream works. */
   async function listen(database: string): Promise<{ stream: ReleaseStream; wake: jest.Mock }> {
-    const dialect = { name: 'MongoDB', isRefusal: () => false };
-    const context = { clock, timeouts: new Timeouts(clock), commandTimeout: LONG, dialect };
-    const settings = { target: urlOf(database), options: {}, collection: 'nestlock', commandTimeout: LONG };
-    const [stream, wake] = [
-      closeLater(new ReleaseStream(closeLater(new LockCollection(settings, context)))),
-      jest.fn(),
-    ];
+    const [stream, wake] = [closeLater(new ReleaseStream(collectionAt(urlOf(database)))), jest.fn()];
     stream.listen('lease:k', wake);
     await until('a change stream', () => stream.hasNotifications);
     return { stream, wake: wake.mockClear() };

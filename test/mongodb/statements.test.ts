@@ -1,15 +1,12 @@
 import { randomUUID } from 'node:crypto';
 import { acquiredBy } from '../../lib/backends/kit/lease/row';
 import type { RowClaim } from '../../lib/backends/kit/row-names';
-import { Timeouts } from '../../lib/backends/kit/timeouts';
-import { LockCollection } from '../../lib/backends/mongodb/collection';
 import { statements } from '../../lib/backends/mongodb/statements';
-import { systemClock as clock } from '../../lib/core/runtime/clock';
 import { type MongoServer, startMongo } from '../servers/mongodb';
 import { whereMongoRuns } from '../servers/mongodb-program';
 import { startProxy } from '../servers/proxy';
 import { until } from '../servers/until';
-import { closeLater, documentsOf, failCommands, LONG, profile, serviceOn } from './support';
+import { closeLater, collectionAt, documentsOf, failCommands, LONG, profile, serviceOn } from './support';
 
 const HOUR = 3_600_000;
 
@@ -21,12 +18,7 @@ whereMongoRuns(describe)('the statements of MongoDB', () => {
   });
   afterAll(() => server?.stop());
 
-  function connect(target = server.url): LockCollection {
-    const dialect = { name: 'MongoDB', isRefusal: () => false };
-    const context = { clock, timeouts: new Timeouts(clock), commandTimeout: LONG, dialect };
-    const settings = { target, options: {}, collection: 'nestlock', commandTimeout: LONG };
-    return closeLater(new LockCollection(settings, context));
-  }
+  const connect = (url = server.url) => collectionAt(url);
 
   function claimOf(row: string, more: Partial<RowClaim> = {}): RowClaim {
     return { row, holder: randomUUID(), mode: 'exclusive', permits: 1, ttl: LONG, fences: 1, label: null, ...more };

@@ -1,7 +1,9 @@
 import type { Collection } from 'mongodb';
+import { Timeouts } from '../../lib/backends/kit/timeouts';
 import { mongoBackend, type MongoBackendOptions } from '../../lib/backends/mongodb';
-import type { LockDocument } from '../../lib/backends/mongodb/collection';
+import { LockCollection, type LockDocument } from '../../lib/backends/mongodb/collection';
 import { LockService, type LockServiceInit } from '../../lib/core/lock-service';
+import { systemClock as clock } from '../../lib/core/runtime/clock';
 import type { MongoServer } from '../servers/mongodb';
 
 /** A `ttl` or `commandTimeout` that does not expire, however busy the machine is. */
@@ -23,6 +25,14 @@ export function closeLater<T extends { close(): unknown }>(resource: T): T {
 export function serviceOn(options: MongoBackendOptions, init: Partial<LockServiceInit> = {}): LockService {
   const backend = mongoBackend({ commandTimeout: LONG, ...options });
   return closeLater(new LockService({ backend, prefix: '', ttl: LONG, waitTimeout: LONG, ...init }));
+}
+
+/** Creates the backend's view of the lock collection, for tests below the level of a service. */
+export function collectionAt(url: string): LockCollection {
+  const dialect = { name: 'MongoDB', isRefusal: () => false };
+  const context = { clock, timeouts: new Timeouts(clock), commandTimeout: LONG, dialect };
+  const settings = { target: url, options: {}, collection: 'nestlock', commandTimeout: LONG };
+  return closeLater(new LockCollection(settings, context));
 }
 
 export function documentsOf(server: MongoServer, database = 'app'): Collection<LockDocument> {

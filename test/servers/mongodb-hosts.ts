@@ -2,29 +2,17 @@ import { createServer, type Server } from 'node:net';
 import { join } from 'node:path';
 import { pipeline } from 'node:stream';
 import { MongoClient } from 'mongodb';
-import { MongoServer, ReplicaSet } from './mongodb';
+import { CLIENT_OPTIONS, formReplicaSet, MEMBER_ARGS, MongoServer, type ReplicaSet } from './mongodb';
 import { mongoProgram } from './mongodb-program';
 import type { Host } from './network';
 
 /** Each host has ports of its own. */
 const PORT = 27_017;
-/** The name in `ReplicaSet.url`. */
-const SET = 'set';
 
 /** Starts a replica set with MongoDB's default settings and one member on each host, and resolves when it is healthy. */
 export async function startReplicaSetOn(hosts: readonly Host[]): Promise<ReplicaSet> {
   const binary = await mongoProgram();
-  const set = new ReplicaSet(hosts.map((host) => new HostedMember(host, binary)));
-  try {
-    await Promise.all(set.members.map((member) => member.start()));
-    const members = set.members.map(({ address }, _id) => ({ _id, host: address }));
-    await set.members[0]!.command({ replSetInitiate: { _id: SET, members } });
-    await set.untilHealthy();
-    return set;
-  } catch (error) {
-    await set.stop();
-    throw error;
-  }
+  return formReplicaSet(hosts.map((host) => new HostedMember(host, binary)));
 }
 
 /** No route leads into a network namespace, so `client` connects through a Unix socket, which no partition affects. */
@@ -33,13 +21,10 @@ class HostedMember extends MongoServer {
   private readonly relay: Server;
 
   constructor(on: Host, binary: string) {
-    super(PORT, { args: ['--replSet', SET, '--oplogSize', '128'], on }, binary);
+    super(PORT, { args: MEMBER_ARGS, on }, binary);
     const path = join(this.folder, 'relay.sock');
     this.relay = createServer((socket) => pipeline(socket, on.connect(PORT), socket, () => {})).listen(path);
-    this.client = new MongoClient(`mongodb://${encodeURIComponent(path)}/app?directConnection=true`, {
-      serverSelectionTimeoutMS: 120_000,
-      heartbeatFrequencyMS: 500,
-    });
+    this.client = new MongoClient(`mongodb://${encodeURIComponent(path)}/app?directConnection=true`, CLIENT_OPTIONS);
   }
 
   override async stop(): Promise<void> {
