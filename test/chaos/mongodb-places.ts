@@ -89,7 +89,7 @@ function backendFor(url: string, ttl: number): BackendChoice {
   return ['mongodb', { url: `${url}&${UNSAFE}`, commandTimeout: commandTimeoutFor(ttl) }];
 }
 
-/** Keeps the ratio of the defaults, so that `--ttl 30` tests the default configuration. */
+/** Scales with the `ttl`, so that callers wait through an election with `--ttl 30`. */
 function commandTimeoutFor(ttl: number): number {
   return Math.round((ttl * 2) / 3);
 }
