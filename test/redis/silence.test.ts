@@ -85,7 +85,8 @@ it('on a Cluster, only the silent connection is replaced', async () => {
   const cluster = await startCluster();
   try {
     const { proxies, options } = await proxiesOf(cluster);
-    const locks = await serviceOn({ ...options, commandTimeout });
+    // With a short timeout, a slow reply on a busy machine would also replace a healthy connection.
+    const locks = await serviceOn({ ...options, commandTimeout: '6s' });
     const keys = Array.from({ length: 12 }, (_, i) => `k${i}`); // some on each node
     for (const key of keys) await locks.run(key, () => undefined);
     const ids = (node: number): Promise<unknown> => cluster.nodes[node]!.command('client', 'list', 'type', 'normal');
