@@ -46,9 +46,14 @@ export class Timeouts<T extends Timeout = Timeout> {
 
   /** Settles as the promise does, but rejects with `timeoutError()` after `ms`. */
   limit<R>(ms: number, promise: Promise<R>, timeoutError: () => Error): Promise<R> {
-    let cancel!: () => void;
-    const late = new Promise<never>((_, reject) => (cancel = this.after(ms, () => reject(timeoutError()))));
-    return Promise.race([promise, late]).finally(cancel);
+    // `Promise.race` and `finally` would create six promises, each of which is expensive with an `AsyncLocalStorage`.
+    return new Promise((resolve, reject) => {
+      const cancel = this.after(ms, () => reject(timeoutError()));
+      promise.then(
+        (value) => (cancel(), resolve(value)),
+        (error: Error) => (cancel(), reject(error)),
+      );
+    });
   }
 
   /** Bound, since it would otherwise run in the async context of the call that started the timer. */

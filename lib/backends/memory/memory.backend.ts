@@ -44,6 +44,9 @@ interface Entry {
   /** By the `holder` of their claims. */
   readonly holders: Map<string, Holder>;
   readonly queue: Set<Waiter>;
+  /** Lower bounds of the holders' expiry times and permits, so that an operation rarely iterates over all holders. */
+  firstExpiry: number;
+  fewestPermits: number;
   /** Whether its holder may be gone for good: the lock was detached. */
   isDetached?: boolean;
   /** Rings when the first holder expires. Set only while claims are queued, or if the lock was detached. */
@@ -69,7 +72,7 @@ class MemoryBackend implements LockBackend {
   }
 
   async acquire(claim: Claim): Promise<Grant | null> {
-    const entry = this.#entries.get(claim.key) ?? { holders: new Map<string, Holder>(), queue: new Set<Waiter>() };
+    const entry = this.#entries.get(claim.key) ?? emptyEntry();
     this.#removeExpired(entry);
     const isHolder = entry.holders.has(claim.holder);
     if (isHolder || (entry.queue.size === 0 && canHold(claim, entry))) {
@@ -144,7 +147,7 @@ class MemoryBackend implements LockBackend {
   }
 
   async inspect(key: string): Promise<LockState> {
-    const { holders, queue } = this.#entries.get(key) ?? { holders: new Map<string, Holder>(), queue: new Set() };
+    const { holders, queue } = this.#entries.get(key) ?? emptyEntry();
     const now = this.clock.now();
     return {
       holders: [...holders.values()]
@@ -192,6 +195,8 @@ class MemoryBackend implements LockBackend {
 
   #grantOf(holder: Holder, fence: bigint, entry: Entry): Grant {
     const { claim, expiresAt } = holder;
+    entry.firstExpiry = Math.min(entry.firstExpiry, expiresAt);
+    entry.fewestPermits = Math.min(entry.fewestPermits, permitsOf(claim));
     const isHeld = (): boolean => entry.holders.get(claim.holder) === holder && this.clock.now() < holder.expiresAt;
     return new MemoryGrant(fence, claim.fences, provableUntil(expiresAt - claim.ttl, claim.ttl), {
       isHeld,
@@ -219,9 +224,8 @@ class MemoryBackend implements LockBackend {
     }
     entry.alarm?.stop();
     if (entry.queue.size > 0 || (entry.isDetached && entry.holders.size > 0)) {
-      const first = Math.min(...[...entry.holders.values()].map((holder) => holder.expiresAt));
       const alarm = (entry.alarm ??= new Alarm(this.clock));
-      (entry.queue.size > 0 ? alarm.ref() : alarm.unref()).setBy(first, () => this.#advance(key, entry));
+      (entry.queue.size > 0 ? alarm.ref() : alarm.unref()).setBy(entry.firstExpiry, () => this.#advance(key, entry));
     } else if (entry.holders.size === 0 && this.#entries.get(key) === entry) {
       this.#entries.delete(key);
     }
@@ -229,8 +233,11 @@ class MemoryBackend implements LockBackend {
 
   #removeExpired(entry: Entry): void {
     const now = this.clock.now();
-    for (const [id, holder] of entry.holders) {
-      if (now >= holder.expiresAt) entry.holders.delete(id);
+    if (now < entry.firstExpiry) return;
+    entry.firstExpiry = Infinity;
+    for (const [id, { expiresAt }] of entry.holders) {
+      if (now >= expiresAt) entry.holders.delete(id);
+      else entry.firstExpiry = Math.min(entry.firstExpiry, expiresAt);
     }
   }
 }
@@ -258,11 +265,24 @@ class MemoryGrant implements Grant {
   }
 }
 
+function emptyEntry(): Entry {
+  return { holders: new Map(), queue: new Set(), firstExpiry: Infinity, fewestPermits: Infinity };
+}
+
+function permitsOf({ mode, permits }: Claim): number {
+  return mode === 'exclusive' ? 1 : permits;
+}
+
 /** Whether the current holders allow the claim to hold the lock too. */
-function canHold(claim: Claim, { holders }: Entry): boolean {
-  if (claim.mode === 'exclusive') return holders.size === 0;
+function canHold(claim: Claim, entry: Entry): boolean {
+  const { holders } = entry;
+  if (holders.size >= permitsOf(claim)) return false;
+  if (holders.size < entry.fewestPermits) return true;
+  let fewest = Infinity;
   for (const holder of holders.values()) {
-    if (holder.claim.mode === 'exclusive' || holders.size >= holder.claim.permits) return false;
+    fewest = Math.min(fewest, permitsOf(holder.claim));
+    if (holders.size >= fewest) return false;
   }
-  return holders.size < claim.permits;
+  entry.fewestPermits = fewest;
+  return true;
 }

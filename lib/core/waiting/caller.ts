@@ -1,9 +1,12 @@
 import type { Clock } from '../runtime/clock';
 import type { Lease } from '../holding/lease';
 import type { ResolvedOptions } from '../input/options';
+import type { Linked } from '../runtime/linked-list';
 
 /** One caller that wants to acquire a key. It is granted or refused once, which also removes its timer and listener. */
-export class Caller {
+export class Caller implements Linked<Caller> {
+  previous: Caller | undefined;
+  next: Caller | undefined;
   /** Its position among all callers of the key in this process. */
   arrival = 0;
   /** Whether `nestlock:contended` was published for it, and `waitTimeout` counts. */

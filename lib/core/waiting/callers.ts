@@ -1,0 +1,61 @@
+import { areAlike } from '../input/options';
+import { LinkedList } from '../runtime/linked-list';
+import type { Caller } from './caller';
+
+/** The waiting callers of one key, in the order of their arrival. */
+export class Callers extends LinkedList<Caller> {
+  /** The last caller that `countAlike` has counted, and the count up to that caller. */
+  #lastAlike: Caller | undefined;
+  #alike = 0;
+  /** The callers that act when they learn that the lock is held: they are not announced yet, or overdue. */
+  readonly #undecided = new Set<Caller>();
+  /** A lower bound of their `permits`. */
+  #fewestPermits = Infinity;
+  #hasMinHold = false;
+
+  override add(caller: Caller): void {
+    super.add(caller);
+    this.markUndecided(caller);
+    this.#hasMinHold ||= caller.options.minHold > 0;
+  }
+
+  override delete(caller: Caller): void {
+    if (!this.has(caller)) return;
+    if (this.#lastAlike && caller.arrival <= this.#lastAlike.arrival) this.#alike--;
+    if (caller === this.#lastAlike) this.#lastAlike = caller.previous;
+    this.#undecided.delete(caller);
+    super.delete(caller);
+  }
+
+  /** Counts the leading callers that have the same mode, permits and ttl. Takes amortised constant time. */
+  countAlike(): number {
+    let next = this.#lastAlike ? this.#lastAlike.next : this.first;
+    for (; next && areAlike(next.options, this.first!.options); next = next.next) {
+      this.#lastAlike = next;
+      this.#alike++;
+    }
+    return this.#alike;
+  }
+
+  markUndecided(caller: Caller): void {
+    if (!this.has(caller)) return;
+    this.#undecided.add(caller);
+    this.#fewestPermits = Math.min(this.#fewestPermits, caller.options.permits);
+  }
+
+  markDecided(caller: Caller): void {
+    this.#undecided.delete(caller);
+  }
+
+  /** Removes and returns all undecided callers, unless each of them tolerates this number of other holders. */
+  takeUndecided(holders: number): readonly Caller[] {
+    if (this.#undecided.size === 0 || holders < this.#fewestPermits) return [];
+    const callers = [...this.#undecided];
+    this.#undecided.clear();
+    this.#fewestPermits = Infinity;
+    return callers;
+  }
+
+  readonly longestMinHold = (): number =>
+    this.#hasMinHold ? this.toArray().reduce((longest, { options }) => Math.max(longest, options.minHold), 0) : 0;
+}

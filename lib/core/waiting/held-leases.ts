@@ -1,0 +1,39 @@
+import type { Lease } from '../holding/lease';
+
+/** The leases that this process holds on one key. */
+export class HeldLeases {
+  /** Rarely more than one. */
+  exclusive: readonly Lease[] = [];
+  #shared: Set<Lease> | undefined;
+  /** A lower bound of the deadlines of the shared leases. */
+  #sharedUntil = Infinity;
+
+  get size(): number {
+    return this.exclusive.length + (this.#shared?.size ?? 0);
+  }
+
+  has(lease: Lease): boolean {
+    return this.exclusive.includes(lease) || this.#shared?.has(lease) === true;
+  }
+
+  add(lease: Lease): void {
+    if (lease.claim.mode === 'exclusive') return void (this.exclusive = [...this.exclusive, lease]);
+    (this.#shared ??= new Set()).add(lease);
+    this.#sharedUntil = Math.min(this.#sharedUntil, lease.loss ? -Infinity : lease.validUntil);
+  }
+
+  delete(lease: Lease): void {
+    if (!this.#shared?.delete(lease)) this.exclusive = this.exclusive.filter((each) => each !== lease);
+  }
+
+  /** Counts the permits that valid leases occupy. An exclusive lease occupies all permits. */
+  countOccupied(now: number): number {
+    if (this.exclusive.some((lease) => lease.isValid(now))) return Infinity;
+    if (!this.#shared) return 0;
+    if (now < this.#sharedUntil) return this.#shared.size;
+    const valid = [...this.#shared].filter((lease) => lease.isValid(now));
+    if (valid.length === this.#shared.size)
+      this.#sharedUntil = valid.reduce((first, { validUntil }) => Math.min(first, validUntil), Infinity);
+    return valid.length;
+  }
+}
