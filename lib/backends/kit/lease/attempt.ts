@@ -93,23 +93,17 @@ export class LeaseAttempt implements RowWaiter {
 
   /** Takes the row if it is free. Otherwise, records a waiting claim in the row. Resolves as `ask` does. */
   async #takeOrWait(released?: Promise<unknown>): Promise<number | undefined> {
-    const { strategy, claim } = this;
-    const { tables } = strategy.context;
-    await released;
+    if (released) await released;
+    if (this.#pending.isSettled) return undefined;
     try {
-      while (!this.#pending.isSettled) {
-        const heldFor = await (claim.mode === 'shared' ? this.#share() : this.#take());
-        if (heldFor !== 'no row') return heldFor;
-        await tables!.addRow(this.#row.row);
-      }
-      return undefined;
+      return await (this.claim.mode === 'shared' ? this.#share() : this.#take());
     } catch (error) {
       if (this.#pending.isSettled) this.#cancelIfSent();
       throw error;
     }
   }
 
-  async #share(): Promise<number | 'no row' | undefined> {
+  async #share(): Promise<number | undefined> {
     const { strategy } = this;
     this.#sentAt = strategy.context.clock.now();
     if (this.#isNext) {
@@ -125,14 +119,13 @@ export class LeaseAttempt implements RowWaiter {
       isTaken = taken !== undefined;
       return taken ?? (this.claim.wait ? awaitedBy(this.#row, row, this.#waited) : row);
     };
-    const row = await strategy.rows.change(this.#row.row, next, this.#onDoubt);
-    if (!row) return 'no row';
+    const row = (await strategy.rows.change(this.#row.row, next, this.#onDoubt))!;
     if (isTaken) return this.#grant(firstToken(this.#row, row), row.readAt);
     this.#isNext = this.claim.wait && isNext(this.#row, row, this.#waited);
     return timeLeft(row);
   }
 
-  async #take(): Promise<number | 'no row' | undefined> {
+  async #take(): Promise<number | undefined> {
     const { strategy, claim } = this;
     this.#sentAt = strategy.context.clock.now();
     const fence = await strategy.rows.send(
@@ -142,7 +135,6 @@ export class LeaseAttempt implements RowWaiter {
     if (fence !== undefined) return this.#grant(fence, this.#sentAt);
     if (this.#pending.isSettled) return undefined;
     const row = await strategy.rows.read(this.#row.row);
-    if (!row) return 'no row';
     const taken = acquiredBy(this.#row, row, this.#waited);
     if (!taken && !claim.wait) return timeLeft(row);
     this.#isMarked = claim.wait;

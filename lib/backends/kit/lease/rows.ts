@@ -32,10 +32,10 @@ export class LeaseRows {
     return tables ? tables.use(send) : send();
   }
 
-  async read(name: string): Promise<ReadRow | undefined> {
+  async read(name: string): Promise<ReadRow> {
     const readAt = this.context.clock.now();
-    const [row] = await this.send((statements, database) => statements.read(database, name));
-    return row && { ...row, readAt };
+    const row = await this.send((statements, database) => statements.read(database, name));
+    return { ...row, readAt };
   }
 
   /** Resolves with `false` if the row has changed since it was read. */
@@ -75,13 +75,13 @@ export class LeaseRows {
     const onDoubt = (): void => changes.forEach((change) => change.onDoubt?.());
     for (;;) {
       const before = await this.read(name);
-      let last: ReadRow | undefined = before;
+      let last = before;
       const rows = changes.map(({ next }) => {
-        const after = last && next(last);
-        if (after && after !== last) last = { ...after, readAt: before!.readAt, wakes: after.wakes || last!.wakes };
+        const after = next(last);
+        if (after && after !== last) last = { ...after, readAt: before.readAt, wakes: after.wakes || last.wakes };
         return after && last;
       });
-      if (last === before || (await this.replace(before!, last!, onDoubt))) return rows;
+      if (last === before || (await this.replace(before, last, onDoubt))) return rows;
     }
   }
 }
