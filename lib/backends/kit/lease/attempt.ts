@@ -73,33 +73,31 @@ export class LeaseAttempt implements RowWaiter {
   }
 
   /** @param released - an unanswered release, which the request must not overtake on another connection */
-  async #ask(released?: Promise<unknown>): Promise<number | undefined> {
+  #ask(released?: Promise<unknown>): Promise<number | undefined> {
     const { strategy } = this;
-    const send = async (): Promise<number | undefined> => {
-      if (this.#pending.isSettled) return undefined;
+    const send = (): Promise<number | undefined> => {
+      if (this.#pending.isSettled) return Promise.resolve(undefined);
       // Wait for a late request instead of sending a second one: cancelling it would also release the lock of the second.
-      this.#request ??= strategy.releases.tasks.add(
-        this.#takeOrWait(released).finally(() => (this.#request = undefined)),
-      );
+      this.#request ??= strategy.releases.tasks.add(this.#takeOrWait(released));
       return strategy.releases.orRefused(this.#row.row, this.#request);
     };
-    try {
-      return await retry(send, this.#outage.mayRetry);
-    } catch (error) {
+    return retry(send, this.#outage.mayRetry).catch((error: unknown) => {
       if (this.#pending.reject(error)) this.#cancelIfSent();
       return undefined;
-    }
+    });
   }
 
   /** Takes the row if it is free. Otherwise, records a waiting claim in the row. Resolves as `ask` does. */
   async #takeOrWait(released?: Promise<unknown>): Promise<number | undefined> {
-    if (released) await released;
-    if (this.#pending.isSettled) return undefined;
     try {
+      if (released) await released;
+      if (this.#pending.isSettled) return undefined;
       return await (this.claim.mode === 'shared' ? this.#share() : this.#take());
     } catch (error) {
       if (this.#pending.isSettled) this.#cancelIfSent();
       throw error;
+    } finally {
+      this.#request = undefined;
     }
   }
 

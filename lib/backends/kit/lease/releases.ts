@@ -2,7 +2,7 @@ import type { ReleaseAnswer } from '../../../core/backend';
 import { sleepUnref } from '../../../core/runtime/clock';
 import { LockUnavailableError } from '../../../core/errors';
 import { PendingTasks } from '../pending-tasks';
-import { asUnavailable, orUnavailable, retry, untilExpired } from '../requests';
+import { asUnavailable, orUnavailable, retry, untilExpired, withTimeout } from '../requests';
 import type { RowClaim } from '../row-names';
 import { withoutEntry } from './row';
 import type { LeaseRows } from './rows';
@@ -55,14 +55,12 @@ export class Releases {
   }
 
   /** Works like `orUnavailable` for a request that waits for the row's release. After a timeout, reports the release's last error. */
-  async orRefused<T>(row: string, promise: Promise<T>): Promise<T> {
-    try {
-      return await orUnavailable(this.rows.context, promise);
-    } catch (error) {
+  orRefused<T>(row: string, promise: Promise<T>): Promise<T> {
+    const { context } = this.rows;
+    return withTimeout(context, promise).catch((error: unknown) => {
       const isOver = error instanceof LockUnavailableError && error.cause === undefined;
-      if (!isOver || !this.#failures.has(row)) throw error;
-      throw asUnavailable(this.rows.context.dialect.name, this.#failures.get(row));
-    }
+      throw asUnavailable(context.dialect.name, isOver && this.#failures.has(row) ? this.#failures.get(row) : error);
+    });
   }
 
   async close(): Promise<void> {
@@ -88,9 +86,9 @@ export class Releases {
   }
 
   /** Removes the holder or the mark. Resolves with `false` if there was none. */
-  async #end(claim: RowClaim, onDoubt?: () => void): Promise<boolean> {
+  #end(claim: RowClaim, onDoubt?: () => void): Promise<boolean> {
     if (claim.mode !== 'shared')
       return this.rows.send((statements, database) => statements.release(database, claim), onDoubt);
-    return (await this.rows.change(claim.row, (row) => withoutEntry(claim.holder, row), onDoubt)) !== undefined;
+    return this.rows.change(claim.row, (row) => withoutEntry(claim.holder, row), onDoubt).then(Boolean);
   }
 }

@@ -113,20 +113,17 @@ export class PostgresPools implements PoolDriver<Pool> {
     return pool.end();
   }
 
-  async run(connection: PostgresConnection, sql: string, ms: number, details?: StatementDetails) {
+  run(connection: PostgresConnection, sql: string, ms: number, details?: StatementDetails): Promise<readonly Result[]> {
     const limit = Math.ceil(ms * SERVER_PART);
     if (!details?.values) return this.#runText(connection, sql, limit);
     const values = [String(limit), ...details.values];
-    if (!this.#isPooled) {
-      try {
-        return await connection.execute(sql, { name: nameOf(sql), values });
-      } catch (error) {
-        const isForgotten = diagnosePostgres(error) === 'unprepared';
-        if (!isForgotten && !hasState(error, State.missingRight)) throw error;
-        this.#isPooled ||= isForgotten;
-      }
-    }
-    return this.#runText(connection, withValues(sql, values), limit);
+    if (this.#isPooled) return this.#runText(connection, withValues(sql, values), limit);
+    return connection.execute(sql, { name: nameOf(sql), values }).catch((error: unknown) => {
+      const isForgotten = diagnosePostgres(error) === 'unprepared';
+      if (!isForgotten && !hasState(error, State.missingRight)) throw error;
+      this.#isPooled ||= isForgotten;
+      return this.#runText(connection, withValues(sql, values), limit);
+    });
   }
 
   /** Behind a pooler, another client may have changed the role of the session. */
