@@ -3,10 +3,9 @@ import { cpus } from 'node:os';
 
 export const packageOf = (path) => JSON.parse(readFileSync(new URL(path, import.meta.url), 'utf8'));
 
-/** Returns the name and the version of each npm package. */
+/** Returns the name and the installed version of each npm package. */
 export function versionsOf(...names) {
-  const { packages } = packageOf('../test/package-lock.json');
-  return names.map((name) => [name, packages[`node_modules/${name}`].version]);
+  return names.map((name) => [name, packageOf(`../node_modules/${name}/package.json`).version]);
 }
 
 /** What the figures depend on, whatever they are about. */

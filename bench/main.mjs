@@ -45,6 +45,7 @@ async function run() {
     else isComplete = false;
   }
   const { rows, tables } = combined(parts, plan);
+  if (!isComplete) for (const [name, value] of parts.flatMap(({ facts }) => facts)) console.log(`${name}: ${value}`);
   if (rows.length > 0) console.log(`\n${asText(rowsTable(rows))}\n`);
   if (isComplete) writeResults(parts, plan);
   else for (const table of tables) console.log(`${table.title}\n\n${asText(table)}\n`);

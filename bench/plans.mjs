@@ -12,7 +12,7 @@ export const plans = {
     roundMs: 200,
     warmUpMs: 1_500,
     warmUpKeys: 1,
-    contestWarmUpMs: 2_500,
+    contestWarmUpMs: 1_500,
     pairs: { rounds: 6, restarts: 1 },
     rivalRounds: { rounds: 3, restarts: 0 },
     rounds: 3,
@@ -21,6 +21,8 @@ export const plans = {
     patienceMs: 1_000,
     counted: { ttl: 6_000 },
     allRivals: false,
+    route: { warmUpRequests: 4_000, requests: 1_000, rounds: 6, restarts: 0 },
+    hotRow: { rounds: 5, roundMs: 300 },
     zookeeper: {
       warmUpMs: 6_000,
       warmUpKeys: 16,
@@ -44,6 +46,8 @@ export const plans = {
     patienceMs: 15_000,
     counted: { ttl: 30_000, rivalMs: 5_000 },
     allRivals: true,
+    route: { warmUpRequests: 10_000, requests: 3_000, rounds: 8, restarts: 2 },
+    hotRow: { rounds: 15, roundMs: 500 },
     zookeeper: {
       warmUpMs: 15_000,
       warmUpKeys: 16,

@@ -26,7 +26,7 @@ export async function cycle(lock, { keys, until, newKeys }) {
  * Waiters that want the same lock, each once; with `until` again and again. At `giveUpAt` those that still wait are left
  * alone: the process is of no use any more then.
  */
-export async function contend(lock, { key, waiters, sectionMs, until = 0, giveUpAt }) {
+export async function contend(lock, { key, waiters, sectionMs, increments, until = 0, giveUpAt }) {
   const sections = [];
   const failures = [];
   const waiting = new Map();
@@ -35,11 +35,11 @@ export async function contend(lock, { key, waiters, sectionMs, until = 0, giveUp
   const ask = async (waiter) => {
     const asked = now();
     waiting.set(waiter, asked);
-    await lock.run(key, async () => {
+    await lock.run(key, async (handle) => {
       const entered = now();
       waiting.delete(waiter);
       if (entered < until) served.add(waiter);
-      await (sectionMs > 0 ? sleep(sectionMs) : tick());
+      await (increments ? lock.increment(handle) : sectionMs > 0 ? sleep(sectionMs) : tick());
       sections.push({ entered, left: now(), waited: entered - asked });
     });
   };

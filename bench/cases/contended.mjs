@@ -23,19 +23,20 @@ export async function contended(bench, { contenders, pools, rounds, ...shape }) 
       entrant.rounds.push(await measure(bench, pool, { ...shape, retryDelay: entrant.retryDelay, key }));
     }
   }
-  return entrants.map(({ rounds, ...contender }) => ({ ...contender, ...figuresOf(rounds) }));
+  return entrants.map((entrant) => ({ ...entrant, ...figuresOf(entrant.rounds) }));
 }
 
 let keys = 0;
 
 /** Any library gets there soonest with short delays. */
-async function warmUp(bench, pool, { waiters, retryDelay }) {
+async function warmUp(bench, pool, { waiters, increments, retryDelay }) {
   const until = now() + bench.plan.contestWarmUpMs;
   await pool.start();
   await pool.call('contend', {
     key: `bench:warm-up:${keys++}`,
     waiters,
     sectionMs: 0,
+    increments,
     retryDelay,
     until,
     giveUpAt: until + 60_000,

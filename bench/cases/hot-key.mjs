@@ -112,7 +112,7 @@ function compareOne(title, nestlock, rivals, { goal, waitGoal } = {}) {
 
 const nameOf = ({ library, setting }) => (setting ? `${library} (${setting})` : library);
 
-function figuresTable(title, figures) {
+export function figuresTable(title, figures) {
   return {
     title,
     head: [
@@ -137,7 +137,7 @@ function figuresTable(title, figures) {
   };
 }
 
-function problemsOf(figures) {
+export function problemsOf(figures) {
   return figures
     .filter(isOwn)
     .flatMap(({ library, overlaps, unserved, failed, firstFailure }) => [

@@ -6,6 +6,7 @@ import { openZooKeeper } from '../systems/zookeeper.mjs';
 import { renewal, waiting } from './counted.mjs';
 import { handOver, hotKey, nextInLine } from './hot-key.mjs';
 import { mongoCases } from './mongodb.mjs';
+import { route } from './route.mjs';
 import { sqlCases } from './sql.mjs';
 import { freeLock, uncontended } from './uncontended.mjs';
 
@@ -21,6 +22,7 @@ export const systems = {
   redis: {
     open: openRedis,
     cases: {
+      route: (bench) => route(bench, { title: 'Nest route, 32 connections', goal: 0.9 }),
       cycle: (bench) =>
         freeLock(bench, {
           title: 'Free lock, one after the other',

@@ -1,5 +1,6 @@
 import { strategies } from '../contenders/sql.mjs';
 import { hotKey } from './hot-key.mjs';
+import { hotRow } from './hot-row.mjs';
 import { uncontended } from './uncontended.mjs';
 
 /** Those of one database. @param name - of the database, for titles */
@@ -28,6 +29,12 @@ export function sqlCases(system, name) {
       })),
     [`${system}-process`]: hot(1, 50),
     [`${system}-processes`]: hot(4, 25),
+    [`${system}-row`]: (bench) => hotRow(bench, { title: 'Hot key, 4 processes × 25, read and write', goal: 0.8 }),
+    [`${system}-row-latency`]: async (bench) =>
+      hotRow(await bench.withLatency(), {
+        title: 'Hot key, 4 processes × 25, read and write, 1 ms round trip',
+        goal: 0.9,
+      }),
   };
 }
 

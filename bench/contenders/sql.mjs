@@ -8,5 +8,5 @@ export const strategies = ['transaction', 'lease', 'optimistic'];
 export const allContenders = () => [
   { library: 'nestlock transaction', variant: 'transaction' },
   { library: 'nestlock lease', variant: 'lease' },
-  { library: 'pooled pessimistic' },
+  { library: 'pooled lock-row' },
 ];

@@ -1,3 +1,4 @@
+import { fork } from 'node:child_process';
 import { rmSync } from 'node:fs';
 import { Redis } from 'ioredis';
 import { allContenders } from '../contenders/redis/index.mjs';
@@ -8,7 +9,18 @@ import { sum } from '../statistics.mjs';
 import { nodeWorker, Workers } from '../workers.mjs';
 
 const TTL = 30_000;
-const LIBRARIES = ['@verrou/core', 'ioredis', 'redis-semaphore', 'redlock', 'redlock-universal'];
+const APP = new URL('../contenders/route/app.mjs', import.meta.url);
+const LIBRARIES = [
+  '@nestjs/core',
+  'express',
+  'autocannon',
+  'murlock',
+  '@verrou/core',
+  'ioredis',
+  'redis-semaphore',
+  'redlock',
+  'redlock-universal',
+];
 
 /** What the cases work with: a Redis, processes, and the plan of how long to measure. */
 export async function openRedis({ url: given, plan }) {
@@ -20,6 +32,7 @@ export async function openRedis({ url: given, plan }) {
     variants: [{ library: 'nestlock-sqlite', variant: 'in a file' }],
     workers: (library, count = 1, ttl = TTL) =>
       new Workers(library, count, () => nodeWorker('redis', library, url, String(ttl))),
+    app: (library) => new Workers(library, 1, () => fork(APP, [library, url])),
 
     /** From now on; gives what tells the number of commands by the results of all processes. */
     async startCount() {

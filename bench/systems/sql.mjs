@@ -1,50 +1,80 @@
+import { now } from '../clock.mjs';
 import { allContenders } from '../contenders/sql.mjs';
-import { packageOf } from '../facts.mjs';
+import { versionsOf } from '../facts.mjs';
+import { number } from '../report.mjs';
 import { startMariaDb } from '../servers/mariadb.mjs';
 import { startPostgres } from '../servers/postgres.mjs';
-import { sum } from '../statistics.mjs';
+import { startProxy } from '../servers/proxy.mjs';
+import { median, sum } from '../statistics.mjs';
 import { nodeWorker, Workers } from '../workers.mjs';
 
 const TTL = 30_000;
+const LATENCY_MS = 1;
 
 export const openPostgres = ({ plan }) => openSql({ system: 'postgres', start: startPostgres, plan, driver: 'pg' });
 export const openMysql = ({ plan }) => openSql({ system: 'mysql', start: startMariaDb, plan, driver: 'mysql2' });
 
-/** What the cases work with: a database, processes, and the plan of how long to measure. */
+/** Starts a database, and returns the context of its cases. */
 async function openSql({ system, start, plan, driver }) {
   const { url, stop } = await start();
-  const version = await prepare(system, url);
-  return {
-    plan,
+  const { connect } = await import(`../contenders/${system}/connection.mjs`);
+  const version = await createTables(system, connect(url));
+  let proxy;
+
+  const benchAt = (address) => ({
+    plan: { ...plan, usedKeys: true }, // the row of a hot key exists before its round
     contenders: allContenders(),
     workers(library, count = 1) {
       const [file, strategy] = library.split(' ');
-      return new Workers(library, count, () => nodeWorker(system, file, url, String(TTL), strategy));
+      return new Workers(library, count, () => nodeWorker(system, file, address, String(TTL), strategy));
     },
-
     async startCount() {
       return async (results) => sum(results.flatMap(({ commands }) => Object.values(commands)));
     },
+  });
+
+  return {
+    ...benchAt(url),
+
+    /** Returns the same context, with all connections going through the proxy. */
+    async withLatency() {
+      proxy ??= await startProxy(url, LATENCY_MS, (address) => roundTripTime(connect(address)));
+      return benchAt(proxy.url);
+    },
 
     async facts() {
+      const times = proxy && `${number(proxy.direct)} ms on loopback, ${number(proxy.delayed)} ms through the proxy`;
       return [
         [system === 'mysql' ? 'MariaDB' : 'PostgreSQL', version],
-        [driver, packageOf(`../node_modules/${driver}/package.json`).version],
+        ...versionsOf(driver),
+        ...(times ? [['Median round trip of `SELECT 1`', times]] : []),
       ];
     },
 
-    close: stop,
+    close() {
+      proxy?.stop();
+      stop();
+    },
   };
 }
 
-/** Makes the tables of those that have no library. @returns the version of the server */
-async function prepare(system, url) {
-  const { connect } = await import(`../contenders/${system}/connection.mjs`);
+/** Creates the tables of the handwritten contenders, and returns the version of the server. */
+async function createTables(system, pool) {
   const { tables } = await import(`../contenders/${system}/by-hand.mjs`);
-  const pool = connect(url);
   for (const table of tables) await pool.query(table);
   const answer = await pool.query('SELECT version() AS version');
   await pool.end();
   const { version } = (answer.rows ?? answer[0])[0];
   return /[\d.]+/.exec(version)[0];
+}
+
+async function roundTripTime(pool) {
+  const times = [];
+  for (let i = 0; i < 500; i++) {
+    const started = now();
+    await pool.query('SELECT 1');
+    times.push(now() - started);
+  }
+  await pool.end();
+  return median(times);
 }

@@ -1,16 +1,18 @@
 import mysql from 'mysql2/promise';
 import { Connection } from 'mysql2';
 
-/** The statements that the driver has been told to send. */
-export const commands = { query: 0 };
+/** The number of calls to the driver, by method. A call with several statements counts once. */
+export const commands = { query: 0, execute: 0 };
 
-const connection = Object.getPrototypeOf(Connection.prototype); // those of a pool have the same
-const { query } = connection;
+const connection = Object.getPrototypeOf(Connection.prototype); // pooled connections share this prototype
 
-connection.query = function (...args) {
-  commands.query++;
-  return query.apply(this, args);
-};
+for (const name of Object.keys(commands)) {
+  const send = connection[name];
+  connection[name] = function (...args) {
+    commands[name]++;
+    return send.apply(this, args);
+  };
+}
 
-/** A pool with default options. */
+/** Creates a pool with default options. */
 export const connect = (url) => mysql.createPool(url);

@@ -1,5 +1,8 @@
-import { mysqlBackend } from '../../../dist/backends/sql/mysql/index.mjs';
+import { mysqlBackend, transactionOf } from '../../../dist/backends/sql/mysql/index.mjs';
 import { nestlock } from '../nestlock.mjs';
+import { increment } from './by-hand.mjs';
 
-export const create = (pool, { ttl, strategy }) =>
-  nestlock({ backend: mysqlBackend({ pool, strategy, table: `nestlock_${strategy}` }), ttl });
+export const create = async (pool, { ttl, strategy }) => ({
+  ...(await nestlock({ backend: mysqlBackend({ pool, strategy, table: `nestlock_${strategy}` }), ttl })),
+  increment: (lock) => increment(transactionOf(lock)),
+});

@@ -1,5 +1,8 @@
-import { postgresBackend } from '../../../dist/backends/sql/postgres/index.mjs';
+import { postgresBackend, transactionOf } from '../../../dist/backends/sql/postgres/index.mjs';
 import { nestlock } from '../nestlock.mjs';
+import { increment } from './by-hand.mjs';
 
-export const create = (pool, { ttl, strategy }) =>
-  nestlock({ backend: postgresBackend({ pool, strategy, table: `nestlock_${strategy}` }), ttl });
+export const create = async (pool, { ttl, strategy }) => ({
+  ...(await nestlock({ backend: postgresBackend({ pool, strategy, table: `nestlock_${strategy}` }), ttl })),
+  increment: (lock) => increment(transactionOf(lock)),
+});

@@ -1,0 +1,72 @@
+import { now } from '../clock.mjs';
+import { number } from '../report.mjs';
+import { alternate, interquartileRange, ratioOf } from '../rounds.mjs';
+import { median } from '../statistics.mjs';
+
+const CONNECTIONS = 32;
+const LIBRARIES = ['nestlock', 'murlock', 'no-lock'];
+
+/** Compares a Nest route that locks a new key per request with the same route under murlock, and without a lock. */
+export async function route(bench, { title, goal }) {
+  const { warmUpRequests, requests, ...repetitions } = bench.plan.route;
+  const rounds = await alternate(LIBRARIES, {
+    ...repetitions,
+    workersOf: bench.app,
+    warmUp: (app) => load(app, warmUpRequests),
+    measure: (app) => load(app, requests),
+  });
+  const medianOf = (library, figure) => median(rounds[library].map((round) => round[figure]));
+  const row = (suffix, rival, figure, unit) => ({
+    title: title + suffix,
+    nestlock: `${number(medianOf('nestlock', figure))}${unit}`,
+    against: `${rival} ${number(medianOf(rival, figure))}${unit}`,
+    result: `${number(ratioOf(rounds.nestlock, rounds[rival], figure))} ×`,
+  });
+  const met = ratioOf(rounds.nestlock, rounds.murlock) >= goal;
+  return {
+    rows: [
+      { ...row('', 'murlock', 'rate', '/s'), goal: `≥ ${number(goal)} ×`, met },
+      row('', 'no-lock', 'rate', '/s'),
+      row(': app CPU time per request', 'murlock', 'cpu', ' µs'),
+    ],
+    tables: [
+      {
+        title,
+        head: ['library', 'requests/s', 'ratio to murlock', 'interquartile range', 'app CPU time per request, µs'],
+        body: LIBRARIES.map((library) => [
+          library,
+          number(medianOf(library, 'rate')),
+          number(ratioOf(rounds[library], rounds.murlock)),
+          interquartileRange(rounds[library], rounds.murlock),
+          number(medianOf(library, 'cpu')),
+        ]),
+      },
+    ],
+  };
+}
+
+let orders = 0;
+
+/** Sends a fixed number of requests: at the end of a fixed duration, autocannon would abort the pending ones. */
+async function load(app, amount) {
+  const { default: autocannon } = await import('autocannon');
+  const [before] = await app.call('status');
+  const requests = [{ method: 'POST', setupRequest: (request) => ({ ...request, path: `/orders/${++orders}/pay` }) }];
+  const run = autocannon({
+    url: `http://127.0.0.1:${before.port}`,
+    requests,
+    connections: CONNECTIONS,
+    amount,
+    sampleInt: 20,
+  });
+  const started = now();
+  let finished;
+  run.on('response', () => (finished = now()));
+  const { '2xx': succeeded, non2xx, errors } = await run;
+  if (succeeded !== amount || errors > 0)
+    throw new Error(
+      `${app.library}: ${succeeded} of ${amount} requests succeeded (${non2xx} non-2xx, ${errors} errors)`,
+    );
+  const [after] = await app.call('status');
+  return { rate: (amount / (finished - started)) * 1e3, cpu: (after.cpu - before.cpu) / amount };
+}

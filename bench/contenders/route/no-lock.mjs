@@ -1,0 +1,1 @@
+export const create = () => ({ imports: [], decorators: [] });

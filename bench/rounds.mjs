@@ -1,0 +1,30 @@
+import { number } from './report.mjs';
+import { median, percentile } from './statistics.mjs';
+
+/**
+ * Measures the libraries in short alternating rounds, in reverse order every second round, so that other load affects all alike.
+ * Each library has its own process, which is replaced `restarts` times, so that one slow process cannot decide the result.
+ *
+ * @returns the results of `measure` by library, in the order of the rounds
+ */
+export async function alternate(libraries, { rounds, restarts, workersOf, warmUp, measure }) {
+  const results = Object.fromEntries(libraries.map((library) => [library, []]));
+  for (let start = 0; start <= restarts; start++) {
+    const pools = libraries.map((library) => workersOf(library));
+    await Promise.all(pools.map((pool) => pool.start()));
+    for (const pool of pools) await warmUp(pool); // concurrent warm-ups would compete for the cores
+    for (let round = 0; round < rounds; round++) {
+      for (const pool of round % 2 === 0 ? pools : pools.toReversed()) results[pool.library].push(await measure(pool));
+    }
+    for (const pool of pools) pool.stop();
+  }
+  return results;
+}
+
+const ratios = (rounds, base, figure = 'rate') => rounds.map((round, i) => round[figure] / base[i][figure]);
+
+/** Returns the median of the ratios between two libraries in the same round. */
+export const ratioOf = (rounds, base, figure) => median(ratios(rounds, base, figure));
+
+export const interquartileRange = (rounds, base) =>
+  [0.25, 0.75].map((share) => number(percentile(ratios(rounds, base), share))).join(' to ');
