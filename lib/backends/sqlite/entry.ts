@@ -13,6 +13,8 @@ interface Waiter {
   readonly permits: number | null;
   /** When it has ended, the lock is free. Without it, the lock outlives its process. */
   readonly process?: string | undefined;
+  /** The ID of the waiter's `WakeFile`. Earlier releases have none. */
+  readonly wake?: number;
 }
 
 /** As the file keeps it. Times in ms on the clock of the machine. */
@@ -27,10 +29,16 @@ interface Holder extends Waiter {
   until: number;
 }
 
+type Stored = Pick<Entry, 'open'> & { holders: Holder[]; queue: Waiter[] };
+
 /** The state of one key: its holders, and the claims that wait, first come, first served. */
 export class Entry {
-  holders: Holder[] = [];
-  queue: Waiter[] = [];
+  /** By ID. Changed only by `hold` and `leave`. */
+  readonly holders = new Map<string, Holder>();
+  /** By ID, in the order of arrival. */
+  readonly queue = new Map<string, Waiter>();
+  /** How many holders have each `capacityOf`, so that `next` need not visit every holder. */
+  readonly #capacities = new Map<number, number>();
   /** Since when the first waiter could have had the lock. */
   open?: number | undefined;
   /** What a later release has added. */
@@ -45,81 +53,90 @@ export class Entry {
     readonly text: string | undefined,
   ) {
     if (text === undefined) return;
-    const { holders, queue, open, ...others } = JSON.parse(text) as Pick<Entry, 'holders' | 'queue' | 'open'>;
+    const { holders, queue, open, ...others } = JSON.parse(text) as Stored;
     const { now } = this;
     const gone = goneOf(holders);
     this.#others = others;
-    this.holders = holders.filter(
-      ({ since, until, atLeast, process }) => since <= now && now < until && (now < atLeast || !gone.has(process)),
-    );
-    this.queue = queue;
+    for (const holder of holders) {
+      const { since, until, atLeast, process } = holder;
+      if (since <= now && now < until && (now < atLeast || !gone.has(process))) this.#add(holder);
+    }
+    for (const waiter of queue) this.queue.set(waiter.id, waiter);
     if (open !== undefined && open <= now) this.open = open;
-    for (let [first] = queue; first; [first] = this.queue) {
-      const { id, process } = first;
+    for (const { id, process } of this.queue.values()) {
       const isSilent = this.open !== undefined && now > this.open + PATIENCE;
       if (!isSilent && !hasEnded(process)) break;
       // With all others who may be gone with it: those of its process or, as far as we cannot tell, of its container.
       const isGone = (each: Waiter): boolean =>
         each.id === id || (process !== undefined && (each.process === process || isAbroad(each.process, process)));
-      this.queue = this.queue.filter((each) => !isGone(each));
+      for (const each of this.queue.values()) if (isGone(each)) this.queue.delete(each.id);
       this.open = undefined;
     }
   }
 
   /** `undefined` if nobody holds the lock or waits for it. */
   toText(): string | undefined {
-    const { holders, queue, next, now, open = now } = this;
-    if (holders.length + queue.length > 0)
-      return JSON.stringify({ ...this.#others, holders, queue, open: next && open });
-    return undefined;
+    if (this.holders.size + this.queue.size === 0) return undefined;
+    const [holders, queue] = [[...this.holders.values()], [...this.queue.values()]];
+    return JSON.stringify({ ...this.#others, holders, queue, open: this.next && (this.open ?? this.now) });
   }
 
-  find(id: string): Holder | undefined {
-    return this.holders.find((each) => each.id === id);
+  get first(): Waiter | undefined {
+    return this.queue.values().next().value;
   }
 
   /** The first waiter, if it can have the lock now. */
-  get next(): string | undefined {
-    const { holders, queue } = this;
-    const all = [...holders, ...queue.slice(0, 1)];
-    const isAlone = all.length === 1 || all.every(({ mode }) => mode === 'shared');
-    const limit = Math.min(...all.map(({ permits }) => permits ?? Infinity));
-    return isAlone && holders.length < limit ? queue[0]?.id : undefined;
+  get next(): Waiter | undefined {
+    const { first } = this;
+    return first && this.holders.size < Math.min(capacityOf(first), ...this.#capacities.keys()) ? first : undefined;
   }
 
   get state(): LockState {
-    const holders = this.holders.map(({ label, mode, token, until }) => ({
+    const holders = [...this.holders.values()].map(({ label, mode, token, until }) => ({
       ...{ label, mode, fencingToken: BigInt(token) },
       remainingTime: until - this.now,
     }));
-    const gone = goneOf(this.queue);
-    return { holders, waiters: this.queue.filter(({ process }) => !gone.has(process)).length };
+    const gone = goneOf([...this.queue.values()]);
+    return { holders, waiters: [...this.queue.values()].filter(({ process }) => !gone.has(process)).length };
   }
 
   /** @param process - whose end frees the lock, but not before `minHold` ms. Default: none */
   hold(claim: Claim, token: number, minHold: number, process?: string): void {
     const { holder: id, mode, label, ttl } = claim;
-    const { now } = this;
     this.leave(id);
-    const [atLeast, until] = [now + minHold, now + ttl];
+    const [since, atLeast, until] = [this.now, this.now + minHold, this.now + ttl];
     // Written out, since spreading is slow.
-    this.holders.push({ id, mode, permits: limitOf(claim), process, label, token, atLeast, since: now, until });
+    this.#add({ id, mode, permits: limitOf(claim), process, label, token, atLeast, since, until });
   }
 
-  join(claim: Claim): void {
+  join(claim: Claim, wake: number): void {
     const { holder: id, mode } = claim;
-    if (this.queue.some((each) => each.id === id)) return;
-    this.queue.push({ id, mode, permits: limitOf(claim), process: ME });
+    if (!this.queue.has(id)) this.queue.set(id, { id, mode, permits: limitOf(claim), process: ME, wake });
   }
 
   /** Returns whether it held the lock. */
   leave(id: string): boolean {
-    const wasHeld = this.find(id) !== undefined;
-    if (this.queue[0]?.id === id) this.open = undefined;
-    this.holders = this.holders.filter((each) => each.id !== id);
-    this.queue = this.queue.filter((each) => each.id !== id);
-    return wasHeld;
+    if (this.holders.has(id)) this.#count(capacityOf(this.holders.get(id)!), -1);
+    if (this.first?.id === id) this.open = undefined;
+    this.queue.delete(id);
+    return this.holders.delete(id);
   }
+
+  #add(holder: Holder): void {
+    this.holders.set(holder.id, holder);
+    this.#count(capacityOf(holder), 1);
+  }
+
+  #count(capacity: number, change: number): void {
+    const count = (this.#capacities.get(capacity) ?? 0) + change;
+    if (count > 0) this.#capacities.set(capacity, count);
+    else this.#capacities.delete(capacity);
+  }
+}
+
+/** Returns how many holders the claim allows, including itself. */
+function capacityOf({ mode, permits }: Waiter): number {
+  return mode === 'shared' ? (permits ?? Infinity) : 1;
 }
 
 /** What the file calls a key: without characters that some versions of SQLite or of its drivers change. */

@@ -1,16 +1,20 @@
-import { type FSWatcher, statSync, utimesSync, watch } from 'node:fs';
-import { apart, epochMicros, machineNow, setImmediate, sleep, systemClock } from '../../core/runtime/clock';
+import { type FSWatcher, statSync } from 'node:fs';
+import { open } from 'node:fs/promises';
+import { machineNow, setImmediate, sleep, systemClock } from '../../core/runtime/clock';
 import { LockConfigError, LockLostError } from '../../core/errors';
 import { messageOf, unavailable } from '../kit/unavailable';
 import { type Database, openDatabase, type Statement } from './database';
 import { Entry, nameOf } from './entry';
+import { touch, tryTo, watchFile } from './wake-file';
 
 /** How often a transaction begins again at once while another process writes, which takes some microseconds. */
 const TRIES = 20;
 /** The pause after that, and after another error, in ms. */
 const PAUSE = { busy: 1, fault: 50 };
-/** One of so many transactions waits for a turn of the event loop. */
-const YIELD_EVERY = 200;
+/** After this many ms without a turn of the event loop, the next transaction waits for one, so that timers and sockets are served. */
+const YIELD_AFTER = 5;
+/** The most steps in a transaction. Further steps on the same key do not count, because each transaction rewrites the whole entry. */
+const BATCH = 200;
 /** How often to look whether the file was replaced, in ms, should the system not tell. */
 const CHECK_EVERY = 100;
 
@@ -38,7 +42,7 @@ interface Step {
 export interface LockFileUser {
   /** Called before an entry is written back. */
   onWrite(entry: Entry): void;
-  /** Called after `signal` in any process, and whenever else the file may have changed. */
+  /** Called after `touch` in any process, and whenever else the file may have changed. */
   onSignal(): void;
   /** Called when the file was deleted or replaced: then nobody else sees the locks that were in it. */
   onReplaced(): void;
@@ -58,7 +62,14 @@ export class LockFile {
   /** What to do when it is committed. */
   #commitments: (() => void)[] = [];
   #writing: Promise<void> | undefined;
-  #writes = 0;
+  /** How many steps of the current transaction have found their entry in `#entries`. */
+  #reuses = 0;
+  #committedAt = -Infinity;
+  /** When this turn of the event loop first wrote. */
+  #turnStart: number | undefined;
+  #lastSync = Promise.resolve();
+  /** The sync that has not begun yet, and so includes everything committed until now. */
+  #nextSync: Promise<void> | undefined;
   #isClosed = false;
 
   constructor(
@@ -96,9 +107,9 @@ export class LockFile {
 
   /** For a step, which may change it: it is written back at the end of the transaction. */
   entry(key: string): Entry {
-    const entry = this.#entries.get(key) ?? this.read(key);
-    this.#entries.set(key, entry);
-    return entry;
+    if (this.#entries.has(key)) this.#reuses++;
+    else this.#entries.set(key, this.read(key));
+    return this.#entries.get(key)!;
   }
 
   /** As the file has it now. */
@@ -107,15 +118,18 @@ export class LockFile {
     return new Entry(key, row?.entry);
   }
 
-  /** Within a step: what it writes shall survive a power failure, which costs some milliseconds. */
-  sync(): void {
-    this.afterCommit(() => {
-      try {
-        this.sql('PRAGMA wal_checkpoint').get();
-      } catch {
-        // It is written, only not for a power failure that comes now.
-      }
-    });
+  /**
+   * Resolves when all committed transactions would survive a power failure. Flushes the write-ahead log outside the event loop and the
+   * write lock. Only the log may be opened here: closing one of the other files would drop SQLite's POSIX locks.
+   */
+  sync(): Promise<void> {
+    const flush = async (): Promise<void> => {
+      this.#nextSync = undefined;
+      const log = await open(`${this.file}-wal`, 'r+');
+      await log.datasync().finally(() => log.close());
+    };
+    const checkpoint = (): void => void tryTo(() => this.sql('PRAGMA wal_checkpoint').get()); // needs no file descriptor, but blocks
+    return (this.#nextSync ??= this.#lastSync = this.#lastSync.then(flush).catch(checkpoint));
   }
 
   /** A statement for a step. */
@@ -125,32 +139,25 @@ export class LockFile {
     return statement;
   }
 
-  /** Wakes the waiters of other processes. Those that do not hear it look by themselves. */
-  signal(): void {
-    const now = epochMicros() / 1e6;
-    try {
-      utimesSync(this.file, now, now);
-    } catch {
-      // Only the owner of the file may do that.
-    }
-  }
-
   async close(): Promise<void> {
     this.#isClosed = true;
     await this.#writing;
+    await this.#lastSync;
     this.#close();
   }
 
   async #write(): Promise<void> {
-    const mustYield = ++this.#writes % YIELD_EVERY === 0; // else a loop of locks would keep timers and sockets waiting
-    await new Promise<void>((resolve) => (mustYield ? setImmediate(resolve) : resolve())); // others may join
-    for (let tries = 1; this.#steps.length > 0; tries++) {
-      const error = this.#commit();
-      if (error === undefined || (this.#database && tries % TRIES > 0)) continue;
+    while (this.#steps.length > 0) {
+      if (this.#turnStart === undefined) setImmediate(() => (this.#turnStart = undefined));
+      const mustYield = machineNow() - (this.#turnStart ??= machineNow()) >= YIELD_AFTER;
+      await new Promise<void>((resolve) => (mustYield ? setImmediate(resolve) : resolve())); // other steps may join
+      let error = this.#commit();
+      for (let tries = 1; error !== undefined && this.#database && tries < TRIES; tries++) error = this.#commit();
+      if (error === undefined) continue;
       const fault = this.#faultOf(error);
       const isFinal = fault instanceof LockConfigError;
       this.#steps = this.#steps.filter(({ reject, since, ms }) => {
-        const tried = systemClock.now() - since;
+        const tried = systemClock.now() - Math.max(since, this.#committedAt); // waiting for earlier batches is no fault
         if (isFinal || tried >= this.commandTimeout) reject(fault);
         return !isFinal && tried < Math.max(this.#isClosed ? 0 : ms, this.commandTimeout);
       });
@@ -161,22 +168,23 @@ export class LockFile {
 
   /** Returns the error if nothing was written. */
   #commit(): unknown {
-    let steps: Step[] = [];
+    let count = 0;
+    this.#reuses = 0;
     this.#entries = new Map();
     this.#commitments = [];
     try {
       this.#check();
       if (!this.#database) this.#open();
       this.sql('BEGIN IMMEDIATE').run();
-      [steps, this.#steps] = [this.#steps, steps];
-      for (const { run } of steps) run();
+      while (count < this.#steps.length && count - this.#reuses < BATCH) this.#steps[count++]!.run();
       for (const entry of this.#entries.values()) this.#writeBack(entry);
       this.sql('COMMIT').run();
     } catch (error) {
-      this.#steps.unshift(...steps);
       if (!isBusy(error)) this.#close(); // rolls back
       return error;
     }
+    this.#steps.splice(0, count);
+    this.#committedAt = systemClock.now();
     for (const commitment of this.#commitments) commitment();
     return undefined;
   }
@@ -192,17 +200,11 @@ export class LockFile {
   #open(): void {
     this.#database = openDatabase(this.file);
     this.#id = idOf(this.file);
-    this.signal(); // those who still have a file that was deleted look, and see it
-    const onChange = (): void => {
+    touch(this.file); // those who still have a file that was deleted look, and see it
+    this.#watcher = watchFile(this.file, () => {
       this.#check(0);
       this.user.onSignal();
-    };
-    try {
-      this.#watcher = apart(() => watch(this.file, { persistent: false }, onChange));
-      this.#watcher.on('error', () => undefined);
-    } catch {
-      // Systems limit the number of watchers.
-    }
+    });
   }
 
   /** Looks whether the file is still the one that is open. */

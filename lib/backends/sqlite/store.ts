@@ -1,7 +1,7 @@
 import { type Claim, familyOf, type Grant, type Holding, type LockBackend } from '../../core/backend';
 import { type LockState, type Loss, provableUntil, type Recollection, type ReleaseAnswer } from '../../core/backend';
 import { Alarm } from '../../core/runtime/alarm';
-import { epochMicros, setImmediate, systemClock } from '../../core/runtime/clock';
+import { epochMicros, systemClock } from '../../core/runtime/clock';
 import { LockConfigError, LockLostError } from '../../core/errors';
 import type { LockStore } from '../kit/connecting-backend';
 import { PendingClaim } from '../kit/pending-claim';
@@ -9,6 +9,7 @@ import { renewalAnswers } from '../kit/renewals';
 import { type Entry, keyOf, nameOf } from './entry';
 import { LockFile } from './lock-file';
 import { Sweeper } from './sweeper';
+import { WakeFile } from './wake-file';
 
 /** How often the first waiter looks whether the process of a holder has ended, in ms, and the others whether the first one has gone. */
 const LOOK_EVERY = { first: 50, others: 400 };
@@ -33,15 +34,16 @@ interface SqliteGrant extends Grant {
 export class SqliteStore implements LockStore {
   readonly place: string;
   readonly #file: LockFile;
+  readonly #wakeFile: WakeFile;
   readonly #sweeper = new Sweeper(() => this.list(''));
   /** Those of this process that wait in the file's queues, by key and holder. */
   readonly #waiting = new Map<string, Map<string, Attempt>>();
   /** What to call if the file is replaced, by holder. */
   readonly #listeners = new Map<string, (loss: Loss) => void>();
   readonly #alarm = new Alarm(systemClock);
-  #isLooking = false;
-  /** Whether a claim of this process is the first one in a queue. */
-  #isFirst = true;
+  /** The keys for which `#look` has a write pending. */
+  readonly #looking = new Set<string>();
+  readonly #onSignal = (): void => void (this.#waiting.size > MANY || this.#look());
 
   /**
    * @param file - a real path
@@ -55,12 +57,13 @@ export class SqliteStore implements LockStore {
     private readonly warning?: () => string | undefined,
   ) {
     this.place = `the file ${file}`;
+    this.#wakeFile = new WakeFile(file);
     this.#file = new LockFile(file, commandTimeout, {
       onWrite: (entry) => {
         this.#advance(entry);
         this.#sweeper.count(entry);
       },
-      onSignal: () => void (this.#waiting.size > MANY || this.#look()),
+      onSignal: this.#onSignal,
       onReplaced: () => this.#listeners.forEach((listener) => listener({ reason: 'stolen' })),
     });
   }
@@ -69,6 +72,7 @@ export class SqliteStore implements LockStore {
     try {
       await this.#file.write(() => this.#draw(0)); // it must be able to write
       this.#sweeper.sweep();
+      this.#wakeFile.sweep();
       return this.warning?.();
     } catch (error) {
       if (error instanceof LockConfigError) throw error;
@@ -83,19 +87,18 @@ export class SqliteStore implements LockStore {
     const step = (): void => {
       if (pending.isSettled) return;
       const entry = this.#file.entry(key);
-      const isHeld = entry.find(holder) !== undefined;
-      if (!isHeld) entry.join(claim);
-      if (isHeld || entry.next === holder) this.#grantTo(attempt, entry);
-      else if (wait)
-        this.#waiting.set(key, (this.#waiting.get(key) ?? new Map<string, Attempt>()).set(holder, attempt));
-      else entry.leave(holder);
+      const isHeld = entry.holders.has(holder);
+      if (!isHeld) entry.join(claim, this.#wakeFile.id);
+      if (isHeld || entry.next?.id === holder) return this.#grantTo(attempt, entry);
+      if (!wait) return void entry.leave(holder);
+      if (this.#waiting.size === 0) this.#alarm.stop(); // the poll was due for an earlier wait
+      this.#schedulePoll(entry.first?.id === holder);
+      this.#waiting.set(key, (this.#waiting.get(key) ?? new Map<string, Attempt>()).set(holder, attempt));
     };
     this.#file.write(step).then(
       () => {
         if (!wait) pending.resolve(null);
-        if (pending.isSettled) return;
-        claim.contended();
-        if (!this.#alarm.isSet) this.#alarm.set(LOOK_EVERY.first, this.#onAlarm);
+        if (!pending.isSettled) claim.contended();
       },
       (error: unknown) => this.#refuse(attempt, error),
     );
@@ -106,7 +109,7 @@ export class SqliteStore implements LockStore {
     const renewals = (grants as readonly SqliteGrant[]).map(({ claim: { key, holder, ttl } }) =>
       this.#file.write(() => {
         const entry = this.#file.entry(key);
-        const mine = entry.find(holder);
+        const mine = entry.holders.get(holder);
         if (mine) Object.assign(mine, { since: entry.now, until: entry.now + ttl });
         return mine ? provableUntil(entry.readAt, ttl) : null;
       }),
@@ -119,7 +122,7 @@ export class SqliteStore implements LockStore {
     const isBefore = (id: string): boolean => (from === undefined ? familyOf(id) === familyOf(holder) : id === from);
     return this.#file.write(() => {
       const entry = this.#file.entry(key);
-      const before = entry.holders.find(({ id }) => isBefore(id));
+      const before = [...entry.holders.values()].find(({ id }) => isBefore(id));
       const isSame = before?.id === holder;
       if (!before || (!isSame && fence !== undefined && fence <= before.token)) return null;
       entry.leave(before.id);
@@ -129,7 +132,8 @@ export class SqliteStore implements LockStore {
   }
 
   free(key: string): Promise<boolean> {
-    return this.#file.write(() => this.#file.entry(key).holders.splice(0).length > 0);
+    const evict = (entry: Entry): string[] => [...entry.holders.keys()].filter((id) => entry.leave(id));
+    return this.#file.write(() => evict(this.#file.entry(key)).length > 0);
   }
 
   inspect(key: string): Promise<LockState> {
@@ -149,7 +153,6 @@ export class SqliteStore implements LockStore {
       yield* page.filter(({ holders, waiters }) => holders.length + waiters > 0);
       if (page.length < PAGE) return;
       last = nameOf(page.at(-1)!.key);
-      await new Promise((resolve) => setImmediate(resolve)); // a large table must not block the event loop
     }
   }
 
@@ -161,43 +164,43 @@ export class SqliteStore implements LockStore {
     });
   }
 
-  remember(key: string, { began, ms }: { began: number; ms: number }, holding: Holding): Promise<void> {
+  async remember(key: string, { began, ms }: { began: number; ms: number }, holding: Holding): Promise<void> {
     const { claim } = ('grant' in holding ? holding.grant : {}) as Partial<SqliteGrant>; // unknown if another backend wraps this one
-    return this.#file.write(() => {
-      if (claim && !this.#file.entry(claim.key).find(claim.holder)) throw new LockLostError(key, { reason: 'stolen' });
+    await this.#file.write(() => {
+      if (claim && !this.#file.entry(claim.key).holders.has(claim.holder))
+        throw new LockLostError(key, { reason: 'stolen' });
       const now = epochMicros() / 1_000;
       const over = `SELECT key FROM done WHERE until < ? LIMIT ${PURGE}`;
       this.#file.sql(`DELETE FROM done WHERE key IN (${over})`).run(now);
       const latest = 'DO UPDATE SET began = max(began, excluded.began), until = excluded.until';
       this.#file.sql(`INSERT INTO done VALUES (?, ?, ?) ON CONFLICT ${latest}`).run(nameOf(key), began, now + ms);
-      this.#file.sync();
     });
+    await this.#file.sync();
   }
 
-  forget(key: string): Promise<boolean> {
-    return this.#file.write(() => {
-      this.#file.sync();
-      const sql = 'DELETE FROM done WHERE key = ? AND until > ?';
-      return this.#file.sql(sql).run(nameOf(key), epochMicros() / 1_000).changes > 0;
-    });
+  async forget(key: string): Promise<boolean> {
+    const sql = 'DELETE FROM done WHERE key = ? AND until > ?';
+    const { changes } = await this.#file.write(() => this.#file.sql(sql).run(nameOf(key), epochMicros() / 1_000));
+    await this.#file.sync();
+    return changes > 0;
   }
 
   async close(): Promise<void> {
     const waiting = [...this.#waiting.values()].flatMap((attempts) => [...attempts.values()]);
     await Promise.all(waiting.map(({ claim }) => this.#leave(claim)));
-    this.#alarm.stop();
     await this.#sweeper.stop();
     await this.#file.close();
+    this.#alarm.stop();
+    this.#wakeFile.close();
   }
 
   /** Gives a free lock to the waiters of this process who are next, or wakes the next one in another process. */
   #advance(entry: Entry): void {
     const waiting = this.#waiting.get(entry.key);
-    const queued = new Set(entry.queue.map(({ id }) => id));
-    waiting?.forEach(({ claim }, id) => queued.has(id) || entry.find(id) || entry.join(claim)); // one that was silent has lost its position
-    for (let { next } = entry; next !== undefined; next = entry.next) {
-      const attempt = waiting?.get(next);
-      if (!attempt && entry.open === undefined) this.#file.afterCommit(() => this.#file.signal());
+    waiting?.forEach(({ claim }, id) => entry.holders.has(id) || entry.join(claim, this.#wakeFile.id)); // one that was silent has lost its position
+    for (let { next } = entry; next; next = entry.next) {
+      const attempt = waiting?.get(next.id);
+      if (!attempt && entry.open === undefined) this.#file.afterCommit(() => this.#wakeFile.wake(next.wake));
       if (!attempt) break;
       this.#grantTo(attempt, entry);
     }
@@ -258,36 +261,36 @@ export class SqliteStore implements LockStore {
     if (attempts?.size === 0) this.#waiting.delete(key);
   }
 
+  /** Opens the wake file, which another process may have swept, and schedules a poll in case no wake-up arrives. */
+  #schedulePoll(isFirst: boolean): void {
+    this.#wakeFile.open(this.#onSignal);
+    this.#alarm.setBy(systemClock.now() + (isFirst ? LOOK_EVERY.first : LOOK_EVERY.others), this.#onAlarm);
+  }
+
   readonly #onAlarm = (): void => {
-    this.#isFirst = false;
-    void this.#look();
-    const ms = this.#isFirst ? LOOK_EVERY.first : LOOK_EVERY.others;
-    if (this.#waiting.size > 0) this.#alarm.set(ms, this.#onAlarm);
+    if (this.#waiting.size === 0) return this.#wakeFile.close();
+    this.#schedulePoll(false);
+    this.#look();
   };
 
   /** Tries again to get the locks that are waited for. Only reads as long as there is nothing to get. */
-  async #look(): Promise<void> {
-    if (this.#isLooking) return;
-    this.#isLooking = true;
-    const tries = [...this.#waiting].map(async ([key, attempts]) => {
-      if (this.#mustWait(key, attempts)) return;
-      try {
-        await this.#file.write(() => this.#file.entry(key));
-      } catch (error) {
-        for (const attempt of [...attempts.values()]) this.#refuse(attempt, error);
-      }
-    });
-    await Promise.all(tries);
-    this.#isLooking = false;
+  #look(): void {
+    for (const [key, attempts] of this.#waiting) {
+      if (this.#looking.has(key) || this.#mustWait(key, attempts)) continue;
+      this.#looking.add(key);
+      void this.#file
+        .write(() => this.#file.entry(key))
+        .catch((error: unknown) => [...attempts.values()].forEach((attempt) => this.#refuse(attempt, error)))
+        .then(() => this.#looking.delete(key));
+    }
   }
 
   /** Whether nobody can have the lock now, and all claims are still in the queue. */
   #mustWait(key: string, attempts: ReadonlyMap<string, Attempt>): boolean {
     try {
-      const { next, queue } = this.#file.read(key);
-      const queued = new Set(queue.map(({ id }) => id));
-      this.#isFirst ||= queue[0] !== undefined && attempts.has(queue[0].id);
-      return next === undefined && [...attempts.keys()].every((id) => queued.has(id));
+      const { first, next, queue } = this.#file.read(key);
+      if (first && attempts.has(first.id)) this.#schedulePoll(true);
+      return next === undefined && [...attempts.keys()].every((id) => queue.has(id));
     } catch {
       return false; // the next try says why
     }

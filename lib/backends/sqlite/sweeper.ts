@@ -17,7 +17,7 @@ export class Sweeper {
 
   /** Counts an entry that is about to be written, and starts a sweep if one is due. */
   count({ text, holders, queue }: Entry): void {
-    this.#allowance -= Number(holders.length + queue.length > 0) - Number(text !== undefined);
+    this.#allowance -= Number(holders.size + queue.size > 0) - Number(text !== undefined);
     if (this.#allowance < 0) this.sweep();
   }
 

@@ -1,0 +1,58 @@
+import { randomInt } from 'node:crypto';
+import { type FSWatcher, readdirSync, unlinkSync, utimesSync, watch, writeFileSync } from 'node:fs';
+import { basename, dirname } from 'node:path';
+import { apart, epochMicros } from '../../core/runtime/clock';
+
+/** An empty file beside the lock file, which a process watches while it waits, so that a release can wake this process alone. */
+export class WakeFile {
+  readonly id = randomInt(2 ** 30);
+  #watcher: FSWatcher | undefined;
+
+  constructor(private readonly file: string) {}
+
+  open(onWake: () => void): void {
+    if (this.#watcher) return;
+    const path = `${this.file}-wake-${this.id}`;
+    tryTo(() => writeFileSync(path, '', { flag: 'wx' }));
+    this.#watcher = watchFile(path, (event) => (event === 'rename' ? this.close() : onWake()));
+    if (!this.#watcher) this.close();
+  }
+
+  /** Wakes one process, or all processes if the waiter's file is missing (an earlier release) or belongs to another user. */
+  wake(id: number | undefined): void {
+    if (!touch(`${this.file}-wake-${Number(id)}`)) touch(this.file);
+  }
+
+  /** Deletes all wake files, because killed processes leave theirs behind. Live waiters create theirs again. */
+  sweep(): void {
+    for (const name of tryTo(() => readdirSync(dirname(this.file))) ?? []) {
+      const [, file, suffix] = /^(.*)(-wake-\d+)$/.exec(name) ?? [];
+      if (file === basename(this.file)) tryTo(() => unlinkSync(this.file + suffix));
+    }
+  }
+
+  close(): void {
+    this.#watcher?.close();
+    this.#watcher = undefined;
+    tryTo(() => unlinkSync(`${this.file}-wake-${this.id}`));
+  }
+}
+
+/** Returns `undefined` if the system has reached its limit of watchers. */
+export function watchFile(path: string, listener: (event: string) => void): FSWatcher | undefined {
+  return tryTo(() => apart(() => watch(path, { persistent: false }, listener)).on('error', () => undefined));
+}
+
+/** Notifies the watchers of a file. Returns whether that succeeded. */
+export function touch(path: string): boolean {
+  return tryTo(() => utimesSync(path, epochMicros() / 1e6, epochMicros() / 1e6) ?? true) ?? false;
+}
+
+/** Returns `undefined` instead of throwing. */
+export function tryTo<T>(action: () => T): T | undefined {
+  try {
+    return action();
+  } catch {
+    return undefined;
+  }
+}
