@@ -148,7 +148,7 @@ export class PostgresPools implements PoolDriver<Pool> {
   async findRunning(abandoned: readonly Abandoned<PostgresConnection>[], query: Connection['query']) {
     const counts = abandoned.map(({ connection: { session = '', statement }, age }, i) => {
       // Waiters in other processes send the same statement, and may wait for minutes.
-      const text = statement.endsWith('FOR UPDATE') ? 'NULL' : inHex(statement.slice(0, IDENTIFYING));
+      const text = statement.endsWith('FOR UPDATE) AS locked') ? 'NULL' : inHex(statement.slice(0, IDENTIFYING));
       const isSame = `pid::text = ${literal(session)} OR left(query, ${IDENTIFYING}) = ${text}`;
       return `count(*) FILTER (WHERE (${isSame}) AND query_start <= now() - interval '${Math.floor(age)} ms') AS "${i}"`;
     });
