@@ -115,9 +115,9 @@ describe.each(DATABASES)('$name', (database) => {
   it.each(STRATEGIES)('%s: a claim begins again if its connection ends before it has the lock', async (strategy) => {
     const proxy = await on().proxy();
     const locks = await on().service({ strategy, url: proxy.url });
-    proxy.hold('replies', ({ sent }) => sent.includes('new-key'));
+    proxy.hold('requests', ({ sent }) => sent.includes('new-key'));
     const result = locks.run('new-key', () => 'done');
-    await sleep(300); // until an answer is on its way
+    await sleep(300); // until the request is on its way
     await on().kill(...(await on().ids(database.sessions)));
     await proxy.restore();
     expect(await result).toBe('done');

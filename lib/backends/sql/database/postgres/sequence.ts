@@ -1,4 +1,4 @@
-import type { Connection, Result } from '../database';
+import type { Connection } from '../database';
 import { literal } from '../names';
 import { NOW } from './sql';
 import type { PostgresNames } from './table';
@@ -6,12 +6,8 @@ import type { PostgresNames } from './table';
 /** A setting of sessions that have checked the sequence. It ends with the session, and so with a crash or a failover. */
 const CHECKED = 'nestlock.checked';
 
-/** Part of a SELECT list, for `isChecked`. */
-export const SEQUENCE_STATE = `current_setting('${CHECKED}', true) AS checked`;
-
-export function isChecked(row: Result['rows'][number]): boolean {
-  return row['checked'] === 'true';
-}
+/** An expression that yields 'true' in those sessions. */
+export const IS_CHECKED = `current_setting('${CHECKED}', true)`;
 
 /** The sequence of the fencing tokens. A crash or a failover may have lost some of them. */
 export class FenceSequence {
