@@ -5,7 +5,7 @@ export const packageOf = (path) => JSON.parse(readFileSync(new URL(path, import.
 
 /** Returns the name and the installed version of each npm package. */
 export function versionsOf(...names) {
-  return names.map((name) => [name, packageOf(`../node_modules/${name}/package.json`).version]);
+  return names.map((name) => [name, packageOf(`../node_modules/${name}/package.json`).version.replace(/^v/, '')]);
 }
 
 /** What the figures depend on, whatever they are about. */

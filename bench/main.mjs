@@ -1,87 +1,106 @@
-// `npm run bench` ends up here: runs the cases, each system's against one server, prints the table of their rows, writes
-// results.md.
-import { readFileSync, writeFileSync } from 'node:fs';
+// Runs the cases section by section, prints their results and updates results.md.
+import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { parseArgs } from 'node:util';
 import { systems } from './cases/index.mjs';
+import { now } from './clock.mjs';
 import { factsAbout } from './facts.mjs';
 import { plans } from './plans.mjs';
-import { asReport, asText, rowsTable, withSection } from './report.mjs';
+import { asText, rowsTable, withSection } from './report.mjs';
+import { stopAllWorkers } from './workers.mjs';
 
-const choices = Object.entries(systems).flatMap(([system, { cases }]) => [system, ...Object.keys(cases)]);
-const updatable = Object.keys(systems).filter((name) => systems[name].section);
+const RESULTS = new URL('results.md', import.meta.url);
+const sections = Object.keys(systems);
+const caseNames = Object.values(systems).flatMap(({ cases }) => Object.keys(cases));
 
-const USAGE = `npm run bench -- [--long] [--only <case> [--update]] [--url redis://…]
+const USAGE = `npm run bench -- [--long | --smoke] [--only <name> [--update]] [--skip <name>] [--url redis://…]
 
-  --long          takes its time: for figures that are to be quoted
-  --only <case>   or all of a system; nothing is written then: ${choices.join(', ')}
-  --update        with --only ${updatable}: replaces that section of results.md
-  --url <address> a Redis that runs already and does nothing else; default: one is started
+  --long           runs more rounds, for figures that you quote
+  --smoke          only checks that the cases run; never writes results.md
+  --only <name>    runs only this section or case, and does not write results.md; can be repeated
+  --update         with --only <section>: replaces that section of results.md
+  --skip <section> leaves out this section, and keeps its results; can be repeated
+  --url <address>  uses a running Redis, which must be otherwise idle
+
+Sections: ${sections.join(', ')}
+Cases: ${caseNames.join(', ')}
 `;
 
 const { values: options } = parseArgs({
   options: {
     long: { type: 'boolean' },
-    only: { type: 'string' },
+    smoke: { type: 'boolean' },
+    only: { type: 'string', multiple: true, default: [] },
+    skip: { type: 'string', multiple: true, default: [] },
     update: { type: 'boolean' },
     url: { type: 'string' },
     help: { type: 'boolean' },
   },
 });
+const { only, skip, update, smoke } = options;
+const plan = smoke ? plans.smoke : options.long ? plans.long : plans.quick;
+const writesResults = !smoke && (only.length === 0 || update);
+const mistake =
+  unexpected('--only', only, 'a section or a case', [...sections, ...caseNames]) ??
+  unexpected('--skip', skip, 'a section', sections) ??
+  (update && unexpected('--only', only, 'a section when --update is set', sections));
+
+process.setMaxListeners(0); // each server and temporary file adds an exit listener
+process.once('exit', stopAllWorkers);
 
 if (options.help) console.log(USAGE);
-else if (options.only && !choices.includes(options.only)) fail(`Expected --only to be a case\n\n${USAGE}`);
-else if (options.update && !updatable.includes(options.only)) fail(`Expected --update to have --only ${updatable}`);
-else await run();
+else if (mistake) fail(`${mistake}\n\n${USAGE}`);
+else for (const name of sections) if (!skip.includes(name)) await runSection(name);
 
-async function run() {
-  const plan = options.long ? plans.long : plans.quick;
-  const parts = [];
-  let isComplete = !options.only || options.update;
-  for (const [name, system] of Object.entries(systems)) {
-    const names = Object.keys(system.cases).filter((each) => !options.only || [name, each].includes(options.only));
-    if (names.length === 0) continue;
-    const part = await runSystem(system, names, plan);
-    if (part) parts.push(part);
-    else isComplete = false;
-  }
-  const { rows, tables } = combined(parts, plan);
-  if (!isComplete) for (const [name, value] of parts.flatMap(({ facts }) => facts)) console.log(`${name}: ${value}`);
-  if (rows.length > 0) console.log(`\n${asText(rowsTable(rows))}\n`);
-  if (isComplete) writeResults(parts, plan);
-  else for (const table of tables) console.log(`${table.title}\n\n${asText(table)}\n`);
+function unexpected(option, values, expected, allowed) {
+  const value = values.find((each) => !allowed.includes(each));
+  return value === undefined ? undefined : `Expected ${option} to be ${expected}, got "${value}"`;
 }
 
-/** Runs the named cases of a system. Returns nothing if its server cannot be started. */
-async function runSystem({ open, cases, section }, names, plan) {
-  const bench = await open({ url: options.url, plan }).catch(({ message }) => fail(message));
-  if (!bench) return undefined;
+/** Runs the selected cases of a section. If a case throws, the section keeps its previous results. */
+async function runSection(name) {
+  const { title, open, cases } = systems[name];
+  const selected = Object.keys(cases).filter((each) => only.length === 0 || only.includes(name) || only.includes(each));
+  if (selected.length === 0) return;
+  const started = now();
   const results = [];
-  for (const name of names) {
-    console.error(`${name} …`);
-    const result = await cases[name](bench);
-    results.push(result);
-    for (const problem of result.problems ?? []) fail(`${name}: ${problem}`);
+  let bench;
+  let facts;
+  try {
+    bench = await open({ url: options.url, plan });
+    for (const each of selected) results.push(await runCase(each, () => cases[each](bench)));
+    facts = [...factsAbout(plan), ...(await bench.facts())];
+  } catch (error) {
+    fail(`${title}: ${bench ? error.stack : error.message}`);
   }
-  const facts = await bench.facts();
-  await bench.close();
-  return { section, facts, results };
+  stopAllWorkers();
+  await bench?.close();
+
+  const rows = results.flatMap((result) => result.rows);
+  const tables = results.flatMap((result) => result.tables ?? []);
+  console.log(`\n${title}, ${secondsSince(started)}\n`);
+  if (rows.length > 0) console.log(`${asText(rowsTable(rows))}\n`);
+  if (facts && writesResults) return writeSection(title, { facts, rows, tables });
+  for (const table of tables) console.log(`${table.title}\n\n${asText(table)}\n`);
+  for (const [label, value] of facts ?? []) console.log(`${label}: ${value}`);
 }
 
-function combined(parts, plan) {
-  const results = parts.flatMap((part) => part.results);
-  return {
-    facts: [...factsAbout(plan), ...parts.flatMap(({ facts }) => facts)],
-    rows: results.flatMap(({ rows }) => rows),
-    tables: results.flatMap(({ tables = [] }) => tables),
-  };
+async function runCase(name, run) {
+  const started = now();
+  console.error(`${name} …`);
+  const result = await run();
+  console.error(`${name}: ${secondsSince(started)}`);
+  for (const problem of result.problems ?? []) fail(`${name}: ${problem}`);
+  return result;
 }
 
-function writeResults(parts, plan) {
-  const file = new URL('results.md', import.meta.url);
-  const common = parts.filter(({ section }) => !section);
-  let report = options.update ? readFileSync(file, 'utf8') : asReport(combined(common, plan));
-  for (const part of parts) if (part.section) report = withSection(report, part.section, combined([part], plan));
-  writeFileSync(file, report);
+function writeSection(title, content) {
+  const titles = Object.values(systems).map((system) => system.title);
+  const report = existsSync(RESULTS) ? readFileSync(RESULTS, 'utf8') : '';
+  writeFileSync(RESULTS, withSection(report, { titles, title, ...content }));
+}
+
+function secondsSince(started) {
+  return `${Math.round((now() - started) / 1e3)} s`;
 }
 
 function fail(message) {

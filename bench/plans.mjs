@@ -1,60 +1,70 @@
+// A plan sets the durations (in ms) and repetitions of all cases. `pairs` applies to uncontended comparisons that have a goal,
+// and `sidePairs` to the others. `patienceMs` is how long the runner waits for the last caller of a contended round.
+// `zookeeper` and `mongodb` override the plan for these stores: Java warms up slowly, and a majority write takes milliseconds.
+
 /** `warmUpDelay` is the retry delay of polling contenders during the warm-up: 100 callers that poll faster overload the server. */
 const mongodb = { warmUpKeys: 16, contestWarmUpMs: 2_000, warmUpDelay: 400, patienceMs: 30_000 };
+const zookeeper = { warmUpMs: 6_000, warmUpKeys: 16, contestWarmUpMs: 4_000, usedKeys: true };
 
-/**
- * How long things take, in ms, and how often they are done. `zookeeper` is what is different there: Java takes long to warm
- * up, and a lock that is used for the first time costs more than later. `mongodb` has longer rounds, because a majority
- * write takes milliseconds.
- */
-export const plans = {
-  quick: {
-    name: 'quick',
-    roundMs: 200,
-    warmUpMs: 1_500,
-    warmUpKeys: 1,
-    contestWarmUpMs: 1_500,
-    pairs: { rounds: 6, restarts: 1 },
-    rivalRounds: { rounds: 3, restarts: 0 },
-    rounds: 3,
-    defaultRounds: 1,
-    sideRounds: 1,
-    patienceMs: 1_000,
-    counted: { ttl: 6_000 },
-    allRivals: false,
-    route: { warmUpRequests: 4_000, requests: 1_000, rounds: 6, restarts: 0 },
-    hotRow: { rounds: 5, roundMs: 300 },
-    zookeeper: {
-      warmUpMs: 6_000,
-      warmUpKeys: 16,
-      contestWarmUpMs: 4_000,
-      usedKeys: true,
-      pairs: { rounds: 12, restarts: 0 },
-    },
-    mongodb: { ...mongodb, roundMs: 500, warmUpMs: 3_000, pairs: { rounds: 12, restarts: 0 }, rounds: 3 },
-  },
-  long: {
-    name: 'long',
-    roundMs: 300,
-    warmUpMs: 3_000,
-    warmUpKeys: 1,
-    contestWarmUpMs: 1_500,
-    pairs: { rounds: 20, restarts: 4 },
-    rivalRounds: { rounds: 10, restarts: 1 },
-    rounds: 9,
-    defaultRounds: 3,
-    sideRounds: 3,
-    patienceMs: 15_000,
-    counted: { ttl: 30_000, rivalMs: 5_000 },
-    allRivals: true,
-    route: { warmUpRequests: 10_000, requests: 3_000, rounds: 8, restarts: 2 },
-    hotRow: { rounds: 15, roundMs: 500 },
-    zookeeper: {
-      warmUpMs: 15_000,
-      warmUpKeys: 16,
-      contestWarmUpMs: 10_000,
-      usedKeys: true,
-      pairs: { rounds: 20, restarts: 2 },
-    },
-    mongodb: { ...mongodb, roundMs: 1_000, warmUpMs: 6_000, pairs: { rounds: 12, restarts: 2 }, rounds: 7 },
-  },
+const quick = {
+  name: 'quick',
+  roundMs: 200,
+  warmUpMs: 1_500,
+  warmUpKeys: 1,
+  contestWarmUpMs: 1_500,
+  pairs: { rounds: 6, restarts: 1 },
+  sidePairs: { rounds: 3, restarts: 0 },
+  rounds: 3,
+  defaultRounds: 1,
+  sideRounds: 1,
+  patienceMs: 1_000,
+  counted: { ttl: 6_000 },
+  allRivals: false,
+  route: { warmUpRequests: 4_000, requests: 1_000, rounds: 6, restarts: 0 },
+  hotRow: { rounds: 5, roundMs: 300 },
+  growth: { calls: 1_000, onceItems: 200, rounds: 1, roundMs: 2_000, warmUpMs: 2_000, limitMs: 10_000 },
+  zookeeper: { ...zookeeper, pairs: { rounds: 12, restarts: 0 } },
+  mongodb: { ...mongodb, roundMs: 500, warmUpMs: 3_000, pairs: { rounds: 12, restarts: 0 }, rounds: 3 },
 };
+
+const long = {
+  ...quick,
+  name: 'long',
+  roundMs: 300,
+  pairs: { rounds: 10, restarts: 2 },
+  sidePairs: { rounds: 7, restarts: 0 },
+  rounds: 9,
+  sideRounds: 3,
+  patienceMs: 2_000,
+  counted: { ttl: 10_000, rivalMs: 2_000 },
+  allRivals: true,
+  route: { warmUpRequests: 10_000, requests: 2_500, rounds: 10, restarts: 1 },
+  hotRow: { rounds: 13, roundMs: 400 },
+  growth: { ...quick.growth, rounds: 3, warmUpMs: 4_000, limitMs: 20_000 },
+  zookeeper: { ...zookeeper, pairs: { rounds: 12, restarts: 1 } },
+  mongodb: { ...mongodb, roundMs: 1_000, warmUpMs: 6_000, pairs: { rounds: 12, restarts: 2 }, rounds: 7 },
+};
+
+const once = { rounds: 1, restarts: 0 };
+
+/** Checks only that the cases run. */
+const smoke = {
+  ...quick,
+  name: 'smoke',
+  roundMs: 100,
+  warmUpMs: 50,
+  contestWarmUpMs: 50,
+  pairs: once,
+  sidePairs: once,
+  rounds: 1,
+  defaultRounds: 0,
+  patienceMs: 30_000,
+  counted: { ttl: 6_000 },
+  route: { ...once, warmUpRequests: 64, requests: 64 },
+  hotRow: { rounds: 1, roundMs: 50 },
+  growth: { calls: 10, onceItems: 20, rounds: 1, roundMs: 200, warmUpMs: 50, limitMs: 30_000 },
+  zookeeper: { usedKeys: true },
+  mongodb: { ...mongodb, contestWarmUpMs: 50 },
+};
+
+export const plans = { quick, long, smoke };

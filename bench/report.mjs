@@ -40,25 +40,14 @@ const widthsOf = (lines) => lines[0].map((_, i) => Math.max(3, ...lines.map((cel
 /** The first column is text, the others are numbers. */
 const pad = (cell, width, column) => (column === 0 ? cell.padEnd(width) : cell.padStart(width));
 
-/** Returns the text of results.md, without the systems that have their own section. */
-export function asReport({ facts, rows, tables }) {
-  return paragraphs([
-    '# Results',
-    'Written by `npm run bench`. What each case does, and how it is counted, is in [README.md](README.md).',
-    ...summaryOf(facts, rows),
-    '## All figures',
-    ...tables.flatMap(withHeading),
-  ]);
-}
+const HEADER = '# Results\n\nWritten by `npm run bench`. [README.md](README.md) describes the cases and the method.';
 
-/** Replaces the section with this title in the text of results.md, or appends the section. */
-export function withSection(report, title, { facts, rows, tables }) {
-  const heading = `## ${title}`;
-  const section = paragraphs([heading, ...summaryOf(facts, rows), ...tables.flatMap(withHeading)]);
-  const sections = report.split(/^(?=## )/m);
-  const index = sections.findIndex((text) => text.startsWith(`${heading}\n`));
-  sections[index === -1 ? sections.length : index] = section;
-  return paragraphs(sections);
+/** Returns the text of results.md with the section `title` replaced. `titles` lists all sections, in their order. */
+export function withSection(report, { titles, title, facts, rows, tables }) {
+  const section = paragraphs([`## ${title}`, ...summaryOf(facts, rows), ...tables.flatMap(withHeading)]);
+  const previous = report.split(/^(?=## )/m);
+  const textOf = (each) => (each === title ? section : previous.find((text) => text.startsWith(`## ${each}\n`)));
+  return paragraphs([HEADER, ...titles.flatMap((each) => textOf(each) ?? [])]);
 }
 
 const summaryOf = (facts, rows) => [

@@ -7,10 +7,10 @@ const tick = async () => {};
 const forever = () => new Promise(() => {});
 
 /**
- * Acquires and releases uncontended locks, in one loop per key. With `newKeys`, each cycle adds a random suffix to its key.
+ * Acquires and releases uncontended locks, in one loop per key. Unless `newKeys` is false, each cycle adds a random suffix to its key.
  * `cpu` is the CPU time of this process per cycle, in µs.
  */
-export async function cycle(lock, { keys, until, newKeys }) {
+export async function cycle(lock, { keys, until, newKeys = true }) {
   const started = now();
   const before = process.cpuUsage();
   let cycles = 0;
@@ -18,8 +18,7 @@ export async function cycle(lock, { keys, until, newKeys }) {
     for (; now() < until; cycles++) await lock.run(newKeys ? `${key}:${randomUUID()}` : key, tick);
   };
   await Promise.all(keys.map(loop));
-  const { user, system } = process.cpuUsage(before);
-  return { cycles, rate: (cycles / (now() - started)) * 1e3, cpu: (user + system) / cycles };
+  return { cycles, rate: (cycles / (now() - started)) * 1e3, cpu: cpuSince(before) / cycles };
 }
 
 /**
@@ -55,10 +54,11 @@ export async function contend(lock, { key, waiters, sectionMs, increments, until
   };
 
   const started = now();
+  const before = process.cpuUsage();
   const all = Promise.all(Array.from({ length: waiters }, (_, waiter) => loop(waiter)));
   await Promise.race([all, sleep(giveUpAt - started, undefined, { ref: false })]);
   const unserved = [...waiting.values()].map((asked) => now() - asked);
-  return { started, sections, unserved, failures, starved: waiters - served.size };
+  return { started, sections, unserved, failures, starved: waiters - served.size, cpu: cpuSince(before) };
 }
 
 const held = [];
@@ -84,4 +84,35 @@ export function wait(lock, { key, waiters }) {
 export async function idle(_lock, { ms }) {
   await sleep(ms);
   return { failedWaiters, lost: held.filter((handle) => handle?.held === false).length };
+}
+
+/** Starts `calls` calls on one key at once, `bursts` times. `cpu` is the total CPU time, in µs. */
+export async function burst(lock, { key, calls, bursts, sectionMs, options }) {
+  const section = sectionMs > 0 ? () => sleep(sectionMs) : tick;
+  const before = process.cpuUsage();
+  for (let i = 0; i < bursts; i++)
+    await Promise.all(Array.from({ length: calls }, () => lock.run(key, section, options)));
+  return { cpu: cpuSince(before) };
+}
+
+/** Processes items sequentially with `once`, and counts how many run between two turns of the event loop. */
+export async function onceBatch(lock, { items }) {
+  let inTurn = 0;
+  let mostPerTurn = 0;
+  let immediate;
+  const turn = () => {
+    inTurn = 0;
+    immediate = setImmediate(turn);
+  };
+  const item = () => (mostPerTurn = Math.max(mostPerTurn, ++inTurn));
+  const started = now();
+  turn();
+  for (let i = 0; i < items; i++) await lock.once(`bench:item:${i}`, item, { remember: '1h' });
+  clearImmediate(immediate);
+  return { mostPerTurn, rate: (items / (now() - started)) * 1e3 };
+}
+
+function cpuSince(before) {
+  const { user, system } = process.cpuUsage(before);
+  return user + system;
 }

@@ -6,6 +6,13 @@ const worker = fileURLToPath(new URL('worker.mjs', import.meta.url));
 /** A process of Node.js. @param args - what worker.mjs is to be given */
 export const nodeWorker = (...args) => fork(worker, args, { serialization: 'advanced' });
 
+const running = new Set();
+
+/** Terminates the processes that a failed case has left behind. */
+export function stopAllWorkers() {
+  for (const workers of running) workers.stop();
+}
+
 /** Processes in which one library works; started when they are needed. */
 export class Workers {
   #processes = [];
@@ -29,6 +36,7 @@ export class Workers {
 
   async start() {
     if (this.running) return;
+    running.add(this);
     this.#processes = Array.from({ length: this.count }, () => this.startOne());
     await Promise.all(this.#processes.map((child) => answerOf(child)));
   }
@@ -37,6 +45,7 @@ export class Workers {
   stop() {
     for (const child of this.#processes) child.kill('SIGKILL');
     this.#processes = [];
+    running.delete(this);
   }
 }
 

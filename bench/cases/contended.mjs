@@ -7,13 +7,14 @@ export function poolsOf(bench, contenders, processes) {
 }
 
 /**
- * One lock that all want at once, in interleaved rounds. In `crowds` each waiter wants one turn, and the next crowd comes
+ * One lock that all want at once, in interleaved rounds. With `bursts` each caller acquires once, and the next burst starts
  * when the last one has been served; otherwise, for the length of a round, each asks again as soon as it had its turn.
  * Gives the figures of each contender.
  */
 export async function contended(bench, { contenders, pools, rounds, ...shape }) {
   const { warmUpDelay = 1 } = bench.plan;
-  const entrants = contenders.map((contender) => ({ ...contender, rounds: [] }));
+  const runs = ({ setting }) => setting !== 'default' || bench.plan.defaultRounds > 0;
+  const entrants = contenders.filter(runs).map((contender) => ({ ...contender, rounds: [] }));
   for (let round = 0; round < rounds; round++) {
     for (const entrant of round % 2 === 0 ? entrants : entrants.toReversed()) {
       if (entrant.setting === 'default' && round >= bench.plan.defaultRounds) continue;
@@ -30,28 +31,25 @@ let keys = 0;
 
 /** Any library gets there soonest with short delays. */
 async function warmUp(bench, pool, { waiters, increments, retryDelay }) {
-  const until = now() + bench.plan.contestWarmUpMs;
+  const params = { key: `bench:warm-up:${keys++}`, sectionMs: 0, increments, retryDelay };
   await pool.start();
-  await pool.call('contend', {
-    key: `bench:warm-up:${keys++}`,
-    waiters,
-    sectionMs: 0,
-    increments,
-    retryDelay,
-    until,
-    giveUpAt: until + 60_000,
-  });
+  await acquireOnce(pool, params); // connects, which must not count as warm-up time
+  const until = now() + bench.plan.contestWarmUpMs;
+  await pool.call('contend', { ...params, waiters, until, giveUpAt: until + 60_000 });
 }
 
-async function measure(bench, pool, { crowds, ...params }) {
-  if (bench.plan.usedKeys) await pool.call('contend', { ...params, waiters: 1, until: 0, giveUpAt: now() + 60_000 });
+const acquireOnce = (pool, params) =>
+  pool.call('contend', { ...params, waiters: 1, until: 0, giveUpAt: now() + 60_000 });
+
+async function measure(bench, pool, { bursts, ...params }) {
+  if (bench.plan.usedKeys) await acquireOnce(pool, params);
   const counted = await bench.startCount();
   const end = now() + bench.plan.roundMs;
   const gatherings = [];
   const results = [];
   let stuck = false;
   do {
-    const limits = { until: crowds ? 0 : end, giveUpAt: (crowds ? now() : end) + bench.plan.patienceMs };
+    const limits = { until: bursts ? 0 : end, giveUpAt: (bursts ? now() : end) + bench.plan.patienceMs };
     const answers = await pool.call('contend', { ...params, ...limits });
     const gathering = merged(answers, limits);
     results.push(...answers);
@@ -72,6 +70,7 @@ function summary(gatherings, commands) {
     rate: (total(({ inTime }) => inTime) / total(({ duration }) => duration)) * 1e3,
     waits: [...waits, ...failures.map(({ waited }) => waited).filter((ms) => ms > 0)],
     perSection: commands / all('sections').length,
+    cpu: total(({ cpu }) => cpu) / all('sections').length,
     overlaps: total(({ sections }) => overlaps(sections)),
     unserved: all('unserved').length,
     starved: total(({ starved }) => starved),
@@ -79,7 +78,7 @@ function summary(gatherings, commands) {
   };
 }
 
-/** What all processes have seen, together. In a crowd all have to be served, otherwise the time is given. */
+/** What all processes have seen, together. In a burst all have to be served, otherwise the time is given. */
 function merged(results, { until, giveUpAt }) {
   const sections = results.flatMap((result) => result.sections);
   const unserved = results.flatMap((result) => result.unserved);
@@ -92,6 +91,7 @@ function merged(results, { until, giveUpAt }) {
     duration: ended - Math.min(...results.map(({ started }) => started)),
     inTime: sections.filter(({ left }) => left <= ended).length,
     starved: until ? sum(results.map(({ starved }) => starved)) : 0,
+    cpu: sum(results.map(({ cpu }) => cpu)),
     failures: results.flatMap(({ failures }) => failures),
   };
 }
@@ -105,6 +105,7 @@ function figuresOf(rounds) {
     second: median(each(({ waits }) => percentile(waits, 0.75))), // of two: the median of those who had to wait
     longest: Math.max(...each(({ waits }) => percentile(waits, 1))),
     perSection: median(each(({ perSection }) => perSection)),
+    cpu: median(each(({ cpu }) => cpu)),
     unserved: sum(each(({ unserved }) => unserved)),
     starved: Math.max(...each(({ starved }) => starved)),
     overlaps: sum(each(({ overlaps }) => overlaps)),

@@ -32,7 +32,7 @@ export async function waiting(bench, { title, processes, waiters, goal }) {
     tables: [
       {
         title,
-        note: `With the default retry delays, and a ttl of ${ttl / 1e3} s.`,
+        note: `With the default retry delays, and a TTL of ${ttl / 1e3} s.`,
         head: ['library', 'commands per second and process'],
         body: figures.map(({ library, rate }) => [library, number(rate)]),
       },

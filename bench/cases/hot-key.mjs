@@ -5,37 +5,37 @@ import { contended, poolsOf } from './contended.mjs';
 export async function hotKey(bench, { title, processes, waiters, goal, waitGoal, sideRows = true }) {
   const contenders = [...bench.contenders, ...(bench.variants ?? [])];
   const pools = poolsOf(bench, contenders, processes);
-  const { rounds, sideRounds, allRivals } = bench.plan;
-  const fast = contenders.filter(({ setting }) => allRivals || setting !== 'default');
+  const { rounds, sideRounds } = bench.plan;
+  const fast = contenders.filter(({ setting }) => setting !== 'default');
   const contest = (shape) => contended(bench, { contenders: fast, pools, waiters, rounds: sideRounds, ...shape });
-  const free = await contest({ crowds: true, sectionMs: 0, contenders, rounds });
-  const busy = await contest({ crowds: true, sectionMs: 1 });
-  const endless = await contest({ crowds: false, sectionMs: 0 });
+  const free = await contest({ bursts: true, sectionMs: 0, contenders, rounds });
+  const busy = await contest({ bursts: true, sectionMs: 1 });
+  const sustained = await contest({ bursts: false, sectionMs: 0 });
   for (const pool of pools.values()) pool.stop();
   return {
     rows: [
       ...compare(title, free, { goal, waitGoal }),
-      ...(sideRows ? compare(`${title}, sections of 1 ms`, busy) : []),
+      ...(sideRows ? compare(`${title}, 1 ms critical section`, busy) : []),
     ],
     tables: [
-      figuresTable(`${title}: crowds`, free),
-      figuresTable(`${title}: crowds, sections of 1 ms`, busy),
-      figuresTable(`${title}: endless`, endless),
+      figuresTable(`${title}: burst`, free),
+      figuresTable(`${title}: burst, 1 ms critical section`, busy),
+      figuresTable(`${title}: sustained`, sustained),
     ],
-    problems: [free, busy, endless].flatMap(problemsOf),
+    problems: [free, busy, sustained].flatMap(problemsOf),
   };
 }
 
-/** Runs only the crowds with empty critical sections, for a store on which all workloads of `hotKey` would take too long. */
-export async function hotKeyCrowds(bench, { title, processes, waiters, goal }) {
+/** Runs only the bursts with empty critical sections, for a store on which all workloads of `hotKey` would take too long. */
+export async function hotKeyBursts(bench, { title, processes, waiters, goal }) {
   const { contenders, plan } = bench;
   const pools = poolsOf(bench, contenders, processes);
-  const shape = { waiters, sectionMs: 0, crowds: true, rounds: plan.rounds };
+  const shape = { waiters, sectionMs: 0, bursts: true, rounds: plan.rounds };
   const figures = await contended(bench, { contenders, pools, ...shape });
   for (const pool of pools.values()) pool.stop();
   return {
     rows: compare(title, figures, { goal }),
-    tables: [figuresTable(`${title}: crowds`, figures)],
+    tables: [figuresTable(`${title}: burst`, figures)],
     problems: problemsOf(figures),
   };
 }
@@ -44,19 +44,19 @@ export async function hotKeyCrowds(bench, { title, processes, waiters, goal }) {
 export async function nextInLine(bench, { title, sectionMs }) {
   const { contenders, plan } = bench;
   const pools = poolsOf(bench, contenders, 2);
-  const shape = { waiters: 1, sectionMs, crowds: true, rounds: plan.rounds };
+  const shape = { waiters: 1, sectionMs, bursts: true, rounds: plan.rounds };
   const figures = await contended(bench, { contenders, pools, ...shape });
   for (const pool of pools.values()) pool.stop();
   const [nestlock, ...rivals] = figures;
   const best = rivals.reduce((first, rival) => (rival.second < first.second ? rival : first));
   const usual = rivals.filter(({ setting }) => setting === 'default').map(({ second }) => second);
   const row = {
-    title: `${title} (${sectionMs} ms)`,
+    title: `${title}, ${sectionMs} ms critical section`,
     nestlock: `${number(nestlock.second)} ms`,
     against: `${nameOf(best)} ${number(best.second)} ms`,
     result: `${number(nestlock.second / best.second)} ×`,
   };
-  const note = `The second one waits, in ms, as a median. With default delays: ${number(Math.min(...usual))} to ${number(Math.max(...usual))}.`;
+  const note = `Median wait of the second caller with the default retry delays, in ms: ${number(Math.min(...usual))} to ${number(Math.max(...usual))}.`;
   return { rows: [row], tables: [{ ...figuresTable(title, figures), note }], problems: problemsOf(figures) };
 }
 
@@ -64,14 +64,14 @@ export async function nextInLine(bench, { title, sectionMs }) {
 export async function handOver(bench, { title, processes, goal }) {
   const contenders = bench.plan.allRivals ? bench.contenders : [{ library: 'nestlock' }];
   const pools = poolsOf(bench, contenders, processes);
-  const shape = { waiters: 1, sectionMs: 0, crowds: false, rounds: bench.plan.rounds };
+  const shape = { waiters: 1, sectionMs: 0, bursts: false, rounds: bench.plan.rounds };
   const figures = await contended(bench, { contenders, pools, ...shape });
   for (const pool of pools.values()) pool.stop();
   const [nestlock] = figures;
   const row = {
     title,
     nestlock: `${number(nestlock.rate)}/s`,
-    result: `${number(nestlock.perSection)} commands`,
+    result: `${number(nestlock.perSection)} commands per lock`,
     goal: `≤ ${number(goal)}`,
     met: nestlock.perSection <= goal,
   };
@@ -101,7 +101,7 @@ function compareOne(title, nestlock, rivals, { goal, waitGoal } = {}) {
       ...(goal && { goal: `≥ ${goal} ×`, met: rates >= goal }),
     },
     {
-      title: `${title}: 99 % of waits`,
+      title: `${title}: p99 wait`,
       nestlock: `${number(nestlock.p99)} ms`,
       against: `${nameOf(promptest)} ${number(promptest.p99)} ms`,
       result: `${number(waits)} ×`,
@@ -118,12 +118,12 @@ export function figuresTable(title, figures) {
     head: [
       'library',
       'retry delay',
-      'sections/s',
-      'wait p50',
-      'wait p99',
-      'longest',
-      'commands',
-      'unserved',
+      'locks/s',
+      'p50 wait, ms',
+      'p99 wait, ms',
+      'max wait, ms',
+      'commands per lock',
+      'timed out',
       'starved',
       'failed',
       'overlaps',

@@ -12,7 +12,7 @@ const contenders = ['nestlock transaction', 'pooled lock-row', 'pooled data-row'
 export async function hotRow(bench, { title, goal }) {
   const { rounds, roundMs } = bench.plan.hotRow;
   const pools = poolsOf(bench, contenders, 4);
-  const shape = { waiters: 25, crowds: true, increments: true, rounds };
+  const shape = { waiters: 25, bursts: true, increments: true, rounds };
   const figures = await contended(
     { ...bench, plan: { ...bench.plan, roundMs, patienceMs: 30_000 } },
     { contenders, pools, ...shape },

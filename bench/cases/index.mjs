@@ -1,9 +1,11 @@
 import { rivals } from '../contenders/redis/index.mjs';
+import { openGrowth } from '../systems/growth.mjs';
 import { openMongo } from '../systems/mongodb.mjs';
 import { openRedis } from '../systems/redis.mjs';
 import { openMysql, openPostgres } from '../systems/sql.mjs';
 import { openZooKeeper } from '../systems/zookeeper.mjs';
 import { renewal, waiting } from './counted.mjs';
+import { growthCases } from './growth.mjs';
 import { handOver, hotKey, nextInLine } from './hot-key.mjs';
 import { mongoCases } from './mongodb.mjs';
 import { route } from './route.mjs';
@@ -14,42 +16,41 @@ const bare = { library: 'bare', name: 'bare commands' };
 const curator = { library: 'curator', name: 'Curator' };
 const bares = ['bare', 'bare (Java)'];
 
-/**
- * The cases under the names for `--only`, by the system that they need. Each gives `{ rows, tables?, problems? }`. A system
- * with a `section` has its own part of results.md, which `--update` can replace.
- */
+/** The sections of results.md and their cases, under the names for `--only`. A case resolves to `{ rows, tables?, problems? }`. */
 export const systems = {
   redis: {
+    title: 'Redis and SQLite',
     open: openRedis,
     cases: {
       route: (bench) => route(bench, { title: 'Nest route, 32 connections', goal: 0.9 }),
       cycle: (bench) =>
         freeLock(bench, {
-          title: 'Free lock, one after the other',
+          title: 'Uncontended, sequential',
           rivals,
           goal: 0.85,
           unconfirmedGoal: 1.3,
           fileGoal: 1.2,
           cpuGoal: 1.25,
         }),
-      next: (bench) => nextInLine(bench, { title: 'A request that waits for one other', sectionMs: 25 }),
+      next: (bench) => nextInLine(bench, { title: 'Wait of the second of two callers', sectionMs: 25 }),
       keys: (bench) =>
-        uncontended(bench, { title: 'Free locks, 64 keys at once', keys: 64, goal: 1.5, against: bare, rivals }),
+        uncontended(bench, { title: 'Uncontended, 64 concurrent', keys: 64, goal: 1.5, against: bare, rivals }),
       process: (bench) => hotKey(bench, { title: 'Hot key, 1 process × 50', processes: 1, waiters: 50, goal: 50 }),
       processes: (bench) =>
         hotKey(bench, { title: 'Hot key, 4 processes × 25', processes: 4, waiters: 25, goal: 20, waitGoal: 0.2 }),
       handover: (bench) => handOver(bench, { title: 'Hot key, 8 processes × 1', processes: 8, goal: 2.1 }),
       waiting: (bench) =>
         waiting(bench, { title: 'Held lock, 1,000 waiters in 4 processes', processes: 4, waiters: 1_000, goal: 1 }),
-      renewal: (bench) => renewal(bench, { title: '10,000 held locks, for one ttl', locks: 10_000, goal: 300 }),
+      renewal: (bench) => renewal(bench, { title: '10,000 held locks, per TTL', locks: 10_000, goal: 300 }),
     },
   },
   zookeeper: {
+    title: 'ZooKeeper',
     open: openZooKeeper,
     cases: {
       'zookeeper-cycle': (bench) =>
         uncontended(bench, {
-          title: 'ZooKeeper: free lock, one after the other',
+          title: 'Uncontended, sequential',
           keys: 1,
           goal: 1.1,
           against: curator,
@@ -57,18 +58,19 @@ export const systems = {
         }),
       'zookeeper-keys': (bench) =>
         uncontended(bench, {
-          title: 'ZooKeeper: free locks, 64 keys at once',
+          title: 'Uncontended, 64 concurrent',
           keys: 64,
           against: curator,
           rivals: bares,
         }),
       'zookeeper-process': (bench) =>
-        hotKey(bench, { title: 'ZooKeeper: hot key, 1 process × 50', processes: 1, waiters: 50, goal: 5 }),
+        hotKey(bench, { title: 'Hot key, 1 process × 50', processes: 1, waiters: 50, goal: 5 }),
       'zookeeper-processes': (bench) =>
-        hotKey(bench, { title: 'ZooKeeper: hot key, 4 processes × 25', processes: 4, waiters: 25 }),
+        hotKey(bench, { title: 'Hot key, 4 processes × 25', processes: 4, waiters: 25 }),
     },
   },
-  postgres: { open: openPostgres, cases: sqlCases('postgres', 'PostgreSQL') },
-  mysql: { open: openMysql, cases: sqlCases('mysql', 'MariaDB') },
-  mongodb: { open: openMongo, cases: mongoCases, section: 'MongoDB' },
+  postgres: { title: 'PostgreSQL', open: openPostgres, cases: sqlCases('postgres') },
+  mysql: { title: 'MariaDB', open: openMysql, cases: sqlCases('mysql') },
+  growth: { title: 'Growth', open: openGrowth, cases: growthCases },
+  mongodb: { title: 'MongoDB', open: openMongo, cases: mongoCases },
 };

@@ -1,5 +1,5 @@
-import { hotKeyCrowds } from './hot-key.mjs';
-import { newKeyLock } from './uncontended.mjs';
+import { hotKeyBursts } from './hot-key.mjs';
+import { countedCycle } from './uncontended.mjs';
 
 export const mongoCases = {
   'mongodb-cycle': ({ replicaSet }) => freeLock(replicaSet, 'Replica set'),
@@ -13,7 +13,7 @@ export const mongoCases = {
 };
 
 const freeLock = (bench, name) =>
-  newKeyLock(bench, { title: `${name}: free lock, new keys`, rivals: bench.rivals, goal: 0.9, requestGoal: 2.1 });
+  countedCycle(bench, { title: `${name}: uncontended, sequential`, rivals: bench.rivals, goal: 0.9, requestGoal: 2.1 });
 
 /** Runs each rival with each of the retry `delays` (ms), because the best delay depends on the load and on the machine. */
 function hotKey(bench, name, { waiters, goal, delays }) {
@@ -21,5 +21,5 @@ function hotKey(bench, name, { waiters, goal, delays }) {
     Object.entries(delays).map(([setting, retryDelay]) => ({ library, setting, retryDelay }));
   const contenders = [{ library: 'nestlock' }, ...bench.rivals.flatMap(withEachDelay)];
   const title = `${name}: hot key, 4 processes × ${waiters}`;
-  return hotKeyCrowds({ ...bench, contenders }, { title, processes: 4, waiters, goal });
+  return hotKeyBursts({ ...bench, contenders }, { title, processes: 4, waiters, goal });
 }

@@ -1,47 +1,39 @@
 import { strategies } from '../contenders/sql.mjs';
 import { hotKey } from './hot-key.mjs';
 import { hotRow } from './hot-row.mjs';
+import { roundTrips } from './round-trips.mjs';
 import { uncontended } from './uncontended.mjs';
 
-/** Those of one database. @param name - of the database, for titles */
-export function sqlCases(system, name) {
-  const hot = (processes, waiters) => (bench) =>
-    hotKey(bench, {
-      title: `${name}: hot key, ${processes} ${processes === 1 ? 'process' : 'processes'} × ${waiters}`,
-      processes,
-      waiters,
-      sideRows: false,
-    });
-  return {
-    [`${system}-cycle`]: (bench) =>
-      eachStrategy(bench, (strategy) => ({
-        title: `${name}: free lock, one after the other, ${strategy}`,
-        keys: 1,
-        ...(strategy === 'optimistic' ? { isSide: true } : { goal: 0.85 }),
-        against: { library: `bare ${strategy}`, name: 'bare statements' },
-      })),
-    [`${system}-keys`]: (bench) =>
-      eachStrategy(bench, (strategy) => ({
-        title: `${name}: free locks, 64 keys at once, ${strategy}`,
-        keys: 64,
-        isSide: true,
-        against: { library: `pooled ${strategy}`, name: 'pooled statements' },
-      })),
-    [`${system}-process`]: hot(1, 50),
-    [`${system}-processes`]: hot(4, 25),
-    [`${system}-row`]: (bench) => hotRow(bench, { title: 'Hot key, 4 processes × 25, read and write', goal: 0.8 }),
-    [`${system}-row-latency`]: async (bench) =>
-      hotRow(await bench.withLatency(), {
-        title: 'Hot key, 4 processes × 25, read and write, 1 ms round trip',
-        goal: 0.9,
-      }),
+const HOT_ROW = 'Hot key, 4 processes × 25, transaction with read and write';
+const LATENCY = '1 ms round trip';
+
+/** Returns the cases of one database, with `system` as the prefix of their names. */
+export function sqlCases(system) {
+  const cases = {
+    cycle: (bench) =>
+      eachStrategy(bench, { title: 'Uncontended, sequential', goals: { transaction: 0.85, lease: 0.85 } }),
+    'cycle-latency': async (bench) =>
+      eachStrategy(await bench.withLatency(), { title: `Uncontended, sequential, ${LATENCY}` }),
+    'round-trips': roundTrips,
+    keys: (bench) => eachStrategy(bench, { title: 'Uncontended, 64 concurrent', keys: 64, rival: 'pooled' }),
+    process: (bench) => hotKey(bench, { title: 'Hot key, 1 process × 50', processes: 1, waiters: 50, sideRows: false }),
+    processes: (bench) =>
+      hotKey(bench, { title: 'Hot key, 4 processes × 25', processes: 4, waiters: 25, sideRows: false }),
+    row: (bench) => hotRow(bench, { title: HOT_ROW, goal: 0.8 }),
+    'row-latency': async (bench) => hotRow(await bench.withLatency(), { title: `${HOT_ROW}, ${LATENCY}`, goal: 0.9 }),
   };
+  return Object.fromEntries(Object.entries(cases).map(([name, run]) => [`${system}-${name}`, run]));
 }
 
-/** Each strategy against the same by hand. */
-async function eachStrategy(bench, rowOf) {
+/** Compares each strategy with its handwritten equivalent. */
+async function eachStrategy(bench, { title, keys = 1, rival = 'bare', goals = {} }) {
   const results = [];
-  for (const strategy of strategies)
-    results.push(await uncontended(bench, { own: `nestlock ${strategy}`, ...rowOf(strategy) }));
+  for (const strategy of strategies) {
+    const against = { library: `${rival} ${strategy}`, name: `${rival} statements` };
+    const own = `nestlock ${strategy}`;
+    results.push(
+      await uncontended(bench, { title: `${title}, ${strategy}`, keys, own, against, goal: goals[strategy] }),
+    );
+  }
   return { rows: results.flatMap(({ rows }) => rows), tables: results.flatMap(({ tables }) => tables) };
 }

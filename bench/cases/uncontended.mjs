@@ -1,15 +1,23 @@
 import { now } from '../clock.mjs';
 import { number } from '../report.mjs';
-import { median, percentile, sum } from '../statistics.mjs';
+import { alternate, interquartileRange, ratioOf } from '../rounds.mjs';
+import { median, sum } from '../statistics.mjs';
 
 /**
- * Free locks, taken and given back: as many loops as there are keys.
+ * Acquires and releases new keys, in `keys` concurrent loops.
  *
- * @param row - `own` is nestlock, `against` is what it has to match, `rivals` are libraries to look at as well; with `isSide`
- *   nestlock is one of those
+ * @param row - `own` is the nestlock contender, `against` is its baseline, and `rivals` appear only in the table
  */
-export async function uncontended(bench, { title, keys, goal, own = 'nestlock', against, rivals = [], isSide }) {
-  const figures = await allInTurn(bench, { base: against.library, own: [own], rivals, keys, isSide });
+export async function uncontended(bench, { title, keys, goal, own = 'nestlock', against, rivals = [] }) {
+  const { pairs, sidePairs } = bench.plan;
+  const figures = await allInTurn(bench, {
+    base: against.library,
+    own: [own],
+    rivals,
+    keys,
+    rivalPairs: sidePairs,
+    ownPairs: goal ? pairs : sidePairs,
+  });
   const { [against.library]: base, [own]: nestlock } = figures;
   return {
     rows: [rateRow(title, nestlock, nestlock.ratio, `${against.name} ${number(base.rate)}/s`, goal)],
@@ -17,22 +25,23 @@ export async function uncontended(bench, { title, keys, goal, own = 'nestlock', 
   };
 }
 
-/** One free lock after the other, also with the release not awaited, against the fastest rival and the bare commands. */
+/** Compares sequential uncontended locks, in three configurations, with the fastest rival and the bare commands. */
 export async function freeLock(bench, { title, rivals, goal, unconfirmedGoal, fileGoal, cpuGoal }) {
   const own = ['nestlock', 'nestlock-unconfirmed', 'nestlock-sqlite'];
-  const figures = await allInTurn(bench, { base: 'bare', own, rivals, keys: 1 });
+  const { pairs } = bench.plan;
+  const figures = await allInTurn(bench, { base: 'bare', own, rivals, keys: 1, rivalPairs: pairs, ownPairs: pairs });
   const { bare, nestlock, 'nestlock-unconfirmed': unconfirmed, 'nestlock-sqlite': file } = figures;
   const fastest = rivals.reduce((best, rival) => (figures[rival].ratio > figures[best].ratio ? rival : best));
   const rival = `${fastest} ${number(figures[fastest].rate)}/s`;
-  const ratioOf = ({ ratio }) => ratio / figures[fastest].ratio;
+  const toFastest = ({ ratio }) => ratio / figures[fastest].ratio;
   const cpu = nestlock.cpu / bare.cpu;
   return {
     rows: [
-      rateRow(title, nestlock, ratioOf(nestlock), rival, goal),
-      rateRow(`${title}, release not awaited`, unconfirmed, ratioOf(unconfirmed), rival, unconfirmedGoal),
-      rateRow(`${title}, in a file`, file, ratioOf(file), rival, fileGoal),
+      rateRow(title, nestlock, toFastest(nestlock), rival, goal),
+      rateRow(`${title}, confirmRelease: false`, unconfirmed, toFastest(unconfirmed), rival, unconfirmedGoal),
+      rateRow(`${title}, SQLite`, file, toFastest(file), rival, fileGoal),
       {
-        title: `${title}: CPU of the client`,
+        title: `${title}: client CPU time per lock`,
         nestlock: `${number(nestlock.cpu)} µs`,
         against: `bare commands ${number(bare.cpu)} µs`,
         result: `${number(cpu)} ×`,
@@ -45,13 +54,13 @@ export async function freeLock(bench, { title, rivals, goal, unconfirmedGoal, fi
 }
 
 /**
- * Locks a new key in each cycle, and counts the requests. The goal refers to the first of the `rivals`; the others get a row
+ * Runs sequential uncontended locks, and counts the requests. The goal refers to the first of the `rivals`; the others get a row
  * without a goal. All contenders alternate in the same rounds.
  */
-export async function newKeyLock(bench, { title, rivals, goal, requestGoal }) {
+export async function countedCycle(bench, { title, rivals, goal, requestGoal }) {
   const [base] = rivals;
   const libraries = [...rivals, 'nestlock'];
-  const figures = await inTurn(bench, { libraries, base, ...bench.plan.pairs, keys: 1, newKeys: true });
+  const figures = await inTurn(bench, { libraries, base, ...bench.plan.pairs, keys: 1 });
   const { nestlock } = figures;
   const rowOf = (rival) => {
     const { rate, ratio } = figures[rival];
@@ -69,7 +78,7 @@ export async function newKeyLock(bench, { title, rivals, goal, requestGoal }) {
   const withRequests = (cells) => [...cells, number(figures[cells[0]].requests)];
   return {
     rows: [...rivals.map(rowOf), requestRow],
-    tables: [{ title, head: [...head, 'requests per cycle'], body: body.map(withRequests) }],
+    tables: [{ title, head: [...head, 'requests per lock'], body: body.map(withRequests) }],
   };
 }
 
@@ -83,63 +92,49 @@ const rateRow = (title, { rate }, ratio, against, goal) => ({
 
 const figuresTable = (title, figures, base) => ({
   title,
-  head: ['library', 'cycles per second', `ratio to ${base}`, 'middle half of the ratios', 'CPU of the client, µs'],
-  body: Object.entries(figures).map(([library, { rate, ratio, quarters, cpu }]) => [
+  head: ['library', 'locks/s', `ratio to ${base}`, 'interquartile range', 'client CPU time per lock, µs'],
+  body: Object.entries(figures).map(([library, { rate, ratio, range, cpu }]) => [
     library,
     number(rate),
     number(ratio),
-    quarters.map(number).join(' to '),
+    range,
     number(cpu),
   ]),
 });
 
-/** First the rivals and then nestlock, each in turn with the base: among many, a process gets cold between its rounds. */
-async function allInTurn(bench, { base, own, rivals, keys, isSide }) {
-  const { pairs, rivalRounds } = bench.plan;
-  const others = rivals.length > 0 ? [base, ...rivals] : [];
+/** Pairs the rivals with the baseline first, and then nestlock: among many contenders, a process cools down between its rounds. */
+async function allInTurn(bench, { base, own, rivals, keys, rivalPairs, ownPairs }) {
   return {
-    ...(await inTurn(bench, { libraries: others, ...rivalRounds, base, keys })),
-    ...(await inTurn(bench, { libraries: [base, ...own], ...(isSide ? rivalRounds : pairs), base, keys })),
+    ...(rivals.length > 0 && (await inTurn(bench, { libraries: [base, ...rivals], ...rivalPairs, base, keys }))),
+    ...(await inTurn(bench, { libraries: [base, ...own], ...ownPairs, base, keys })),
   };
 }
 
-/**
- * Short rounds in turn, each second time in the opposite order, so that what else the machine does hits all alike. Each
- * library has a process of its own, and new ones from time to time: what one costs its process (promise hooks, garbage)
- * the others do not pay, and a process that came out slow does not decide.
- */
-async function inTurn(bench, { libraries, base, rounds, restarts, keys, newKeys }) {
-  const seen = Object.fromEntries(libraries.map((library) => [library, []]));
-  const all = Array.from({ length: Math.max(keys, bench.plan.warmUpKeys) }, (_, i) => `bench:free:${i}`);
-  const measure = async (pool, ms, count = keys) => {
-    const [result] = await pool.call('cycle', { keys: all.slice(0, count), until: now() + ms, newKeys });
+async function inTurn(bench, { libraries, base, rounds, restarts, keys }) {
+  const { warmUpKeys, warmUpMs, roundMs } = bench.plan;
+  const cycle = async (pool, ms, loops) => {
+    const prefixes = Array.from({ length: loops }, (_, i) => `bench:free:${i}`);
+    const [result] = await pool.call('cycle', { keys: prefixes, until: now() + ms });
     return result;
   };
-
-  for (let start = 0; start <= restarts; start++) {
-    const pools = libraries.map((library) => bench.workers(library));
-    await Promise.all(pools.map((pool) => pool.start()));
-    for (const pool of pools) await measure(pool, bench.plan.warmUpMs, all.length); // together they would not get warm
-    for (let round = 0; round < rounds; round++) {
-      const results = {};
-      for (const pool of round % 2 === 0 ? pools : pools.toReversed())
-        results[pool.library] = await measure(pool, bench.plan.roundMs);
-      for (const [library, result] of Object.entries(results))
-        seen[library].push({ ...result, ratio: result.rate / results[base].rate });
-    }
-    for (const pool of pools) pool.stop();
-  }
-  return Object.fromEntries(Object.entries(seen).map(([library, results]) => [library, summary(results)]));
+  const results = await alternate(libraries, {
+    rounds,
+    restarts,
+    workersOf: bench.workers,
+    warmUp: (pool) => cycle(pool, warmUpMs, Math.max(keys, warmUpKeys)),
+    measure: (pool) => cycle(pool, roundMs, keys),
+  });
+  return Object.fromEntries(libraries.map((library) => [library, summary(results[library], results[base])]));
 }
 
-function summary(results) {
-  const each = (name) => results.map((result) => result[name]);
-  const requests = results.flatMap(({ commands = {} }) => Object.values(commands));
+function summary(rounds, base) {
+  const each = (name) => rounds.map((round) => round[name]);
+  const requests = rounds.flatMap(({ commands = {} }) => Object.values(commands));
   return {
     rate: median(each('rate')),
     cpu: median(each('cpu')),
-    ratio: median(each('ratio')),
-    quarters: [percentile(each('ratio'), 0.25), percentile(each('ratio'), 0.75)],
+    ratio: ratioOf(rounds, base),
+    range: interquartileRange(rounds, base),
     requests: sum(requests) / sum(each('cycles')),
   };
 }

@@ -1,10 +1,9 @@
 import { fork } from 'node:child_process';
-import { rmSync } from 'node:fs';
 import { Redis } from 'ioredis';
 import { allContenders } from '../contenders/redis/index.mjs';
-import { fileFor } from '../contenders/redis/nestlock-sqlite.mjs';
 import { versionsOf } from '../facts.mjs';
 import { startRedis } from '../servers/redis.mjs';
+import { temporaryFile } from '../servers/sqlite.mjs';
 import { sum } from '../statistics.mjs';
 import { nodeWorker, Workers } from '../workers.mjs';
 
@@ -16,6 +15,7 @@ const LIBRARIES = [
   'autocannon',
   'murlock',
   '@verrou/core',
+  'better-sqlite3',
   'ioredis',
   'redis-semaphore',
   'redlock',
@@ -26,12 +26,16 @@ const LIBRARIES = [
 export async function openRedis({ url: given, plan }) {
   const { url, stop } = given ? { url: given } : await startRedis();
   const redis = new Redis(url);
+  const file = temporaryFile();
+  const startOne = (library, ttl) =>
+    library === 'nestlock-sqlite'
+      ? nodeWorker('sqlite', 'nestlock', file, ttl)
+      : nodeWorker('redis', library, url, ttl);
   return {
     plan,
     contenders: await allContenders(),
-    variants: [{ library: 'nestlock-sqlite', variant: 'in a file' }],
-    workers: (library, count = 1, ttl = TTL) =>
-      new Workers(library, count, () => nodeWorker('redis', library, url, String(ttl))),
+    variants: [{ library: 'nestlock-sqlite', variant: 'SQLite' }],
+    workers: (library, count = 1, ttl = TTL) => new Workers(library, count, () => startOne(library, String(ttl))),
     app: (library) => new Workers(library, 1, () => fork(APP, [library, url])),
 
     /** From now on; gives what tells the number of commands by the results of all processes. */
@@ -51,7 +55,6 @@ export async function openRedis({ url: given, plan }) {
     },
 
     close() {
-      for (const part of ['', '-wal', '-shm']) rmSync(fileFor(redis.options.port) + part, { force: true });
       redis.disconnect();
       stop?.();
     },

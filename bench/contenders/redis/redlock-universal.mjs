@@ -4,14 +4,12 @@ export const retryDelays = { default: 100, fast: 1 };
 
 export function create(redis, { ttl, retryDelay }) {
   const adapter = new IoredisAdapter(redis);
-  const locks = new Map();
-  // One lock object per key, as its documentation shows: a new one asks first whether the connection is alive.
+  let last;
+  // Reuses the lock object of a hot key, because a new object first checks the connection.
   const lockOf = (key) => {
-    if (!locks.has(key)) {
-      const lock = createLock({ adapter, key, ttl, retryDelay, retryAttempts: Number.MAX_SAFE_INTEGER });
-      locks.set(key, lock);
-    }
-    return locks.get(key);
+    if (last?.key !== key)
+      last = { key, lock: createLock({ adapter, key, ttl, retryDelay, retryAttempts: Number.MAX_SAFE_INTEGER }) };
+    return last.lock;
   };
   return { run: (key, section) => lockOf(key).using(section) };
 }

@@ -7,6 +7,7 @@ import java.util.Locale;
 import java.util.Map;
 import java.util.Scanner;
 import java.util.StringJoiner;
+import java.util.UUID;
 import java.util.concurrent.Callable;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.ConcurrentLinkedQueue;
@@ -71,16 +72,16 @@ public final class CuratorBench {
         client.blockUntilConnected();
     }
 
-    /** Takes and gives back free locks, one thread for each key. */
+    /** Acquires and releases new keys, with one thread for each key prefix. */
     private String cycle(Map<String, String> params) throws Exception {
         double until = Double.parseDouble(params.get("until"));
         double started = now();
         List<Callable<Integer>> loops = new ArrayList<>();
         for (String key : params.get("keys").split(",")) {
-            Lock lock = lockOn(key);
             loops.add(() -> {
                 int cycles = 0;
                 for (; now() < until; cycles++) {
+                    Lock lock = lockOn(key + ":" + UUID.randomUUID());
                     lock.acquire();
                     lock.release();
                 }

@@ -1,0 +1,4 @@
+/** SQLite runs in the process, so there are no commands to count. */
+export const commands = {};
+
+export const connect = (file) => file;
