@@ -3,6 +3,7 @@ import { startPostgres, type PostgresServer } from '../servers/postgres';
 import { load } from './load';
 import { describeLeases } from './leases';
 import { join } from './service';
+import { describeTransactions } from './transactions';
 
 const PATIENT = { commandTimeout: '20s' };
 
@@ -16,6 +17,10 @@ describe('PostgreSQL', () => {
     const { postgresBackend } = await load(version, 'nestlock/postgres');
     return join(version, postgresBackend({ ...PATIENT, url: server.url }));
   });
+  describeTransactions(async (version) => {
+    const { postgresBackend } = await load(version, 'nestlock/postgres');
+    return join(version, postgresBackend({ ...PATIENT, url: server.url, strategy: 'transaction' }));
+  });
 });
 
 describe('MariaDB', () => {
@@ -27,5 +32,9 @@ describe('MariaDB', () => {
   describeLeases(async (version) => {
     const { mysqlBackend } = await load(version, 'nestlock/mysql');
     return join(version, mysqlBackend({ ...PATIENT, url: server.url }));
+  });
+  describeTransactions(async (version) => {
+    const { mysqlBackend } = await load(version, 'nestlock/mysql');
+    return join(version, mysqlBackend({ ...PATIENT, url: server.url, strategy: 'transaction' }));
   });
 });

@@ -82,6 +82,24 @@ describe.each(DATABASES)('$name', (database) => {
       for (let i = 0; i < 25; i++) await Promise.all(all.map((locks) => locks.run(`race:${i}`, section)));
     });
 
+    if (!isPostgres && !isMysql) {
+      it('a claim whose insert meets the holder of a new row learns that the lock is held', async () => {
+        const [holder, late] = await services(2);
+        const operator = await on().pool(1).connect();
+        const pause = "IF NEW.`key` LIKE '%:late' AND NEW.fence > 0 THEN DO GET_LOCK('pause', 60); END IF";
+        await operator.query(`CREATE TRIGGER pause BEFORE INSERT ON nestlock FOR EACH ROW ${pause}`);
+        await operator.query("DO GET_LOCK('pause', 60)");
+        const attempt = late!.tryAcquire('late');
+        const paused = "SELECT 1 FROM information_schema.PROCESSLIST WHERE STATE = 'User lock'";
+        await until('the paused insert', async () => (await on().query(paused)).length > 0);
+        await operator.query("INSERT INTO nestlock (`key`, used_at) VALUES ('transaction:nestlock:late', 0)");
+        const held = await holder!.acquire('late');
+        await operator.query("DO RELEASE_LOCK('pause')");
+        operator.release();
+        await expect(attempt.finally(() => held.release())).resolves.toBeNull();
+      });
+    }
+
     it('the request that waits also draws the token', async () => {
       const { url, requests } = await recorded();
       const [holder, waiter] = [await on().service({ strategy }), await on().service({ url, strategy }, { ttl: '1h' })];
