@@ -1,6 +1,6 @@
 import { createHash, randomInt } from 'node:crypto';
 import { types } from 'node:util';
-import { nextTick, systemClock } from '../../core/runtime/clock';
+import { nextTick, setImmediate, systemClock } from '../../core/runtime/clock';
 import { type Timeout, Timeouts } from '../kit/timeouts';
 import { explainHost, located, messageOf } from '../kit/unavailable';
 import { isCluster, type OwnRedisClient, statusOf } from './client';
@@ -19,6 +19,9 @@ const MAX_BATCH = 128;
 /** Into how many commands many operations are split, so that the server runs one while the next is prepared. */
 const BATCHES = 4;
 const MIN_BATCH = 32;
+
+/** This many operations are sent before the turn of the event loop ends, so that the server works while more requests are read. */
+const ENOUGH = 8;
 
 /** A Cluster client may send a command again without reporting it, but not earlier than this, in ms. */
 const RESEND_DELAY = 100;
@@ -201,8 +204,10 @@ export class Batcher {
     const isConnected = status === 'ready' || status === 'wait';
     operation.isWaiting = !isConnected;
     if (operation.isWaiting) return;
-    if (this.#queue.length === 0) nextTick(this.#flush);
-    this.#queue.push(operation);
+    // Each HTTP request has its own tick. Under load, one command collects the operations of several requests.
+    const queued = this.#queue.push(operation);
+    if (queued === ENOUGH || this.#timeouts.pending.size === 1) nextTick(this.#flush);
+    else if (queued === 1) setImmediate(this.#flush);
   }
 
   /** Stops the callbacks and retries of an operation. Its last request may still reach the server. */
