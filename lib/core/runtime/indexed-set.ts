@@ -19,7 +19,7 @@ export class IndexedSet<T extends Indexed> {
   }
 
   has(item: T): boolean {
-    return this.#items[item.setIndex] === item;
+    return item.setIndex >= 0 && this.#items[item.setIndex] === item; // a negative index is a slow property lookup
   }
 
   add(item: T): void {

@@ -9,8 +9,8 @@ interface Slot {
   readonly key: string;
   readonly mode: LockMode;
   /** Absent until the first critical section has ended. */
-  hold?: Hold;
-  outcome?: Outcome;
+  hold: Hold | undefined;
+  outcome: Outcome | undefined;
   /** Whether a call is acquiring the lock, or running under it. */
   isInUse: boolean;
 }
@@ -30,7 +30,8 @@ export interface Loan {
  * interceptors and pipes make for the same keys, including retries of the handler, borrow the leases one at a time.
  */
 export class RetainedLocks {
-  readonly #slots = new Set<Slot>();
+  /** Usually one. */
+  #slots: readonly Slot[] = [];
   readonly #onReturn: (() => void)[] = [];
   hasEnded = false;
   /** Whether the handler has requested a lease that is meant to be retained. */
@@ -59,14 +60,18 @@ export class RetainedLocks {
     for (const slot of this.#slotsOf(owner, keys)) {
       if (slot.isInUse || lent.some(({ key }) => key === slot.key)) continue;
       if (slot.hold!.hasEnded)
-        this.#slots.delete(slot); // the application has called release()
+        this.#remove([slot]); // the application has called release()
       else if ((slot.mode === 'exclusive' || mode === 'shared') && (retains || minHold === 0)) lent.push(slot);
       else releases.push(this.giveUp(owner, [slot.key])!);
     }
     const holds = lent.map(({ hold }) => hold!);
-    for (const key of retains && !this.hasEnded ? keys : [])
-      if (!holds.some((hold) => hold.key === key)) lent.push({ owner, key, mode, isInUse: true });
-    for (const slot of lent) this.#slots.add(Object.assign(slot, { isInUse: true }));
+    for (const slot of lent) slot.isInUse = true;
+    for (const key of retains && !this.hasEnded ? keys : []) {
+      if (holds.some((hold) => hold.key === key)) continue;
+      const slot = { owner, key, mode, hold: undefined, outcome: undefined, isInUse: true };
+      this.#slots = [...this.#slots, slot];
+      lent.push(slot);
+    }
     return { holds, releases, end: (all, outcome) => this.#takeBack(lent, all, outcome) };
   }
 
@@ -83,17 +88,20 @@ export class RetainedLocks {
    *
    * @throws LockLostError with this result
    */
-  async release(result?: unknown): Promise<void> {
+  release(result?: unknown): Promise<void> {
     this.hasEnded = true;
-    const lost = (await this.#release([...this.#slots])).find((hold) => hold.isLost);
-    if (lost) throw lost.lostError(result);
+    const idle = this.#slots.filter(({ isInUse }) => !isInUse).reverse();
+    return this.#release(this.#slots).then(() => {
+      const lost = idle.find(({ hold }) => hold!.isLost);
+      if (lost) throw lost.hold!.lostError(result);
+    });
   }
 
-  async #release(slots: readonly Slot[]): Promise<readonly Hold[]> {
-    for (const slot of slots) this.#slots.delete(slot);
+  #release(slots: readonly Slot[]): Promise<unknown> {
+    this.#remove(slots);
     const idle = slots.filter(({ isInUse }) => !isInUse).reverse();
-    await Promise.all(idle.map(({ hold, outcome }) => hold!.end(outcome!)));
-    return idle.map(({ hold }) => hold!);
+    const ends = idle.map(({ hold, outcome }) => hold!.end(outcome!));
+    return ends.length === 1 ? ends[0]! : Promise.all(ends);
   }
 
   /** A lost lock is not retained: the call reports the loss, and a retry acquires the lock again. */
@@ -101,16 +109,22 @@ export class RetainedLocks {
     const retained: Hold[] = [];
     for (const slot of lent) {
       const hold = holds.find(({ key }) => key === slot.key);
-      if (hold?.held && this.#slots.has(slot)) {
-        Object.assign(slot, { hold, outcome, isInUse: false });
+      if (hold?.held && this.#slots.includes(slot)) {
+        slot.hold = hold;
+        slot.outcome = outcome;
+        slot.isInUse = false;
         retained.push(hold);
-      } else this.#slots.delete(slot);
+      } else this.#remove([slot]);
     }
     for (const wake of this.#onReturn.splice(0)) wake();
     return holds.filter((hold) => !retained.includes(hold));
   }
 
   #slotsOf(owner: object, keys: readonly string[]): readonly Slot[] {
-    return [...this.#slots].filter((slot) => slot.owner === owner && keys.includes(slot.key));
+    return this.#slots.filter((slot) => slot.owner === owner && keys.includes(slot.key));
+  }
+
+  #remove(slots: readonly Slot[]): void {
+    this.#slots = this.#slots.filter((slot) => !slots.includes(slot));
   }
 }

@@ -15,7 +15,7 @@ export class Caller implements Linked<Caller> {
   #resolve!: (lease: Lease) => void;
   #reject!: (error: unknown) => void;
   #stopTimer: (() => void) | undefined;
-  #onAbort: (() => void) | undefined;
+  #stopListening: (() => void) | undefined;
 
   constructor(
     /** As the caller gave it, without the prefix. */
@@ -26,13 +26,18 @@ export class Caller implements Linked<Caller> {
     readonly isInside: boolean,
   ) {}
 
-  wait(onAbort: (reason: unknown) => void): Promise<Lease> {
-    const { signal } = this.options;
-    if (signal) signal.addEventListener('abort', (this.#onAbort = () => onAbort(signal.reason)), { once: true });
+  wait(): Promise<Lease> {
     return new Promise((resolve, reject) => {
       this.#resolve = resolve;
       this.#reject = reject;
     });
+  }
+
+  listen(signal: AbortSignal, onAbort: (reason: unknown) => void): void {
+    const listener = (): void => onAbort(signal.reason);
+    if (signal.aborted) return listener();
+    signal.addEventListener('abort', listener, { once: true });
+    this.#stopListening = () => signal.removeEventListener('abort', listener);
   }
 
   startTimeout(clock: Clock, onTimeout: () => void): void {
@@ -56,6 +61,6 @@ export class Caller implements Linked<Caller> {
 
   #settle(): void {
     this.#stopTimer?.();
-    if (this.#onAbort) this.options.signal!.removeEventListener('abort', this.#onAbort);
+    this.#stopListening?.();
   }
 }
