@@ -8,7 +8,7 @@ import { Entry, nameOf } from './entry';
 import { touch, tryTo, watchFile } from './wake-file';
 
 /** How often a transaction begins again at once while another process writes, which takes some microseconds. */
-const TRIES = 20;
+const TRIES = 6;
 /** The pause after that, and after another error, in ms. */
 const PAUSE = { busy: 1, fault: 50 };
 /** After this many ms without a turn of the event loop, the next transaction waits for one, so that timers and sockets are served. */
