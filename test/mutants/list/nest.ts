@@ -193,4 +193,12 @@ export const nest: readonly Mutant[] = [
     to: '!globals.some((each) => each instanceof LockInterceptor)',
     suspects: ['nest/private-api.test.ts'],
   },
+  {
+    name: 'gone-before-grant',
+    breaks: 'A handler does not run if its client has disconnected before the reply of the store.',
+    file: 'core/lock-engine.ts',
+    from: 'if (requester?.isGone) {',
+    to: 'if (false as boolean && requester) {',
+    suspects: ['nest/first-round-trip.test.ts'],
+  },
 ];

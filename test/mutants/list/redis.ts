@@ -185,4 +185,12 @@ export const redis: readonly Mutant[] = [
     to: 'this.#test?.onEcho?.();',
     suspects: ['unit/notifications.test.ts'],
   },
+  {
+    name: 'redis-command-per-request',
+    breaks: 'Concurrent requests share their Redis commands.',
+    file: 'backends/redis/batcher.ts',
+    from: 'setImmediate(this.#flush)',
+    to: 'nextTick(this.#flush)',
+    suspects: ['redis/batching.test.ts'],
+  },
 ];
