@@ -4,7 +4,18 @@ import { Outage, retry } from '../requests';
 import { type RowClaim, rowClaimOf } from '../row-names';
 import { firstToken, LeaseGrant } from './grant';
 import type { Releases } from './releases';
-import { acquiredBy, awaitedBy, isNext, type LeaseRow, MARK_RETRY, timeLeft } from './row';
+import {
+  acquiredBy,
+  awaitedBy,
+  firstMarked,
+  isNext,
+  type LeaseRow,
+  MARK_RETRY,
+  micros,
+  timeLeft,
+  TURN,
+  withoutEntry,
+} from './row';
 import type { RowQueue, RowWaiter } from './row-queue';
 import type { LeaseRows } from './rows';
 import type { LeaseContext } from './statements';
@@ -16,6 +27,9 @@ interface AttemptContext {
   hasWaiters(row: string): boolean;
   queueOf(row: string): RowQueue;
 }
+
+/** Why a claim asks: see `RowWaiter.ask`. */
+type Reason = 'new' | 'called' | 'due';
 
 /** A claim until it is granted, refused or cancelled. */
 export class LeaseAttempt implements RowWaiter {
@@ -30,6 +44,8 @@ export class LeaseAttempt implements RowWaiter {
   #isMarked = false;
   /** Whether this shared claim waits for an exclusive holder only. */
   #isNext = false;
+  /** The row when this claim first left it to an earlier claim. */
+  #yielded: LeaseRow | undefined;
   /** Whether a failed request may have acquired the lock. */
   #mayBeGranted = false;
 
@@ -48,10 +64,17 @@ export class LeaseAttempt implements RowWaiter {
     return this.#pending.result;
   }
 
+  /** Is defined while the claim waits in the order of the marks. Polling claims do not: a free lock would wait for the next poll. */
+  get markId(): string | undefined {
+    const { statements, wakeups } = this.strategy.context;
+    const { wait, mode, holder } = this.claim;
+    return wait && mode === 'exclusive' && statements.enqueue && wakeups.hasNotifications ? holder : undefined;
+  }
+
   async #start(): Promise<void> {
     const { strategy, claim } = this;
     const mustQueue = claim.wait && strategy.hasWaiters(this.#row.row);
-    if (!mustQueue && (await this.#ask(strategy.releases.released(this.#row.row))) === undefined) return;
+    if (!mustQueue && (await this.#ask('new', strategy.releases.released(this.#row.row))) === undefined) return;
     claim.contended();
     if (!claim.wait) {
       this.#pending.resolve(null);
@@ -67,18 +90,18 @@ export class LeaseAttempt implements RowWaiter {
   }
 
   /** Retries as the first waiter of the queue. */
-  ask(): Promise<number | undefined> {
+  ask(isCalled: boolean): Promise<number | undefined> {
     this.#outage.onWait();
-    return this.#ask();
+    return this.#ask(isCalled ? 'called' : 'due');
   }
 
   /** @param released - an unanswered release, which the request must not overtake on another connection */
-  #ask(released?: Promise<unknown>): Promise<number | undefined> {
+  #ask(reason: Reason, released?: Promise<unknown>): Promise<number | undefined> {
     const { strategy } = this;
     const send = (): Promise<number | undefined> => {
       if (this.#pending.isSettled) return Promise.resolve(undefined);
       // Wait for a late request instead of sending a second one: cancelling it would also release the lock of the second.
-      this.#request ??= strategy.releases.tasks.add(this.#takeOrWait(released));
+      this.#request ??= strategy.releases.tasks.add(this.#takeOrWait(reason, released));
       return strategy.releases.orRefused(this.#row.row, this.#request);
     };
     return retry(send, this.#outage.mayRetry).catch((error: unknown) => {
@@ -88,11 +111,19 @@ export class LeaseAttempt implements RowWaiter {
   }
 
   /** Takes the row if it is free. Otherwise, records a waiting claim in the row. Resolves as `ask` does. */
-  async #takeOrWait(released?: Promise<unknown>): Promise<number | undefined> {
+  async #takeOrWait(reason: Reason, released?: Promise<unknown>): Promise<number | undefined> {
     try {
       if (released) await released;
       if (this.#pending.isSettled) return undefined;
-      return await (this.claim.mode === 'shared' ? this.#share() : this.#take());
+      if (this.claim.mode === 'shared') return await this.#share();
+      const isOrdered = this.markId !== undefined;
+      if (!isOrdered || reason !== 'due') {
+        const fence = await this.#take(isOrdered && reason === 'new');
+        if (fence !== undefined) return this.#grant(fence, this.#sentAt);
+        if (this.#pending.isSettled) return undefined;
+      }
+      if (!isOrdered) return await this.#takeOrMark();
+      return reason === 'new' ? 0 : await this.#takeInTurn(); // a mark needs the queue, which listens for its ID
     } catch (error) {
       if (this.#pending.isSettled) this.#cancelIfSent();
       throw error;
@@ -123,15 +154,33 @@ export class LeaseAttempt implements RowWaiter {
     return timeLeft(row);
   }
 
-  async #take(): Promise<number | undefined> {
-    const { strategy, claim } = this;
-    this.#sentAt = strategy.context.clock.now();
-    const fence = await strategy.rows.send(
-      (statements, database) => statements.take(database, this.#row),
-      this.#onDoubt,
-    );
-    if (fence !== undefined) return this.#grant(fence, this.#sentAt);
+  #take(yields: boolean): Promise<bigint | undefined> {
+    const { context, rows } = this.strategy;
+    this.#sentAt = context.clock.now();
+    return rows.send((statements, database) => statements.take(database, this.#row, yields), this.#onDoubt);
+  }
+
+  /** Keeps the claim's mark in the row. Takes a free row if that mark is the first, and removes a first mark that misses its turn. */
+  async #takeInTurn(): Promise<number | undefined> {
+    const { rows } = this.strategy;
+    const reading = this.#isMarked ? rows.read(this.#row.row) : rows.enqueue(this.#row, this.#waited);
+    this.#isMarked = true;
+    const row = await reading;
     if (this.#pending.isSettled) return undefined;
+    let next = awaitedBy(this.#row, row, this.#waited, true);
+    const isFree = row.expiresAt <= row.now;
+    if (row.holder === this.#row.holder || (isFree && firstMarked(next) === this.#row.holder)) {
+      const fence = await this.#take(false);
+      return fence === undefined ? 0 : this.#grant(fence, this.#sentAt);
+    }
+    if (isFree && this.#yielded?.fence !== row.fence) this.#yielded = row;
+    if (isFree && row.now - this.#yielded!.now >= micros(TURN)) next = withoutEntry(firstMarked(next)!, next)!;
+    if (next !== row && !(await rows.replace(row, next))) return MARK_RETRY;
+    return isFree ? TURN : timeLeft(row);
+  }
+
+  async #takeOrMark(): Promise<number | undefined> {
+    const { strategy, claim } = this;
     const row = await strategy.rows.read(this.#row.row);
     const taken = acquiredBy(this.#row, row, this.#waited);
     if (!taken && !claim.wait) return timeLeft(row);

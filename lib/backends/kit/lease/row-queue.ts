@@ -1,6 +1,8 @@
 import { randomInt } from 'node:crypto';
 import { Alarm } from '../../../core/runtime/alarm';
+import { TURN } from './row';
 import type { LeaseContext } from './statements';
+import { NAMED, type Wake } from './wakeups';
 
 /** The pause between two attempts without notifications, in ms: at least the first value, and less than the second. */
 const POLL_INTERVAL = [25, 75] as const;
@@ -8,8 +10,14 @@ const POLL_INTERVAL = [25, 75] as const;
 const MAX_INTERVAL = 2_000;
 
 export interface RowWaiter {
-  /** Tries to acquire the lock. Resolves with how long it is still held, in ms; `undefined` if this waiter is done. */
-  ask(): Promise<number | undefined>;
+  /** The ID by which a release names this waiter. Without one, every release wakes the waiter. */
+  readonly markId?: string | undefined;
+  /**
+   * Tries to acquire the lock. Resolves with how long it is still held, in ms; `undefined` if this waiter is done.
+   *
+   * @param isCalled - whether a notification has named this waiter first, or has named no waiter
+   */
+  ask(isCalled: boolean): Promise<number | undefined>;
 }
 
 /** The waiters for one row in this process. Only the first waiter retries: after a notification, an expiry or an interval. */
@@ -19,6 +27,7 @@ export class RowQueue {
   readonly #alarm: Alarm;
   #isTrying = false;
   #mustTryAgain = false;
+  #isCalled = false;
 
   constructor(
     row: string,
@@ -26,7 +35,7 @@ export class RowQueue {
     private readonly onEmpty: () => void,
   ) {
     this.#alarm = new Alarm(context.clock);
-    this.#stopListening = context.wakeups.listen(row, () => this.#wake());
+    this.#stopListening = context.wakeups.listen(row, this.#onNotification);
   }
 
   join(waiter: RowWaiter): void {
@@ -46,6 +55,14 @@ export class RowQueue {
     }
   }
 
+  readonly #onNotification: Wake = (next) => {
+    const [first] = this.#waiters;
+    const rank = next && first?.markId !== undefined ? next.indexOf(first.markId) : 0;
+    this.#isCalled ||= rank === 0;
+    if (rank > 0) this.#wakeWithin(rank * TURN);
+    else if (rank === 0 || next!.length < NAMED) this.#wake(); // a short list is complete, so the waiter's mark is missing
+  };
+
   #wake(): void {
     this.#alarm.stop();
     if (this.#isTrying) this.#mustTryAgain = true;
@@ -57,9 +74,10 @@ export class RowQueue {
     let heldFor: number | undefined;
     let first: RowWaiter | undefined;
     do {
-      this.#mustTryAgain = false;
+      const isCalled = this.#isCalled;
+      this.#mustTryAgain = this.#isCalled = false;
       [first] = this.#waiters;
-      heldFor = await first?.ask();
+      heldFor = await first?.ask(isCalled);
     } while (this.#mustTryAgain && this.#waiters.size > 0);
     this.#isTrying = false;
     if (first && this.#waiters.has(first)) this.#sleep(heldFor ?? 0);
@@ -68,6 +86,10 @@ export class RowQueue {
 
   #sleep(heldFor: number): void {
     const interval = this.context.wakeups.hasNotifications ? MAX_INTERVAL : randomInt(...POLL_INTERVAL);
-    this.#alarm.set(Math.min(heldFor + 1, interval), () => this.#wake());
+    this.#wakeWithin(Math.min(heldFor + 1, interval));
+  }
+
+  #wakeWithin(ms: number): void {
+    this.#alarm.setBy(this.context.clock.now() + ms, () => this.#wake());
   }
 }

@@ -1,4 +1,5 @@
 import { hadNoEffect } from '../requests';
+import type { RowClaim } from '../row-names';
 import type { LeaseRow } from './row';
 import type { LeaseContext, LeaseStatements } from './statements';
 
@@ -36,6 +37,12 @@ export class LeaseRows {
     const readAt = this.context.clock.now();
     const row = await this.send((statements, database) => statements.read(database, name));
     return { ...row, readAt };
+  }
+
+  /** Adds the claim's mark without a compare-and-set, which would rarely succeed on a hot key. Resolves with the row. */
+  async enqueue(claim: RowClaim, waited: number): Promise<LeaseRow> {
+    const row = await this.send((statements, database) => statements.enqueue!(database, claim, waited));
+    return row ?? this.read(claim.row);
   }
 
   /** Resolves with `false` if the row has changed since it was read. */
