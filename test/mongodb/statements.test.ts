@@ -44,7 +44,7 @@ whereMongoRuns(describe)('the statements of MongoDB', () => {
   test.each(['exclusive', 'shared'] as const)('a label that looks like a field path stays text: %s', async (mode) => {
     const [collection, claim] = [connect(), claimOf(`label ${mode}`, { mode, permits: 2, label: '$fence' })];
     await statements[mode === 'shared' ? 'share' : 'take'](collection, claim);
-    const [{ label, shared, expiresAt } = {}] = await statements.read(collection, claim.row);
+    const { label, shared, expiresAt } = await statements.read(collection, claim.row);
     expect(label).toBe('$fence');
     expect(shared).toEqual(mode === 'shared' ? { [claim.holder]: [expiresAt, 2, '$fence'] } : {});
   });
@@ -59,7 +59,7 @@ whereMongoRuns(describe)('the statements of MongoDB', () => {
     const [collection, claim] = [connect(), claimOf('renewed', { ttl: 1 })];
     await statements.take(collection, claim);
     const row = await until('the expiry', async () =>
-      (await statements.read(collection, claim.row)).find(({ expiresAt, now }) => expiresAt <= now),
+      statements.read(collection, claim.row).then((found) => found.expiresAt <= found.now && found),
     );
     await statements.renew(collection, [{ ...claim, ttl: LONG }]);
     expect(await statements.replace(collection, row, acquiredBy(claimOf(claim.row), row, 0)!)).toBe(false);
@@ -67,7 +67,7 @@ whereMongoRuns(describe)('the statements of MongoDB', () => {
 
   test('of two claims that both read a missing document, only one gets the lock', async () => {
     const collection = connect();
-    const row = (await statements.read(collection, 'missing'))[0]!;
+    const row = await statements.read(collection, 'missing');
     const replace = () => statements.replace(collection, row, acquiredBy(claimOf(row.name), row, 0)!);
     expect([await replace(), await replace()]).toEqual([true, false]);
   });
@@ -75,10 +75,10 @@ whereMongoRuns(describe)('the statements of MongoDB', () => {
   test('a renewal reports only the lost lock of its batch, and never shortens a lease', async () => {
     const [collection, kept, lost] = [connect(), claimOf('kept'), claimOf('lost')];
     for (const claim of [kept, claimOf('lost')]) await statements.take(collection, claim);
-    const [before] = await statements.read(collection, 'kept');
+    const before = await statements.read(collection, 'kept');
     const { renewed } = await statements.renew(collection, [{ ...kept, ttl: LONG / 10 }, lost]);
     expect([...renewed]).toEqual([kept.holder]);
-    expect((await statements.read(collection, 'kept'))[0]!.expiresAt).toBe(before!.expiresAt);
+    expect((await statements.read(collection, 'kept')).expiresAt).toBe(before.expiresAt);
   });
 
   test('a renewal whose connection hangs is sent again on another connection', async () => {
