@@ -72,7 +72,8 @@ export class Scene {
     const worker = await Worker.start(choice, options, env);
     this.closers.push(async () => {
       await worker.close();
-      expect(worker.uncaught).toEqual([]);
+      // A fault may interrupt the purge that follows the first lock, which then emits a warning.
+      expect(worker.uncaught.filter((text) => !text.includes('[NESTLOCK_PURGE]'))).toEqual([]);
     });
     return worker;
   }
