@@ -70,10 +70,11 @@ describe('PostgreSQL: services that wait for one lease', () => {
     const services = await Promise.all(Array.from({ length: count }, () => on().service({}, { waitTimeout: '5m' })));
     await on().query(
       "INSERT INTO nestlock (key, holder, expires_at, used_at) VALUES ('lease:nestlock:busy', 'other', 4e15, 0) " +
-        'ON CONFLICT (key) DO UPDATE SET shared = NULL',
+        'ON CONFLICT (key) DO NOTHING',
     );
+    await addDeadMark('busy'); // a waiter that still polls adds no second mark
     for (const locks of services) locks.acquire('busy').catch(() => undefined);
-    await marked('busy', count);
+    await marked('busy', count + 1);
     return services;
   }
 
