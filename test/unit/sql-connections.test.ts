@@ -2,7 +2,7 @@ import type { Claim, Grant } from '../../lib/core/backend';
 import { LockService } from '../../lib/core/lock-service';
 import { Timeouts } from '../../lib/backends/kit/timeouts';
 import { Connections } from '../../lib/backends/sql/transaction/connections';
-import type { Locked, TransactionContext } from '../../lib/backends/sql/transaction/statements';
+import type { Locked, Start, TransactionContext } from '../../lib/backends/sql/transaction/statements';
 import { clientOf } from '../../lib/backends/sql/transaction/transaction-of';
 import { TransactionStrategy } from '../../lib/backends/sql/transaction/transaction.strategy';
 import { FakeClock } from '../../lib/testing';
@@ -17,7 +17,7 @@ function contextOf(clock: FakeClock, connection: object, statements = {}): Trans
     database: { connect: async () => connection },
     dialect: { name: 'SQL', diagnose: () => undefined },
     statements: { prepare: async () => undefined, ...statements },
-    tables: { ensure: async () => undefined, use: (run: () => unknown) => run() },
+    tables: { addRow: async () => undefined, use: (run: () => unknown) => run() },
   } as unknown as TransactionContext;
 }
 
@@ -36,7 +36,7 @@ test('after a cancelled wait for a further key, the connection is closed: the ca
   const locked: Locked = { status: 'locked', id, fence: 1n };
   let lockRow!: (answer: Locked) => void;
   const context = contextOf(clock, connection, {
-    begin: async (_: unknown, __: unknown, isOpen: boolean) => (isOpen ? { status: 'held', id } : locked),
+    begin: async (_: unknown, __: unknown, start: Start) => (start === 'continue' ? { status: 'held', id } : locked),
     wait: () => new Promise<Locked>((resolve) => (lockRow = resolve)),
     kill: () => new Promise(() => undefined), // still on its way when the wait ends by itself
     rollback: async () => undefined,
