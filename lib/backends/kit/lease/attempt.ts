@@ -2,19 +2,22 @@ import { type Claim, type Grant, provableUntil } from '../../../core/backend';
 import { PendingClaim } from '../pending-claim';
 import { Outage, retry } from '../requests';
 import { type RowClaim, rowClaimOf } from '../row-names';
-import { firstToken, LeaseGrant } from './grant';
+import { LeaseGrant } from './grant';
 import type { Releases } from './releases';
 import {
   acquiredBy,
   awaitedBy,
+  type Changed,
   firstMarked,
+  firstToken,
   isNext,
   type LeaseRow,
   MARK_RETRY,
   micros,
+  sharedBy,
   timeLeft,
   TURN,
-  withoutEntry,
+  withoutEntries,
 } from './row';
 import type { RowQueue, RowWaiter } from './row-queue';
 import type { LeaseRows } from './rows';
@@ -34,7 +37,7 @@ type Reason = 'new' | 'called' | 'due';
 /** A claim until it is granted, refused or cancelled. */
 export class LeaseAttempt implements RowWaiter {
   readonly #pending: PendingClaim;
-  readonly #row: RowClaim;
+  readonly rowClaim: RowClaim;
   readonly #since: number;
   readonly #outage: Outage;
   #request: Promise<number | undefined> | undefined;
@@ -51,9 +54,9 @@ export class LeaseAttempt implements RowWaiter {
 
   constructor(
     private readonly strategy: AttemptContext,
-    private readonly claim: Claim,
+    readonly claim: Claim,
   ) {
-    this.#row = rowClaimOf('lease', claim);
+    this.rowClaim = rowClaimOf('lease', claim);
     this.#since = strategy.context.clock.now();
     this.#outage = new Outage(strategy.context);
     this.#pending = new PendingClaim(claim, () => this.#cancelIfSent());
@@ -73,8 +76,8 @@ export class LeaseAttempt implements RowWaiter {
 
   async #start(): Promise<void> {
     const { strategy, claim } = this;
-    const mustQueue = claim.wait && strategy.hasWaiters(this.#row.row);
-    if (!mustQueue && (await this.#ask('new', strategy.releases.released(this.#row.row))) === undefined) return;
+    const mustQueue = claim.wait && strategy.hasWaiters(this.rowClaim.row);
+    if (!mustQueue && (await this.#ask('new', strategy.releases.released(this.rowClaim.row))) === undefined) return;
     claim.contended();
     if (!claim.wait) {
       this.#pending.resolve(null);
@@ -83,7 +86,7 @@ export class LeaseAttempt implements RowWaiter {
   }
 
   #joinQueue(): void {
-    const queue = this.strategy.queueOf(this.#row.row);
+    const queue = this.strategy.queueOf(this.rowClaim.row);
     queue.join(this);
     const leave = (): void => queue.leave(this);
     this.result.then(leave, leave);
@@ -102,7 +105,7 @@ export class LeaseAttempt implements RowWaiter {
       if (this.#pending.isSettled) return Promise.resolve(undefined);
       // Wait for a late request instead of sending a second one: cancelling it would also release the lock of the second.
       this.#request ??= strategy.releases.tasks.add(this.#takeOrWait(reason, released));
-      return strategy.releases.orRefused(this.#row.row, this.#request);
+      return strategy.releases.orRefused(this.rowClaim.row, this.#request);
     };
     return retry(send, this.#outage.mayRetry).catch((error: unknown) => {
       if (this.#pending.reject(error)) this.#cancelIfSent();
@@ -137,61 +140,55 @@ export class LeaseAttempt implements RowWaiter {
     this.#sentAt = strategy.context.clock.now();
     if (this.#isNext) {
       const fence = await strategy.rows.send(
-        (statements, database) => statements.share(database, this.#row),
+        (statements, database) => statements.share(database, this.rowClaim),
         this.#onDoubt,
       );
       if (fence !== undefined) return this.#grant(fence, this.#sentAt);
     }
-    let isTaken = false;
-    const next = (row: LeaseRow): LeaseRow => {
-      const taken = acquiredBy(this.#row, row, this.#waited);
-      isTaken = taken !== undefined;
-      return taken ?? (this.claim.wait ? awaitedBy(this.#row, row, this.#waited) : row);
-    };
-    const row = (await strategy.rows.change(this.#row.row, next, this.#onDoubt))!;
-    if (isTaken) return this.#grant(firstToken(this.#row, row), row.readAt);
-    this.#isNext = this.claim.wait && isNext(this.#row, row, this.#waited);
+    const { row, result } = await strategy.rows.change(this.rowClaim.row, shareOrWait, this, this.#onDoubt);
+    if (result !== undefined) return this.#grant(result, row.readAt);
+    this.#isNext = this.claim.wait && isNext(this.rowClaim, row, this.waited);
     return timeLeft(row);
   }
 
   #take(yields: boolean): Promise<bigint | undefined> {
     const { context, rows } = this.strategy;
     this.#sentAt = context.clock.now();
-    return rows.send((statements, database) => statements.take(database, this.#row, yields), this.#onDoubt);
+    return rows.send((statements, database) => statements.take(database, this.rowClaim, yields), this.#onDoubt);
   }
 
   /** Keeps the claim's mark in the row. Takes a free row if that mark is the first, and removes a first mark that misses its turn. */
   async #takeInTurn(): Promise<number | undefined> {
     const { rows } = this.strategy;
-    const reading = this.#isMarked ? rows.read(this.#row.row) : rows.enqueue(this.#row, this.#waited);
+    const reading = this.#isMarked ? rows.read(this.rowClaim.row) : rows.enqueue(this.rowClaim, this.waited);
     this.#isMarked = true;
     const row = await reading;
     if (this.#pending.isSettled) return undefined;
-    let next = awaitedBy(this.#row, row, this.#waited, true);
+    let next = awaitedBy(this.rowClaim, row, this.waited, true);
     const isFree = row.expiresAt <= row.now;
-    if (row.holder === this.#row.holder || (isFree && firstMarked(next) === this.#row.holder)) {
+    if (row.holder === this.rowClaim.holder || (isFree && firstMarked(next) === this.rowClaim.holder)) {
       const fence = await this.#take(false);
       return fence === undefined ? 0 : this.#grant(fence, this.#sentAt);
     }
     if (isFree && this.#yielded?.fence !== row.fence) this.#yielded = row;
-    if (isFree && row.now - this.#yielded!.now >= micros(TURN)) next = withoutEntry(firstMarked(next)!, next)!;
+    if (isFree && row.now - this.#yielded!.now >= micros(TURN)) next = withoutEntries(next, [firstMarked(next)!]).row;
     if (next !== row && !(await rows.replace(row, next))) return MARK_RETRY;
     return isFree ? TURN : timeLeft(row);
   }
 
   async #takeOrMark(): Promise<number | undefined> {
     const { strategy, claim } = this;
-    const row = await strategy.rows.read(this.#row.row);
-    const taken = acquiredBy(this.#row, row, this.#waited);
+    const row = await strategy.rows.read(this.rowClaim.row);
+    const taken = acquiredBy(this.rowClaim, row, this.waited);
     if (!taken && !claim.wait) return timeLeft(row);
     this.#isMarked = claim.wait;
-    const next = taken ?? awaitedBy(this.#row, row, this.#waited);
+    const next = taken ?? awaitedBy(this.rowClaim, row, this.waited);
     const isDone = next === row || (await strategy.rows.replace(row, next, this.#onDoubt));
     if (!isDone) return MARK_RETRY; // under heavy contention, an immediate retry would conflict again
-    return taken ? this.#grant(firstToken(this.#row, taken), row.readAt) : timeLeft(row);
+    return taken ? this.#grant(firstToken(this.rowClaim, taken), row.readAt) : timeLeft(row);
   }
 
-  get #waited(): number {
+  get waited(): number {
     return this.strategy.context.clock.now() - this.#since;
   }
 
@@ -201,18 +198,28 @@ export class LeaseAttempt implements RowWaiter {
     const validUntil = provableUntil(sentAt, this.claim.ttl);
     // A repeated request may still arrive after the release.
     const onReleased = (): void => (this.#mayBeGranted ? this.#cancel() : undefined);
-    const grant = new LeaseGrant(this.strategy.releases, this.#row, fence, validUntil, onReleased);
+    const grant = new LeaseGrant(this.strategy.releases, this.rowClaim, fence, validUntil, onReleased);
     if (!this.#pending.resolve(grant)) this.#cancel();
   }
 
   /** Cancels the claim if a request was sent. A pending request cancels the claim when it settles. */
   #cancelIfSent(): void {
     if (this.#mayBeGranted) this.#cancel();
-    if (this.#isMarked) this.strategy.releases.unmark(this.#row, this.#request);
+    if (this.#isMarked) this.strategy.releases.unmark(this.rowClaim, this.#request);
   }
 
   #cancel(): void {
     const { commandTimeout } = this.strategy.context;
-    this.strategy.releases.cancel(this.#row, this.#sentAt + this.claim.ttl + commandTimeout);
+    this.strategy.releases.cancel(this.rowClaim, this.#sentAt + this.claim.ttl + commandTimeout);
   }
+}
+
+/** Grants the lease to the readers that can have it, and records that others wait. */
+function shareOrWait(row: LeaseRow, attempts: readonly LeaseAttempt[]): Changed<bigint | undefined> {
+  const { row: after, results } = sharedBy(
+    row,
+    attempts.map(({ rowClaim, waited }) => ({ claim: rowClaim, waited })),
+  );
+  const isAwaited = attempts.some(({ claim }, i) => claim.wait && results[i] === undefined);
+  return { row: isAwaited && !after.awaited ? { ...after, awaited: true } : after, results };
 }

@@ -1,7 +1,6 @@
 import type { Grant, ReleaseAnswer } from '../../../core/backend';
 import type { RowClaim } from '../row-names';
 import type { Releases } from './releases';
-import type { LeaseRow } from './row';
 
 export class LeaseGrant implements Grant {
   #released: Promise<ReleaseAnswer> | undefined;
@@ -24,8 +23,4 @@ export class LeaseGrant implements Grant {
     releasing.then(this.onReleased, this.onReleased);
     return (this.#released = this.releases.orRefused(this.claim.row, releasing));
   }
-}
-
-export function firstToken({ fences }: RowClaim, { fence }: LeaseRow): bigint {
-  return BigInt(fence - fences + 1);
 }

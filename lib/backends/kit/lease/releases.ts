@@ -4,7 +4,7 @@ import { LockUnavailableError } from '../../../core/errors';
 import { PendingTasks } from '../pending-tasks';
 import { asUnavailable, orUnavailable, retry, untilExpired, withTimeout } from '../requests';
 import type { RowClaim } from '../row-names';
-import { withoutEntry } from './row';
+import { withoutEntries } from './row';
 import type { LeaseRows } from './rows';
 
 /** How often a cancelled claim is released until it is known not to hold the lock, in ms. */
@@ -89,6 +89,6 @@ export class Releases {
   #end(claim: RowClaim, onDoubt?: () => void): Promise<boolean> {
     if (claim.mode !== 'shared')
       return this.rows.send((statements, database) => statements.release(database, claim), onDoubt);
-    return this.rows.change(claim.row, (row) => withoutEntry(claim.holder, row), onDoubt).then(Boolean);
+    return this.rows.change(claim.row, withoutEntries, claim.holder, onDoubt).then(({ result }) => result);
   }
 }

@@ -1,12 +1,16 @@
 import { hadNoEffect } from '../requests';
 import type { RowClaim } from '../row-names';
-import type { LeaseRow } from './row';
+import type { Changed, LeaseRow } from './row';
 import type { LeaseContext, LeaseStatements } from './statements';
 
+/** Applies a batch of changes of one kind to a row. Returns the same row if there is nothing to write. */
+type Rule<Item, Result> = (row: LeaseRow, items: readonly Item[]) => Changed<Result>;
+
 interface Change {
-  readonly next: (row: LeaseRow) => LeaseRow | undefined;
+  readonly rule: Rule<never, unknown>;
+  readonly item: unknown;
   readonly onDoubt: (() => void) | undefined;
-  readonly resolve: (row: ReadRow | undefined) => void;
+  readonly resolve: (outcome: { row: ReadRow; result: unknown }) => void;
   readonly reject: (error: unknown) => void;
 }
 
@@ -51,13 +55,17 @@ export class LeaseRows {
   }
 
   /**
-   * Changes a row, together with all other changes that this process wants to make meanwhile. Resolves with the row after this change.
-   *
-   * @param next - returns the row after the change, the same row to leave it, or `undefined` if there is nothing to change
+   * Changes a row, together with all other changes that this process wants to make meanwhile. Each rule runs once, for all of its items.
+   * Resolves with the row after all changes, and with the item's result.
    */
-  change(name: string, next: Change['next'], onDoubt?: () => void): Promise<ReadRow | undefined> {
+  change<Item, Result>(
+    name: string,
+    rule: Rule<Item, Result>,
+    item: Item,
+    onDoubt?: () => void,
+  ): Promise<{ readonly row: ReadRow; readonly result: Result }> {
     return new Promise((resolve, reject) => {
-      const change = { next, onDoubt, resolve, reject };
+      const change = { rule, item, onDoubt, resolve, reject } as Change;
       const waiting = this.#changes.get(name);
       if (waiting) return void waiting.push(change);
       this.#changes.set(name, [change]);
@@ -69,8 +77,7 @@ export class LeaseRows {
     for (let changes = this.#changes.get(name)!; changes.length > 0; changes = this.#changes.get(name)!) {
       this.#changes.set(name, []);
       try {
-        const rows = await this.#changeOnce(name, changes);
-        changes.forEach(({ resolve }, i) => resolve(rows[i]));
+        await this.#changeOnce(name, changes);
       } catch (error) {
         for (const { reject } of changes) reject(error);
       }
@@ -78,17 +85,21 @@ export class LeaseRows {
     this.#changes.delete(name);
   }
 
-  async #changeOnce(name: string, changes: readonly Change[]): Promise<readonly (ReadRow | undefined)[]> {
+  async #changeOnce(name: string, changes: readonly Change[]): Promise<void> {
     const onDoubt = (): void => changes.forEach((change) => change.onDoubt?.());
+    const batches = new Map<Change['rule'], Change[]>(changes.map(({ rule }) => [rule, []]));
+    for (const change of changes) batches.get(change.rule)!.push(change);
     for (;;) {
       const before = await this.read(name);
-      let last = before;
-      const rows = changes.map(({ next }) => {
-        const after = next(last);
-        if (after && after !== last) last = { ...after, readAt: before.readAt, wakes: after.wakes || last.wakes };
-        return after && last;
-      });
-      if (last === before || (await this.replace(before, last, onDoubt))) return rows;
+      let row = before;
+      const results = new Map<Change, unknown>();
+      for (const [rule, batch] of batches) {
+        const after = rule(row, batch.map(({ item }) => item) as never[]);
+        if (after.row !== row) row = { ...after.row, readAt: before.readAt, wakes: after.row.wakes || row.wakes };
+        batch.forEach((change, i) => results.set(change, after.results[i]));
+      }
+      if (row === before || (await this.replace(before, row, onDoubt)))
+        return results.forEach((result, { resolve }) => resolve({ row, result }));
     }
   }
 }
