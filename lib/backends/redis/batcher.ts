@@ -20,9 +20,6 @@ const MAX_BATCH = 128;
 const BATCHES = 4;
 const MIN_BATCH = 32;
 
-/** This many operations are sent before the turn of the event loop ends, so that the server works while more requests are read. */
-const ENOUGH = 8;
-
 /** A Cluster client may send a command again without reporting it, but not earlier than this, in ms. */
 const RESEND_DELAY = 100;
 
@@ -204,10 +201,8 @@ export class Batcher {
     const isConnected = status === 'ready' || status === 'wait';
     operation.isWaiting = !isConnected;
     if (operation.isWaiting) return;
-    // Each HTTP request has its own tick. Under load, one command collects the operations of several requests.
-    const queued = this.#queue.push(operation);
-    if (queued === ENOUGH || this.#timeouts.pending.size === 1) nextTick(this.#flush);
-    else if (queued === 1) setImmediate(this.#flush);
+    // Each HTTP request has its own tick. While other operations are pending, one command collects those of all requests in this turn.
+    if (this.#queue.push(operation) === 1) (this.#timeouts.pending.size > 1 ? setImmediate : nextTick)(this.#flush);
   }
 
   /** Stops the callbacks and retries of an operation. Its last request may still reach the server. */

@@ -189,8 +189,8 @@ export const redis: readonly Mutant[] = [
     name: 'redis-command-per-request',
     breaks: 'Concurrent requests share their Redis commands.',
     file: 'backends/redis/batcher.ts',
-    from: 'setImmediate(this.#flush)',
-    to: 'nextTick(this.#flush)',
+    from: '? setImmediate : nextTick',
+    to: '? nextTick : nextTick',
     suspects: ['redis/batching.test.ts'],
   },
 ];
