@@ -6,7 +6,7 @@ it("the README's benchmark figures and date are those of bench/results.md", () =
   const readme = readPage('README.md');
   const results = readPage('bench/results.md').text;
   const { rows } = readme.tables.find((table) => table.rows[0]![0] === 'Locks per second')!;
-  const rates = rows.slice(1).flatMap((row) => row.slice(1));
+  const rates = rows.slice(1).flatMap((row) => row.slice(1).filter((cell) => cell !== '–'));
   expect(rates.length).toBeGreaterThan(0);
   expect(rates.filter((rate) => !results.includes(` ${rate}/s`))).toEqual([]);
   const [, form, date] = /- Form: (\w+)\n- Date: (\S+)/.exec(results)!;
