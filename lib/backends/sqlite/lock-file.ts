@@ -200,7 +200,7 @@ export class LockFile {
   #open(): void {
     this.#database = openDatabase(this.file);
     this.#id = idOf(this.file);
-    touch(this.file); // those who still have a file that was deleted look, and see it
+    touch(this.file); // lets processes that still use a deleted file detect its replacement
     this.#watcher = watchFile(this.file, () => {
       this.#check(0);
       this.user.onSignal();

@@ -90,7 +90,7 @@ export class RetainedLocks {
    */
   release(result?: unknown): Promise<void> {
     this.hasEnded = true;
-    const idle = this.#slots.filter(({ isInUse }) => !isInUse).reverse();
+    const idle = idleOf(this.#slots);
     return this.#release(this.#slots).then(() => {
       const lost = idle.find(({ hold }) => hold!.isLost);
       if (lost) throw lost.hold!.lostError(result);
@@ -99,8 +99,7 @@ export class RetainedLocks {
 
   #release(slots: readonly Slot[]): Promise<unknown> {
     this.#remove(slots);
-    const idle = slots.filter(({ isInUse }) => !isInUse).reverse();
-    const ends = idle.map(({ hold, outcome }) => hold!.end(outcome!));
+    const ends = idleOf(slots).map(({ hold, outcome }) => hold!.end(outcome!));
     return ends.length === 1 ? ends[0]! : Promise.all(ends);
   }
 
@@ -127,4 +126,9 @@ export class RetainedLocks {
   #remove(slots: readonly Slot[]): void {
     this.#slots = this.#slots.filter((slot) => !slots.includes(slot));
   }
+}
+
+/** Returns the slots that no call is using, in the order of their release. */
+function idleOf(slots: readonly Slot[]): readonly Slot[] {
+  return slots.filter(({ isInUse }) => !isInUse).reverse();
 }

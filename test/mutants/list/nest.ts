@@ -93,8 +93,8 @@ export const nest: readonly Mutant[] = [
     name: 'handler-lock-ends-on-timeout',
     breaks: 'A timeout does not release the lock while the method runs.',
     file: 'core/sections/retained-locks.ts',
-    from: '= slots.filter(({ isInUse }) => !isInUse)',
-    to: '= slots.filter(({ hold }) => hold)',
+    from: 'slots.filter(({ isInUse }) => !isInUse)',
+    to: 'slots.filter(({ hold }) => hold)',
     suspects: ['nest/scope.test.ts'],
   },
   {
