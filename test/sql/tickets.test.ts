@@ -1,5 +1,5 @@
 import { randomUUID } from 'node:crypto';
-import { type Claim, familyOf, type LockBackend } from '../../lib/core/backend';
+import { type Claim, holderPrefixOf, type LockBackend } from '../../lib/core/backend';
 import { LockLostError, LockUnavailableError } from '../../lib/core/errors';
 import { until } from '../servers/until';
 import { DATABASES } from './databases';
@@ -20,7 +20,7 @@ describe.each(DATABASES)('a lease in $name that is passed on', (database) => {
     ...{ key: 'k', holder, mode: 'exclusive', permits: 1, ttl: MINUTE, fences: 1, wait: false },
     ...{ signal: new AbortController().signal, contended: () => undefined, ...claim },
   });
-  const heir = (holder: string): string => familyOf(holder) + randomUUID().slice(24);
+  const heir = (holder: string): string => holderPrefixOf(holder) + randomUUID().slice(24);
 
   it('lasts as long as it should, even if an earlier renewal arrives late', async () => {
     const backend = connect();

@@ -1,5 +1,5 @@
 import type { Claim, Grant, Holding, LockBackend, LockState, Recollection, ReleaseAnswer } from '../../core/backend';
-import { familyOf, provableUntil } from '../../core/backend';
+import { holderPrefixOf, provableUntil } from '../../core/backend';
 import { clock, option, resolveOptions, warnOfSecond } from '../../core/input/checks';
 import { Alarm } from '../../core/runtime/alarm';
 import { type Clock, epochMicros, systemClock } from '../../core/runtime/clock';
@@ -97,7 +97,7 @@ class MemoryBackend implements LockBackend {
     this.#removeExpired(entry);
     const { from } = claim;
     const isBefore = (id: string): boolean =>
-      from === undefined ? familyOf(id) === familyOf(claim.holder) : id === from;
+      from === undefined ? holderPrefixOf(id) === holderPrefixOf(claim.holder) : id === from;
     const [id, before] = [...entry.holders].find(([holder]) => isBefore(holder)) ?? [];
     if (!before) return null;
     entry.isDetached = true;

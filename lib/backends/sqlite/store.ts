@@ -1,4 +1,4 @@
-import { type Claim, familyOf, type Grant, type Holding, type LockBackend } from '../../core/backend';
+import { type Claim, holderPrefixOf, type Grant, type Holding, type LockBackend } from '../../core/backend';
 import { type LockState, type Loss, provableUntil, type Recollection, type ReleaseAnswer } from '../../core/backend';
 import { Alarm } from '../../core/runtime/alarm';
 import { epochMicros, systemClock } from '../../core/runtime/clock';
@@ -119,7 +119,8 @@ export class SqliteStore implements LockStore {
 
   resume(claim: Claim): Promise<Grant | null> {
     const { key, holder, from, fence } = claim;
-    const isBefore = (id: string): boolean => (from === undefined ? familyOf(id) === familyOf(holder) : id === from);
+    const isBefore = (id: string): boolean =>
+      from === undefined ? holderPrefixOf(id) === holderPrefixOf(holder) : id === from;
     return this.#file.write(() => {
       const entry = this.#file.entry(key);
       const before = [...entry.holders.values()].find(({ id }) => isBefore(id));

@@ -1,7 +1,7 @@
 import { AsyncResource } from 'node:async_hooks';
 import { setMaxListeners } from 'node:events';
 import { Alarm } from '../runtime/alarm';
-import { familyOf, type Grant, type Loss, type Outcome, type ReleaseAnswer } from '../backend';
+import { holderPrefixOf, type Grant, type Loss, type Outcome, type ReleaseAnswer } from '../backend';
 import { type Clock, epochMicros } from '../runtime/clock';
 import { sameInAllCopies } from '../runtime/copies';
 import { LockConfigError, LockLostError, LockTransactionError } from '../errors';
@@ -238,7 +238,7 @@ export class Hold implements Lock, Indexed {
     const fence = await this.#lease.owner.extend(this.#lease, ttl);
     if (fence === undefined || this.#end) throw this.lostError();
     const heldUntil = left === 0 ? undefined : Math.ceil(epochMicros() / 1_000 + left);
-    return { key: this.key, family: familyOf(this.#lease.claim.holder), fence, ttl, heldUntil };
+    return { key: this.key, family: holderPrefixOf(this.#lease.claim.holder), fence, ttl, heldUntil };
   }
 
   /** Goes on as before `extend`. */
