@@ -1,7 +1,7 @@
 import { homedir } from 'node:os';
 import { adviseForCommand } from '../../lib/backends/kit/advice';
 import { tooSlow, unavailable as databaseUnavailable } from '../../lib/backends/kit/unavailable';
-import { refusalOf, unavailable } from '../../lib/backends/redis/failures';
+import { refusalOf, unavailable } from '../../lib/backends/redis/connection/failures';
 import {
   notConnected,
   unavailable as zooKeeperUnavailable,

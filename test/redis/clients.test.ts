@@ -1,8 +1,8 @@
 import { Redis, type RedisOptions } from 'ioredis';
 import { Redis as Redis5 } from 'ioredis5';
 import { Redis as Valkey } from 'iovalkey';
-import { createClient } from '../../lib/backends/redis/connect';
-import { resolveRedisOptions } from '../../lib/backends/redis/options';
+import { createClient } from '../../lib/backends/redis/connection/connect';
+import { resolveRedisOptions } from '../../lib/backends/redis/connection/options';
 import { LockUnavailableError } from '../../lib/core/errors';
 import { until } from '../servers/until';
 import { clientOf, connectionsTo, onCopy, proxyOf, queued, serviceOn, SHORT, timed, useRedis } from './support';

@@ -3,9 +3,9 @@ import { Redis } from 'ioredis';
 import { createClient, createCluster, createSentinel } from 'redis';
 import { createClient as createClient5 } from 'redis5';
 import type { RedisBackendOptions } from '../../lib/backends/redis';
-import { createClient as createOwnClient } from '../../lib/backends/redis/connect';
-import { copyOf, type SingleClient } from '../../lib/backends/redis/node-redis/clients';
-import { resolveRedisOptions } from '../../lib/backends/redis/options';
+import { createClient as createOwnClient } from '../../lib/backends/redis/connection/connect';
+import { copyOf, type SingleClient } from '../../lib/backends/redis/connection/node-redis/clients';
+import { resolveRedisOptions } from '../../lib/backends/redis/connection/options';
 import { LockConfigError } from '../../lib/core/errors';
 import { clientOf, serviceOn, useRedis } from './support';
 

@@ -1,5 +1,5 @@
 import type { Redis } from 'ioredis';
-import { ConnectionProbe } from '../../lib/backends/redis/probe';
+import { ConnectionProbe } from '../../lib/backends/redis/connection/probe';
 import { until } from '../servers/until';
 import { clientOf, onCopy, queued, serviceOn, SHORT, timed, told, useRedis, workerOn } from './support';
 

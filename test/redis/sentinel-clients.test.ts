@@ -1,6 +1,6 @@
 import type { Redis } from 'ioredis';
-import { createClient, createSubscriber } from '../../lib/backends/redis/connect';
-import { resolveRedisOptions } from '../../lib/backends/redis/options';
+import { createClient, createSubscriber } from '../../lib/backends/redis/connection/connect';
+import { resolveRedisOptions } from '../../lib/backends/redis/connection/options';
 import { startProxy } from '../servers/proxy';
 import { type SentinelGroup, startSentinel } from '../servers/sentinel';
 import { until } from '../servers/until';

@@ -1,5 +1,5 @@
 import { inspect } from 'node:util';
-import { resolveRedisOptions } from '../../lib/backends/redis/options';
+import { resolveRedisOptions } from '../../lib/backends/redis/connection/options';
 import { resolveTls } from '../../lib/backends/sql/database/mysql/url';
 import { urlForPg } from '../../lib/backends/sql/database/postgres/url';
 import { mysqlBackend } from '../../lib/backends/sql/mysql';

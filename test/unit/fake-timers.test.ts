@@ -1,5 +1,5 @@
 import { memoryBackend } from '../../lib/backends/memory/memory.backend';
-import { unavailable } from '../../lib/backends/redis/failures';
+import { unavailable } from '../../lib/backends/redis/connection/failures';
 import type * as clock from '../../lib/core/runtime/clock';
 import { callerClock } from '../../lib/core/runtime/clock';
 import { LockTimeoutError } from '../../lib/core/errors';

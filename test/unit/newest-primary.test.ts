@@ -1,4 +1,4 @@
-import { newestOf, type PrimaryAddress, Sentinels } from '../../lib/backends/redis/sentinels';
+import { newestOf, type PrimaryAddress, Sentinels } from '../../lib/backends/redis/connection/sentinels';
 
 const at = (port: number, epoch: number, isDown = false): PrimaryAddress => ({ host: 'redis', port, epoch, isDown });
 

@@ -1,7 +1,7 @@
 import { checkServer } from '../../lib/backends/redis/check-server';
-import type { OwnRedisClient } from '../../lib/backends/redis/client';
-import { isPermanent, isReadOnly, refusalOf, unavailable } from '../../lib/backends/redis/failures';
-import { resolveRedisOptions } from '../../lib/backends/redis/options';
+import type { OwnRedisClient } from '../../lib/backends/redis/connection/client';
+import { isPermanent, isReadOnly, refusalOf, unavailable } from '../../lib/backends/redis/connection/failures';
+import { resolveRedisOptions } from '../../lib/backends/redis/connection/options';
 
 /** What servers, proxies and clients say word for word, whether a retry helps, and what a person reads. */
 const ANSWERS: [from: string, text: string, mayRetry: boolean, advice: RegExp][] = [

@@ -1,6 +1,6 @@
 import { BackgroundReleases } from '../../lib/backends/redis/background-releases';
 import type { Batcher } from '../../lib/backends/redis/batcher';
-import { unavailable } from '../../lib/backends/redis/failures';
+import { unavailable } from '../../lib/backends/redis/connection/failures';
 import { FakeClock } from '../../lib/testing';
 
 const TTL = 30_000;

@@ -1,5 +1,5 @@
-import type { OwnRedisClient } from '../../lib/backends/redis/client';
-import { Confirmations } from '../../lib/backends/redis/replicas';
+import type { OwnRedisClient } from '../../lib/backends/redis/connection/client';
+import { Confirmations } from '../../lib/backends/redis/failover/replicas';
 
 /** A client whose replicas answer `WAIT` like this. */
 const clientWith = (confirmed: number): OwnRedisClient =>

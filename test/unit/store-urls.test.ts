@@ -1,4 +1,4 @@
-import { resolveRedisOptions } from '../../lib/backends/redis/options';
+import { resolveRedisOptions } from '../../lib/backends/redis/connection/options';
 import { resolveZooKeeperOptions } from '../../lib/backends/zookeeper/options';
 import { LockConfigError } from '../../lib/core/errors';
 

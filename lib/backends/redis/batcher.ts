@@ -3,12 +3,20 @@ import { types } from 'node:util';
 import { nextTick, setImmediate, systemClock } from '../../core/runtime/clock';
 import { type Timeout, Timeouts } from '../kit/timeouts';
 import { explainHost, located, messageOf } from '../kit/unavailable';
-import { isCluster, type OwnRedisClient, statusOf } from './client';
-import { backendClosed, isAbandoned, isCrossSlot, isPermanent, isTemporary, silenceOf, unavailable } from './failures';
-import type { Membership } from './membership';
-import type { RedisSettings, Replicas } from './options';
-import { addressOf } from './place';
-import { ConnectionProbe } from './probe';
+import { isCluster, type OwnRedisClient, statusOf } from './connection/client';
+import {
+  backendClosed,
+  isAbandoned,
+  isCrossSlot,
+  isPermanent,
+  isTemporary,
+  silenceOf,
+  unavailable,
+} from './connection/failures';
+import type { Membership } from './failover/membership';
+import type { RedisSettings, Replicas } from './connection/options';
+import { addressOf } from './connection/location';
+import { ConnectionProbe } from './connection/probe';
 import { SCRIPT } from './script';
 
 const SHA = createHash('sha1').update(SCRIPT).digest('hex');

@@ -2,11 +2,11 @@ import { systemClock } from '../../core/runtime/clock';
 import { LockConfigError } from '../../core/errors';
 import { worded } from '../kit/advice';
 import { Timeouts } from '../kit/timeouts';
-import { isCluster, type OwnRedisClient, type RedisClient, statusOf } from './client';
+import { isCluster, type OwnRedisClient, type RedisClient, statusOf } from './connection/client';
 import { messageOf, notAvailableYet } from '../kit/unavailable';
-import { adviceFor, isUnknownCommand, refusalOf, silenceOf, withoutPassword } from './failures';
-import type { RedisSettings } from './options';
-import { majorityOf } from './replicas';
+import { adviceFor, isUnknownCommand, refusalOf, silenceOf, withoutPassword } from './connection/failures';
+import type { RedisSettings } from './connection/options';
+import { majorityOf } from './failover/replicas';
 
 /** Checks the server at boot. Resolves with warnings, if any. @throws LockConfigError if it cannot be used with these options */
 export async function checkServer(client: OwnRedisClient, settings: RedisSettings): Promise<string | undefined> {

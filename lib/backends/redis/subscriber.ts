@@ -3,9 +3,9 @@ import { systemClock } from '../../core/runtime/clock';
 import { worded } from '../kit/advice';
 import { type Line, NoEcho, Notifications, Silence } from '../kit/notifications';
 import { Timeouts } from '../kit/timeouts';
-import { isCluster, type OwnRedisClient, type RedisClient, statusOf } from './client';
-import { createSubscriber } from './connect';
-import { ConnectionProbe } from './probe';
+import { isCluster, type OwnRedisClient, type RedisClient, statusOf } from './connection/client';
+import { createSubscriber } from './connection/connect';
+import { ConnectionProbe } from './connection/probe';
 
 const WITHOUT = { inCode: 'pass { notifications: false }', inCommand: 'this is expected' };
 

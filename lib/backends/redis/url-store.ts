@@ -3,10 +3,10 @@ import { LockConfigError, LockUnavailableError } from '../../core/errors';
 import { systemClock } from '../../core/runtime/clock';
 import { ConnectingBackend, type LockStore } from '../kit/connecting-backend';
 import { Timeouts } from '../kit/timeouts';
-import type { OwnRedisClient } from './client';
-import { createClient, createClusterClient } from './connect';
-import { isPermanent, silenceOf, unavailable } from './failures';
-import { type RedisSettings, resolveRedisOptions } from './options';
+import type { OwnRedisClient } from './connection/client';
+import { createClient, createClusterClient } from './connection/connect';
+import { isPermanent, silenceOf, unavailable } from './connection/failures';
+import { type RedisSettings, resolveRedisOptions } from './connection/options';
 import { RedisStore } from './store';
 
 /** Like `redisBackend`, but the server may be a node of a Cluster. For the command, which has only a URL. @throws LockConfigError */

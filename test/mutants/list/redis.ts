@@ -52,7 +52,7 @@ export const redis: readonly Mutant[] = [
   {
     name: 'redis-shared-lock-during-grace',
     breaks: 'After a failover, new shared locks wait until all processes have recorded theirs.',
-    file: 'backends/redis/membership.ts',
+    file: 'backends/redis/failover/membership.ts',
     from: "'acquireShared', ",
     to: '',
     suspects: ['redis/grace.test.ts'],
@@ -76,7 +76,7 @@ export const redis: readonly Mutant[] = [
   {
     name: 'redis-one-replica-is-majority',
     breaks: 'A primary counts as one only while most of the servers follow it.',
-    file: 'backends/redis/replicas.ts',
+    file: 'backends/redis/failover/replicas.ts',
     from: 'Math.max(1, Math.ceil(replicas / 2))',
     to: '1',
     suspects: ['unit/redis-replicas.test.ts'],
@@ -84,7 +84,7 @@ export const redis: readonly Mutant[] = [
   {
     name: 'redis-sentinels-ignore-epoch',
     breaks: 'The newest primary that any sentinel knows counts.',
-    file: 'backends/redis/sentinels.ts',
+    file: 'backends/redis/connection/sentinels.ts',
     from: 'b.epoch - a.epoch || ',
     to: '',
     suspects: ['unit/newest-primary.test.ts'],
@@ -100,7 +100,7 @@ export const redis: readonly Mutant[] = [
   {
     name: 'node-redis-stays-with-old-primary',
     breaks: 'With node-redis, a primary without replicas is left if it was replaced.',
-    file: 'backends/redis/node-redis/connection.ts',
+    file: 'backends/redis/connection/node-redis/connection.ts',
     from: 'isReadOnly(error) || isReplaced',
     to: 'isReadOnly(error)',
     suspects: ['redis/parted-sentinels.test.ts'],
@@ -116,7 +116,7 @@ export const redis: readonly Mutant[] = [
   {
     name: 'redis-driver-chooses-sentinel',
     breaks: 'With ioredis, the newest primary counts, and not that of the first sentinel.',
-    file: 'backends/redis/sentinel-connector.ts',
+    file: 'backends/redis/connection/sentinel-connector.ts',
     from: "options['Connector'] ?? SentinelConnector",
     to: "options['Connector']",
     suspects: ['redis/parted-sentinels.test.ts'],
@@ -124,7 +124,7 @@ export const redis: readonly Mutant[] = [
   {
     name: 'redis-search-ignores-failover',
     breaks: 'A search for the primary is repeated if a sentinel reports a failover meanwhile.',
-    file: 'backends/redis/sentinels.ts',
+    file: 'backends/redis/connection/sentinels.ts',
     from: 'search.isOutdated = true;',
     to: '',
     suspects: ['unit/newest-primary.test.ts'],
@@ -132,7 +132,7 @@ export const redis: readonly Mutant[] = [
   {
     name: 'redis-sentinels-not-discovered',
     breaks: 'With ioredis, the sentinels that the configured ones report are used too.',
-    file: 'backends/redis/sentinel-connector.ts',
+    file: 'backends/redis/connection/sentinel-connector.ts',
     from: "Boolean(options['updateSentinels'])",
     to: 'false',
     suspects: ['redis/sentinel-clients.test.ts'],
@@ -164,7 +164,7 @@ export const redis: readonly Mutant[] = [
   {
     name: 'redis-unknown-database-accepted',
     breaks: 'The boot fails if the database that an ioredis client has selected cannot be read.',
-    file: 'backends/redis/connect.ts',
+    file: 'backends/redis/connection/connect.ts',
     from: "hasConnected && 'isCluster' in client",
     to: 'false',
     suspects: ['redis/driver-internals.test.ts'],
@@ -172,7 +172,7 @@ export const redis: readonly Mutant[] = [
   {
     name: 'node-redis-key-prefix-dropped',
     breaks: 'The boot fails if node-redis does not confirm the key prefix of its options.',
-    file: 'backends/redis/node-redis/connect.ts',
+    file: 'backends/redis/connection/node-redis/connect.ts',
     from: 'if (isFrom62 &&',
     to: 'if (false &&',
     suspects: ['redis/driver-internals.test.ts'],

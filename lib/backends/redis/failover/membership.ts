@@ -1,12 +1,12 @@
 import { randomInt, randomUUID } from 'node:crypto';
-import type { Claim } from '../../core/backend';
-import { sleepUnref, systemClock } from '../../core/runtime/clock';
-import { LockUnavailableError } from '../../core/errors';
-import { emitWarning } from '../../core/input/checks';
-import { atExit } from '../../core/shutdown/process-exit';
-import { messageOf } from '../kit/unavailable';
-import { type OwnRedisClient, statusOf } from './client';
-import { isPermanent, isTemporary } from './failures';
+import type { Claim } from '../../../core/backend';
+import { sleepUnref, systemClock } from '../../../core/runtime/clock';
+import { LockUnavailableError } from '../../../core/errors';
+import { emitWarning } from '../../../core/input/checks';
+import { atExit } from '../../../core/shutdown/process-exit';
+import { messageOf } from '../../kit/unavailable';
+import { type OwnRedisClient, statusOf } from '../connection/client';
+import { isPermanent, isTemporary } from '../connection/failures';
 import { JOIN, type JoinReply, KEYS, LEAVE } from './registry';
 import { Confirmations } from './replicas';
 

@@ -1,5 +1,5 @@
-import { systemClock } from '../../../core/runtime/clock';
-import { Timeouts } from '../../kit/timeouts';
+import { systemClock } from '../../../../core/runtime/clock';
+import { Timeouts } from '../../../kit/timeouts';
 import { without } from '../client';
 
 /**

@@ -1,4 +1,4 @@
-import { setImmediate, systemClock } from '../../core/runtime/clock';
+import { setImmediate, systemClock } from '../../../core/runtime/clock';
 import { isCluster, type OwnRedisClient } from './client';
 
 /** Replaces connections that have died silently. ioredis would use them until TCP times out, after about 15 minutes. */

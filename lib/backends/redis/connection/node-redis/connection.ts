@@ -1,5 +1,5 @@
 import { EventEmitter } from 'node:events';
-import { systemClock } from '../../../core/runtime/clock';
+import { systemClock } from '../../../../core/runtime/clock';
 import { type OwnRedisClient, retryStrategy } from '../client';
 import { isReadOnly } from '../failures';
 import { mayBeReplaced } from '../sentinels';

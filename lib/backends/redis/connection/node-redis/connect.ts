@@ -1,5 +1,5 @@
 import { type OwnRedisClient, unsupportedDriver } from '../client';
-import { patienceAfter } from '../patience';
+import { patienceAfter } from '../connect-timeout';
 import type { ClusterClient, NodeRedisClient, SentinelClient, SingleClient } from './clients';
 import { copyOf } from './clients';
 import { NodeRedisCluster } from './cluster';

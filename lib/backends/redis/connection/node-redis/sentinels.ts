@@ -1,6 +1,6 @@
 import { unsupportedDriver, without } from '../client';
 import type { RedisAddress } from '../options';
-import { patienceAfter } from '../patience';
+import { patienceAfter } from '../connect-timeout';
 import { type AddressMap, mapAddress, type SentinelConnection, Sentinels } from '../sentinels';
 import { connected, copyOf, type SentinelClient, type SingleClient } from './clients';
 

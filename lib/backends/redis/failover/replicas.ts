@@ -1,4 +1,4 @@
-import type { OwnRedisClient } from './client';
+import type { OwnRedisClient } from '../connection/client';
 
 /** How long replicas are waited for if nothing can be done without them, in ms. Other commands wait meanwhile. */
 const WAIT = 200;

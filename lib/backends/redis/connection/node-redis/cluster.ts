@@ -1,8 +1,8 @@
 import { randomInt } from 'node:crypto';
-import { systemClock } from '../../../core/runtime/clock';
-import { messageOf } from '../../kit/unavailable';
+import { systemClock } from '../../../../core/runtime/clock';
+import { messageOf } from '../../../kit/unavailable';
 import { type OwnRedisClient, type RedisClusterClient, retryStrategy } from '../client';
-import { patienceAfter } from '../patience';
+import { patienceAfter } from '../connect-timeout';
 import { type ClusterClient, connected, copyOf, mapOf, type SingleClient } from './clients';
 import { NodeRedisCommands, NodeRedisConnection } from './connection';
 

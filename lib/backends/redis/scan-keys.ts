@@ -1,8 +1,8 @@
 import { sleep, systemClock } from '../../core/runtime/clock';
 import { LockUnavailableError } from '../../core/errors';
 import { Timeouts } from '../kit/timeouts';
-import { isCluster, type OwnRedisClient, type RedisClient } from './client';
-import { isPermanent, silenceOf, unavailable } from './failures';
+import { isCluster, type OwnRedisClient, type RedisClient } from './connection/client';
+import { isPermanent, silenceOf, unavailable } from './connection/failures';
 import { keysOf, lockIn, patternsFor } from './keys';
 
 /** How many keys one SCAN looks at, so that no other command waits for long. */

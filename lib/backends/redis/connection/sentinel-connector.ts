@@ -1,9 +1,9 @@
 import { connect, Socket } from 'node:net';
 import { connect as connectTls } from 'node:tls';
-import { LockConfigError } from '../../core/errors';
-import { warnOfMistake } from '../../core/input/checks';
-import { systemClock } from '../../core/runtime/clock';
-import { messageOf } from '../kit/unavailable';
+import { LockConfigError } from '../../../core/errors';
+import { warnOfMistake } from '../../../core/input/checks';
+import { systemClock } from '../../../core/runtime/clock';
+import { messageOf } from '../../kit/unavailable';
 import { letExit, type OwnRedisClient, without } from './client';
 import type { RedisAddress } from './options';
 import { type AddressMap, mayBeReplaced, type SentinelConnection, Sentinels } from './sentinels';

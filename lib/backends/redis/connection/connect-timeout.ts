@@ -1,4 +1,4 @@
-import { messageOf } from '../kit/unavailable';
+import { messageOf } from '../../kit/unavailable';
 import type { OwnRedisClient } from './client';
 
 /** How long a silent host is waited for at most, in ms, unless the application wants more. */

@@ -1,5 +1,5 @@
 import { randomInt } from 'node:crypto';
-import { LockConfigError } from '../../core/errors';
+import { LockConfigError } from '../../../core/errors';
 
 // eslint-disable-next-line @typescript-eslint/no-explicit-any -- as in Node's EventEmitter: no other type fits all clients
 type Listener = (...args: any[]) => void;

@@ -1,4 +1,4 @@
-import type { Check } from '../../core/input/checks';
+import type { Check } from '../../../core/input/checks';
 import {
   butGot,
   checkNames,
@@ -10,12 +10,12 @@ import {
   plainObject,
   resolveOptions,
   show,
-} from '../../core/input/checks';
-import { duration } from '../../core/input/duration';
-import { LockConfigError } from '../../core/errors';
-import type { Duration, OrUndefined } from '../../core/input/options';
-import { takeParameters } from '../kit/connection-url';
-import { checkSources, source } from '../kit/sources';
+} from '../../../core/input/checks';
+import { duration } from '../../../core/input/duration';
+import { LockConfigError } from '../../../core/errors';
+import type { Duration, OrUndefined } from '../../../core/input/options';
+import { takeParameters } from '../../kit/connection-url';
+import { checkSources, source } from '../../kit/sources';
 import type { RedisClient } from './client';
 import { isNodeRedis, type NodeRedisClient } from './node-redis/clients';
 import { plainUrl, redisUrl } from './url';

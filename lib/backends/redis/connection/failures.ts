@@ -1,9 +1,9 @@
-import { isFake } from '../../core/runtime/clock';
-import { LockUnavailableError } from '../../core/errors';
-import { type Advice, worded } from '../kit/advice';
-import { adviceForTls, capitalized, messageOf, tooSlow, unavailable as describe } from '../kit/unavailable';
+import { isFake } from '../../../core/runtime/clock';
+import { LockUnavailableError } from '../../../core/errors';
+import { type Advice, worded } from '../../kit/advice';
+import { adviceForTls, capitalized, messageOf, tooSlow, unavailable as describe } from '../../kit/unavailable';
 import { type RedisClient, statusOf } from './client';
-import { addressOf } from './place';
+import { addressOf } from './location';
 
 /** Of Redis, of its scripts, and of Envoy. */
 const UNKNOWN_COMMAND = /(unknown|unsupported) (redis )?command/i;

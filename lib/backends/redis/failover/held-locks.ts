@@ -1,10 +1,10 @@
-import type { Loss, ReleaseAnswer } from '../../core/backend';
-import { systemClock } from '../../core/runtime/clock';
-import { type Indexed, IndexedSet } from '../../core/runtime/indexed-set';
-import { type Attempt, RedisGrant } from './attempt';
-import type { Batcher } from './batcher';
-import { isPermanent } from './failures';
-import { limitOf, wholeMs } from './keys';
+import type { Loss, ReleaseAnswer } from '../../../core/backend';
+import { systemClock } from '../../../core/runtime/clock';
+import { type Indexed, IndexedSet } from '../../../core/runtime/indexed-set';
+import { type Attempt, RedisGrant } from '../attempt';
+import type { Batcher } from '../batcher';
+import { isPermanent } from '../connection/failures';
+import { limitOf, wholeMs } from '../keys';
 
 /** How many locks of tickets are looked at together: as many as one command can do. */
 const MAX_LOOKS = 128;

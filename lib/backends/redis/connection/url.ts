@@ -1,8 +1,8 @@
-import { type Check, nonEmptyText, option, resolveOptions, show, unwrapped } from '../../core/input/checks';
-import { duration } from '../../core/input/duration';
-import { LockConfigError } from '../../core/errors';
-import { connectionUrl, takeParameters } from '../kit/connection-url';
-import { takeTls } from '../kit/url-tls';
+import { type Check, nonEmptyText, option, resolveOptions, show, unwrapped } from '../../../core/input/checks';
+import { duration } from '../../../core/input/duration';
+import { LockConfigError } from '../../../core/errors';
+import { connectionUrl, takeParameters } from '../../kit/connection-url';
+import { takeTls } from '../../kit/url-tls';
 
 /** What a URL says. */
 export interface RedisUrl {

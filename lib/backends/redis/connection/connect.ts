@@ -1,8 +1,8 @@
-import { warnOfMistake } from '../../core/input/checks';
-import { LockConfigError } from '../../core/errors';
-import { adviceOn } from '../../core/input/option-names';
-import { takeParameters } from '../kit/connection-url';
-import { loadDriver } from '../kit/driver';
+import { warnOfMistake } from '../../../core/input/checks';
+import { LockConfigError } from '../../../core/errors';
+import { adviceOn } from '../../../core/input/option-names';
+import { takeParameters } from '../../kit/connection-url';
+import { loadDriver } from '../../kit/driver';
 import {
   isCluster,
   letExit,
@@ -18,7 +18,7 @@ import { NodeRedisCluster } from './node-redis/cluster';
 import { connectLike } from './node-redis/connect';
 import { NodeRedisConnection } from './node-redis/connection';
 import type { RedisAddress, RedisSettings } from './options';
-import { patience } from './patience';
+import { patience } from './connect-timeout';
 import { followingNewest } from './sentinel-connector';
 
 /** The part of ioredis that nestlock uses. */

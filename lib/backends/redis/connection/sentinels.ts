@@ -1,4 +1,4 @@
-import { sleepUnref, systemClock } from '../../core/runtime/clock';
+import { sleepUnref, systemClock } from '../../../core/runtime/clock';
 import { isDeserted } from './failures';
 import type { RedisAddress } from './options';
 
