@@ -1,15 +1,15 @@
-/** Advice for people. Users of the command have a URL and the environment, but no options of the code. */
+/** Advice in an error message. It may have a variant for CLI users, who can set only a URL and environment variables, not options. */
 export type Advice = string | { readonly inCode: string; readonly inCommand: string };
 
-let isCommand = false;
+let isCli = false;
 
-/** Called by the command `nestlock`, before it makes a backend. */
+/** Switches all advice to the CLI variant. The CLI calls this before it creates a backend. */
 export function adviseForCommand(): void {
-  isCommand = true;
+  isCli = true;
 }
 
-/** The advice for those who read it. To be called when it is needed, not when a file is loaded. */
+/** Returns the variant of the advice for the CLI or for code. Call it when building a message: at import time, the mode is not set yet. */
 export function worded(advice: Advice): string {
   if (typeof advice === 'string') return advice;
-  return isCommand ? advice.inCommand : advice.inCode;
+  return isCli ? advice.inCommand : advice.inCode;
 }

@@ -2,38 +2,38 @@ import { butGot, type Check, expected, unwrapped } from '../../core/input/checks
 import { LockConfigError } from '../../core/errors';
 import { type Advice, worded } from './advice';
 
-/** How the URLs of a store look. */
+/** The format of a store's connection URLs. */
 export interface UrlFormat {
-  /** The schemes, in lower case, each with the one that the driver knows for it. */
+  /** Maps each accepted scheme, in lower case, to the scheme that the driver expects. */
   readonly schemes: Readonly<Record<string, string>>;
-  /** What the URL is, for messages: `a URL that begins with "redis://"`. */
+  /** Describes the expected URL in error messages: `a URL that begins with "redis://"`. */
   readonly what: string;
-  /** What to do about several hosts, for messages. */
+  /** Advice for the error about a URL with several hosts. */
   readonly severalHosts?: Advice;
   /** Whether the URL may list several hosts, with commas. */
   readonly allowsSeveralHosts?: boolean;
-  /** Whether there may be a user without a host, since a parameter names the socket. */
+  /** Whether the URL may have a user but no host, because a parameter can name a Unix socket. */
   readonly hasSockets?: boolean;
 }
 
 /** `scheme://authority`, and the rest: a path, parameters. */
 const PARTS = /^(?<scheme>[a-z][\w+.-]*):\/\/(?<authority>[^/?#]*)(?<rest>.*)$/is;
 
-/** What a template literal writes for a variable that is not set, and a variable that nothing has replaced. */
+/** Matches a missing value in a URL: an interpolated `undefined`, `null`, `NaN` or `[object …]`, or an unexpanded `${VARIABLE}`. */
 const UNSET = /(?<=^|[/:@])(?:undefined|null|NaN)(?=[/:@]|$)|\[object \w+\]|\$\{\w*\}/;
 
-/** A variable in a host that nothing has replaced: `$HOST`, `{{host}}`, `<host>`. */
+/** Matches an unexpanded placeholder in a host: `$HOST`, `{{host}}`, `<host>`. */
 const PLACEHOLDER = /\$\{?\w+\}?|\{.*\}|<.*>/s;
 
-/** What messages may say of a text that is no address: its scheme, or a word before that. The rest may be a password. */
+/** Redacts an invalid URL for error messages. Keeps only the scheme, or a word in front of it, because the rest may contain a password. */
 export function withoutPassword(value: unknown): unknown {
   if (typeof value !== 'string' || butGot(value).endsWith('?') || /^[\w.-]+:\d+$/.test(value)) return value;
   return value.replace(/^\s*((?:jdbc:)?[a-z][\w+.-]*\s*:\s*\/\/?|\w+[ =](?=["']?\w+:\/\/))?.*$/is, '$1…');
 }
 
 /**
- * Reads a URL as people type it, and returns it as drivers want it. The errors name the cause, and show nothing of the URL that could
- * be a password. @throws LockConfigError
+ * Returns a check that normalises a user-supplied URL for the driver. The check throws a LockConfigError that names the cause, and omits
+ * every part of the URL that could be a password.
  */
 export function connectionUrl(format: UrlFormat): Check<string> {
   return (name, value) => {
@@ -54,19 +54,19 @@ export function connectionUrl(format: UrlFormat): Check<string> {
     const unset = (PLACEHOLDER.exec(host) ?? UNSET.exec(host + rest.replace(/[?#].*/s, '')))?.[0];
     if (unset !== undefined) fail(`contains "${unset}". Is an environment variable unset?`);
     if (authority + rest === '') fail('has no host. Is an environment variable unset?');
-    if (isSplit(rest)) {
+    if (hasUnencodedDelimiter(rest)) {
       fail(
         'has a user, password or database that must be encoded: # as %23, / as %2F, ? as %3F, @ as %40 and % as %25.',
       );
     }
     const url = `${known}://${authority}${rest}`.replace(/%(?![\da-f]{2})/gi, '%25');
-    // The MongoDB driver would take the rest of a password with "@" for the host, and show it in errors.
+    // Encode "@" in a password. Otherwise the MongoDB driver treats the rest of the password as the host, and shows it in errors.
     if (format.allowsSeveralHosts) return url.replace(/(?<=^[^/]*\/\/[^/?]*)@(?=[^/?]*@)/g, '%40');
     const isSeveral = host.includes(',');
     if (!isSeveral && URL.canParse(format.hasSockets ? url.replace(/@(?=[/?]|$)/, '@localhost') : url)) return url;
     return fail(
       isSeveral
-        ? `has several hosts. ${severalHosts ?? 'Write the one of the primary, or of a proxy.'}`
+        ? `has several hosts. ${severalHosts ?? 'Use the host of the primary, or of a proxy.'}`
         : `has no valid host and port. Expected ${format.what}.`,
     );
   };
@@ -77,13 +77,15 @@ function partsOf(text: string): { readonly scheme: string; readonly authority: s
   return { scheme, authority, rest };
 }
 
-/** Whether a character of a user, password or database has ended it too early. Only the values of parameters may have an `@`. */
-function isSplit(rest: string): boolean {
+/**
+ * Returns whether an unencoded character has cut the user, password or database short. After the host, only parameter values may have `@`.
+ */
+function hasUnencodedDelimiter(rest: string): boolean {
   const [path = '', query = ''] = rest.split(/\?(.*)/s, 2);
   return path.includes('@') || /#.*@/s.test(query) || query.split('&').some((parameter) => /^[^=]*@/.test(parameter));
 }
 
-/** Takes parameters that the driver does not know out of a URL. */
+/** Removes nestlock's own parameters, which the driver does not know, from a URL. Returns them with the remaining URL. */
 export function takeParameters(
   url: string,
   isOurs: (name: string) => boolean = () => true,

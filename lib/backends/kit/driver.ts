@@ -4,27 +4,27 @@ import { messageOf } from './unavailable';
 
 /** An optional package that a backend needs. */
 interface DriverPackage {
-  /** The factory of the backend, for messages: `redisBackend`. */
+  /** The name of the backend's factory function, for error messages, such as `redisBackend`. */
   readonly caller: string;
   readonly name: string;
   /** The major versions that the backend is tested with, oldest first. */
   readonly versions: readonly string[];
   /**
-   * Loads the package, or its package.json; returns the result of `fail` if there is an error. Calls `require` with a literal
-   * name, since bundlers and Jest look for that, and in a `try`, so that bundlers accept a missing package: users who pass a
-   * client do not need it.
+   * Loads the package or its package.json. On an error, returns the result of `fail`. Implementations must call `require` with a string
+   * literal, which bundlers and Jest look for. They must do so inside `try`, so that bundlers tolerate a missing package: users who pass
+   * their own client do not need it.
    */
   load(part: 'driver' | 'manifest', fail: (error: unknown) => unknown): unknown;
-  /** What else to do if the package is missing. */
+  /** An alternative to installing the package, suggested if it is missing. */
   readonly alternative?: Advice;
-  /** What to do if the package is installed, but cannot be loaded. */
+  /** Advice for when the package is installed but cannot be loaded. */
   readonly advice?: string;
 }
 
 /** @throws LockConfigError if the package is missing or broken, or has an unsupported version */
 export function loadDriver<T>({ caller, name, versions, load, alternative = '', advice = '' }: DriverPackage): T {
   const user = worded({ inCode: `${caller}()`, inCommand: 'nestlock' });
-  // Check the version first, since an unsupported one may fail to load. In a bundle, there may be no package.json.
+  // Check the version first, since an unsupported version may fail to load. A bundle may have no package.json.
   const { version } = load('manifest', () => ({})) as { version?: string };
   if (version !== undefined && !versions.includes(version.split('.')[0]!)) {
     throw new LockConfigError(
@@ -48,7 +48,7 @@ export function loadFailure(name: string, error: unknown): { reason: string; isM
   return { reason, isMissing: new RegExp(`Cannot find (module|package) '${name}['/]`).test(reason) };
 }
 
-/** Returns the driver's class that defines the method, even if the object is of a subclass with another constructor. */
+/** Returns the topmost class in the prototype chain that defines `method`: the driver's own class, even if `instance` is a subclass. */
 export function driverClassOf(instance: object, method: string): new (...args: unknown[]) => unknown {
   let found = instance;
   for (let level: unknown = instance; level; level = Object.getPrototypeOf(level)) {

@@ -5,89 +5,97 @@ import type { Clock } from '../../core/runtime/clock';
 import { messageOf } from './unavailable';
 import type { Timeouts } from './timeouts';
 
-/** How the notifications of a store reach this process. */
+/** The store-specific transport that delivers notifications to this process. */
 export interface Line {
   /** The name of the store, for the warning. */
   readonly store: string;
-  /** In ms: how long `listen` or a test notification may take, and the pauses after a test that has passed or failed. */
+  /** In ms: the timeout for `listen` and for a test notification, and the delays before the next test after a success or a failure. */
   readonly times: { readonly timeout: number; readonly afterSuccess: number; readonly afterFailure: number };
   hasWaiters(): boolean;
-  /** Listens, unless it does. Resolves with `false` if no test is possible now. @param isRetry - after a pause without notifications */
+  /**
+   * Subscribes to notifications, unless already subscribed. Resolves with `false` if a test is not possible now.
+   *
+   * @param isRetry - whether this call follows a period in which notifications did not work
+   */
   listen(isRetry: boolean): Promise<boolean>;
-  /** Sends a notification to this process, on another connection than the one that listens. */
+  /** Sends a notification to this process, over a different connection from the subscribed one. */
   send(text: string): Promise<unknown>;
-  /** Called when a test has failed. Returns advice if the user should be warned. @param isRepeated - the last test has failed, too */
+  /** Handles a failed test. Returns advice if the user should be warned. @param isRepeated - whether the previous test also failed */
   onFailure(error: unknown, isRepeated: boolean): string | undefined;
-  /** Called when notifications start or stop arriving. Some may have been lost, so all waiters must ask again. */
+  /** Called when notifications start or stop arriving. Some may have been lost, so all waiters must retry. */
   onChange(): void;
 }
 
-/** The store has not answered in time, or a connection has ended before. */
+/** The store did not respond in time, or the connection closed before the response arrived. */
 export class Silence extends Error {}
 
-/** This process listens, but does not receive what it has sent. */
+/** This process is subscribed, but did not receive its own test notification. */
 export class NoEcho extends Silence {}
 
 /**
- * Knows whether notifications arrive: while there are waiters, it listens, sends itself one, and waits for it. To listen proves nothing: a
- * proxy or a pooler may drop notifications, the user may not be allowed to send them, or the connection may die without an error.
+ * Monitors whether notifications arrive. While there are waiters, it subscribes, sends itself a test notification and waits for it. A
+ * successful subscription proves nothing: a proxy or pooler may drop notifications, the user may lack the permission to send them, or the
+ * connection may die without an error.
  */
 export class Notifications {
-  /** Only changed here. */
+  /** Whether the last test notification arrived. Read-only outside this class. */
   areWorking = false;
-  /** Begins the text of each test notification. */
+  /** The prefix of this instance's test notifications. */
   readonly #prefix = `test ${randomUUID()} `;
   #sent = 0;
-  #test: { readonly text: string; onEcho?: () => void; giveUp?: () => void } | undefined;
+  #test: { readonly text: string; onEcho?: () => void; abort?: () => void } | undefined;
   readonly #nextTest: Alarm;
   #hasFailed = false;
   #hasWarned = false;
   #isClosed = false;
 
   constructor(
-    private readonly line: Line,
+    private readonly transport: Line,
     clock: Clock,
     private readonly timeouts: Timeouts,
   ) {
     this.#nextTest = new Alarm(clock).unref();
   }
 
-  /** To be called whenever a claim has to wait. */
+  /** Starts testing, unless a test is already scheduled. Call it whenever a claim has to wait. */
   start(): void {
     if (!this.#nextTest.isSet) void this.test();
   }
 
-  /** Tests now, unless it does, and goes on for as long as there are waiters. */
+  /** Runs a test now, unless a test is in progress, and keeps testing periodically while there are waiters. */
   async test(isRetry = false): Promise<void> {
     if (this.#test || this.#isClosed) return;
-    const { line } = this;
+    const { transport } = this;
     const test = (this.#test = { text: this.#prefix + ++this.#sent });
-    const late = `within ${line.times.timeout} ms`;
+    const late = `within ${transport.times.timeout} ms`;
     try {
-      const canTest = await this.#inTime(line.listen(isRetry), () => new Silence(`there was no answer ${late}`));
+      const canTest = await this.#withTimeout(
+        transport.listen(isRetry),
+        () => new Silence(`there was no answer ${late}`),
+      );
       if (canTest && this.#test === test) {
         const echo = Promise.all([
           new Promise<void>((resolve) => (this.#test!.onEcho = resolve)),
-          line.send(test.text),
+          transport.send(test.text),
         ]);
-        await this.#inTime(echo, () => new NoEcho(`a test notification did not arrive ${late}`));
+        await this.#withTimeout(echo, () => new NoEcho(`a test notification did not arrive ${late}`));
       }
-      if (this.#test === test) this.#rest(canTest);
+      if (this.#test === test) this.#scheduleNextTest(canTest);
     } catch (error) {
       if (this.#test === test) this.#fail(error);
     }
   }
 
-  /** To be called with each notification. Returns whether it was one of a test, which is not for waiters. */
+  /** Returns whether a notification is one of this instance's tests, which waiters must ignore. Call it for every notification. */
   isEcho(text: string): boolean {
     if (text === this.#test?.text) this.#test.onEcho?.();
     return text.startsWith(this.#prefix);
   }
 
-  /** To be called when a connection has ended. What was tested before no longer counts. */
+  /** Discards the last test result. Call it when a connection closes. */
   onDisconnect(): void {
     if (this.#test) this.#fail(new Silence('the connection has ended during a test'));
-    else if (this.#nextTest.isSet) this.#rest(false);
+    else if (this.#nextTest.isSet) this.#scheduleNextTest(false);
   }
 
   /** Ends the tests until the next `start`. */
@@ -103,38 +111,39 @@ export class Notifications {
   }
 
   #endTest(): void {
-    this.#test?.giveUp?.();
+    this.#test?.abort?.();
     this.#test = undefined;
   }
 
-  /** Until the next test. */
-  #rest(areWorking: boolean): void {
-    const { line } = this;
+  /** Records the test result, and schedules the next test. */
+  #scheduleNextTest(areWorking: boolean): void {
+    const { transport } = this;
     this.#endTest();
-    this.#nextTest.set(areWorking ? line.times.afterSuccess : line.times.afterFailure, () => {
-      if (line.hasWaiters()) void this.test(!areWorking);
+    this.#nextTest.set(areWorking ? transport.times.afterSuccess : transport.times.afterFailure, () => {
+      if (transport.hasWaiters()) void this.test(!areWorking);
       else this.stop();
     });
     if (areWorking) this.#hasFailed = false;
     if (areWorking === this.areWorking) return;
     this.areWorking = areWorking;
-    line.onChange();
+    transport.onChange();
   }
 
-  #inTime<T>(answer: Promise<T>, late: () => Silence): Promise<T> {
-    const givenUp = new Promise<never>((_, reject) => (this.#test!.giveUp = reject)); // or the timeout would keep the process alive
-    return this.timeouts.limit(this.line.times.timeout, Promise.race([answer, givenUp]), late);
+  #withTimeout<T>(answer: Promise<T>, late: () => Silence): Promise<T> {
+    // Cancels the timeout, which would keep the process alive.
+    const aborted = new Promise<never>((_, reject) => (this.#test!.abort = reject));
+    return this.timeouts.limit(this.transport.times.timeout, Promise.race([answer, aborted]), late);
   }
 
   #fail(error: unknown): void {
-    this.#rest(false);
-    const advice = this.line.onFailure(error, this.#hasFailed);
+    this.#scheduleNextTest(false);
+    const advice = this.transport.onFailure(error, this.#hasFailed);
     this.#hasFailed = true;
     if (advice === undefined || this.#hasWarned) return;
     this.#hasWarned = true;
     emitWarning(
       'NOTIFICATIONS',
-      `Notifications from ${this.line.store} do not arrive (${messageOf(error)}), so waiters must poll for locks. ${advice}.`,
+      `Notifications from ${this.transport.store} do not arrive (${messageOf(error)}), so waiters must poll for locks. ${advice}.`,
     );
   }
 }

@@ -2,7 +2,7 @@ import type { Claim, Grant } from '../../core/backend';
 import { OwnClaim } from '../../core/claim';
 import { apart } from '../../core/runtime/clock';
 
-/** A claim that the store has not answered yet. Settles once: by the backend, or when the claim is withdrawn. */
+/** A claim that awaits the store's reply. It settles once: when the backend resolves or rejects it, or when it is withdrawn. */
 export class PendingClaim {
   readonly result: Promise<Grant | null>;
   isSettled = false;
@@ -11,7 +11,7 @@ export class PendingClaim {
 
   /** @param onWithdraw - called when the claim was withdrawn and `result` has been rejected */
   constructor(claim: Claim, onWithdraw: () => void) {
-    // A grant may refer to it for as long as the lock is held.
+    // Create the promise outside the caller's async context, because a grant may keep it alive for as long as the lock is held.
     this.result = apart(
       () =>
         new Promise((resolve, reject) => {

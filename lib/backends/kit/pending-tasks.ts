@@ -16,7 +16,7 @@ export class PendingTasks {
     return task;
   }
 
-  /** Resolves when all tasks have ended, including those that they have started. */
+  /** Resolves when all tasks have finished, including tasks that were started in the meantime. */
   async done(): Promise<void> {
     while (!this.isEmpty) {
       await new Promise<void>((resolve) => (this.#onIdle = resolve));

@@ -1,9 +1,9 @@
 import type { LockBackend } from '../../core/backend';
 
-/** The answer of `LockBackend.renew` to renewals that were sent one by one. Rejects if all of them have failed. */
+/** Combines individually sent renewals into the result of `LockBackend.renew`. Rejects only if all of them failed. */
 export async function renewalAnswers(renewals: readonly Promise<number | null>[]): ReturnType<LockBackend['renew']> {
   const errors: unknown[] = [];
-  // Not `Promise.allSettled`: the application may have replaced `Promise` by one whose answer has other properties.
+  // Avoid `Promise.allSettled`: the application may have replaced `Promise` with a library whose results have a different shape.
   const answers = await Promise.all(
     renewals.map((renewal) => renewal.catch((error: unknown) => void errors.push(error))),
   );

@@ -1,14 +1,16 @@
 import type { Check, Option } from '../../core/input/checks';
 import { LockConfigError } from '../../core/errors';
 
-/** An option that says where to connect. An explicit `undefined` may come from an environment variable that is not set. */
+/** Defines an option that says where to connect. Rejects an explicit `undefined`, which may come from an unset environment variable. */
 export function source<T>(check: Check<T>): Option<T | undefined> {
   return { check, otherwise: undefined, refusesUndefined: true };
 }
 
 /**
- * @param names - the sources; the first is a client of the application
- * @throws LockConfigError unless there is exactly one of them, or only "options"
+ * Checks that the options name exactly one connection source, or have only "options".
+ *
+ * @param names - the names of the source options. The first is the option that takes the application's own client
+ * @throws LockConfigError if the check fails
  */
 export function checkSources(caller: string, given: object, names: readonly [string, ...string[]]): void {
   const { options, [names[0]]: client } = given as Readonly<Record<string, unknown>>;

@@ -3,18 +3,18 @@ import { type Indexed, IndexedSet } from '../../core/runtime/indexed-set';
 import { Alarm } from '../../core/runtime/alarm';
 import type { Clock } from '../../core/runtime/clock';
 
-/** A timer that fires later than this, in ms, shows that the process was blocked and could not receive answers. */
+/** If a timer fires more than this many ms late, the event loop was blocked and could not receive responses. */
 const BLOCKED_MS = 100;
 
-/** What is given up if no answer arrives in time. */
+/** An operation that is abandoned if its response does not arrive in time. */
 export interface Timeout extends Indexed {
-  /** How long it may take; 0 after an extension. Written by `Timeouts`, as is `due`. */
+  /** The timeout in ms, or 0 once it has been extended. `Timeouts` sets both this field and `due`. */
   ms: number;
   due: number;
   onTimeout(): void;
 }
 
-/** Timeouts for the answers of a store. They share one timer: nearly all are cancelled, and each timer is expensive. */
+/** Tracks response timeouts with one shared timer, because timers are expensive and nearly all timeouts are cancelled. */
 export class Timeouts<T extends Timeout = Timeout> {
   readonly pending = new IndexedSet<T>();
   readonly #alarm: Alarm;
@@ -23,7 +23,7 @@ export class Timeouts<T extends Timeout = Timeout> {
     this.#alarm = new Alarm(clock);
   }
 
-  /** Calls `onTimeout` after `ms`, or 50 % later if the process was blocked meanwhile. */
+  /** Calls `onTimeout` after `ms`. If the event loop was blocked at that time, extends the timeout once by 50 %. */
   start(timeout: T, ms: number): void {
     timeout.ms = ms;
     timeout.due = this.clock.now() + ms;
@@ -34,10 +34,10 @@ export class Timeouts<T extends Timeout = Timeout> {
 
   stop(timeout: T): void {
     this.pending.delete(timeout);
-    if (this.pending.size === 0) this.#alarm.unref(); // cheaper than stopping it, since the next timeout can use it
+    if (this.pending.size === 0) this.#alarm.unref(); // cheaper than stopping the timer, which the next timeout can reuse
   }
 
-  /** Like `start`, for a function. Returns another one that cancels it. */
+  /** Calls `onTimeout` after `ms`, like `start`. Returns a function that cancels the timeout. */
   after(ms: number, onTimeout: () => void): () => void {
     const timeout = { ms, onTimeout, due: 0, setIndex: -1 } as T;
     this.start(timeout, ms);
@@ -56,7 +56,7 @@ export class Timeouts<T extends Timeout = Timeout> {
     });
   }
 
-  /** Bound, since it would otherwise run in the async context of the call that started the timer. */
+  /** Fires the timeouts that are due. Bound, so that it does not run in the async context of the call that started the timer. */
   readonly #tick = AsyncResource.bind((due: number): void => {
     const now = this.clock.now();
     const wasBlocked = now - due > BLOCKED_MS;

@@ -1,23 +1,23 @@
 import { LockUnavailableError } from '../../core/errors';
 import { type Advice, worded } from './advice';
 
-/** For databases. */
+/** Advice on enabling TLS for a SQL database. */
 export const USE_TLS = {
   inCode: 'set "ssl" in the options',
   inCommand: 'add "sslmode=require" to the parameters of the URL',
 };
 
-const PASS_AUTHORITY =
-  'If it is your own certificate, pass that of its authority as "ca" in the options "tls" (Redis) or "ssl" (SQL), or in "options" (MongoDB)';
+const CA_ADVICE =
+  'If it is your own certificate, pass its CA certificate as "ca" in the options "tls" (Redis) or "ssl" (SQL), or in "options" (MongoDB)';
 
-/** Errors of TLS, with advice. From https://nodejs.org/api/tls.html#x509-certificate-error-codes and from OpenSSL. */
+/** TLS error patterns with advice. Sources: https://nodejs.org/api/tls.html#x509-certificate-error-codes and OpenSSL. */
 const TLS: readonly (readonly [RegExp, Advice])[] = [
-  [/\baltnames\b/i, { inCode: PASS_AUTHORITY, inCommand: 'Connect to a name that is in the certificate' }],
+  [/\baltnames\b/i, { inCode: CA_ADVICE, inCommand: 'Connect to a name that is in the certificate' }],
   [
     /\bcertificate\b/i,
     {
-      inCode: PASS_AUTHORITY,
-      inCommand: 'If it is your own certificate, set NODE_EXTRA_CA_CERTS to the file with that of its authority',
+      inCode: CA_ADVICE,
+      inCommand: 'If it is your own certificate, set NODE_EXTRA_CA_CERTS to the file with its CA certificate',
     },
   ],
   [
@@ -36,7 +36,7 @@ const TLS: readonly (readonly [RegExp, Advice])[] = [
   ],
 ];
 
-/** The message is `what: reason in cause. advice.`, as in "Redis did not answer: ECONNREFUSED. Start the server." */
+/** Creates an error with the message `<what>: <cause>. <advice>.`, such as "Redis did not answer: ECONNREFUSED. Start the server." */
 export function unavailable(what: string, cause?: unknown, advice = adviceForTls(cause)): LockUnavailableError {
   const reason = cause === undefined ? '' : reasonOf(cause);
   const because = reason === '' ? '' : `: ${reason}`;
@@ -49,7 +49,7 @@ export function adviceForTls(error: unknown): string | undefined {
   return advice && worded(advice);
 }
 
-/** Says in the error of a connection that `options` have a `host` without a value, since drivers then use localhost. */
+/** Adds a hint to a connection error if `options.host` is present but empty, because drivers then fall back to localhost. */
 export function explainHost(error: unknown, options: { readonly host?: unknown } = {}): unknown {
   if (!Object.hasOwn(options, 'host') || options.host || !(error as Error | undefined)?.message) return error;
   const hint = ' (the option "host" is not set: is an environment variable missing?)';
@@ -57,38 +57,38 @@ export function explainHost(error: unknown, options: { readonly host?: unknown }
   return message.endsWith(hint) ? error : Object.assign(error as Error, { message: message + hint });
 }
 
-const NEEDS_LONGER: Advice = {
+const TIMEOUT_ADVICE: Advice = {
   inCode: 'If it needs longer, for example to wake up, raise "commandTimeout"',
   inCommand: 'If it needs longer, for example to wake up, try again',
 };
 
-/** Says in the error of a connection where that led, unless it does. @param address - `host:port`, or `''` if that is unknown */
+/** Appends the address to a connection error, unless the message has the host. @param address - `host:port`, or `''` if unknown */
 export function located(error: unknown, address: string): unknown {
   const { message } = (error ?? {}) as Partial<Error>;
   if (!message || message.includes(address.replace(/:\d+\b.*/s, ''))) return error;
   return Object.assign(error as Error, { message: `${message} (${address})` });
 }
 
-/** For a store that has not answered for `ms`. @param address - `host:port`, if it is known */
+/** Returns the end of a timeout message: "within … ms", the address and advice. @param address - `host:port`, if known */
 export function tooSlow(ms: number, address = ''): string {
-  return `within ${ms} ms${address && ` (${address})`}. ${worded(NEEDS_LONGER)}`;
+  return `within ${ms} ms${address && ` (${address})`}. ${worded(TIMEOUT_ADVICE)}`;
 }
 
-/** For an error of a driver that has waited for a connection for as long as nestlock does. */
+/** Returns advice if the error is a driver's connection timeout, which is as long as nestlock's own timeout. */
 export function adviceForTimeout(error: unknown): string | undefined {
-  return /connection timeout|trying to connect|ETIMEDOUT/.test(messageOf(error)) ? worded(NEEDS_LONGER) : undefined;
+  return /connection timeout|trying to connect|ETIMEDOUT/.test(messageOf(error)) ? worded(TIMEOUT_ADVICE) : undefined;
 }
 
 export function capitalized(text: string): string {
   return text[0]!.toUpperCase() + text.slice(1);
 }
 
-/** @param error - of any driver. Not checked with `instanceof`, since Jest runs tests in a realm with a different `Error` */
+/** Returns the message of any driver's error. Avoids `instanceof`, because Jest runs tests in a realm with a different `Error`. */
 export function messageOf(error: unknown): string {
   const { message, code, errors, lastNodeError } = (error ?? {}) as Record<string, unknown>;
   if (typeof message !== 'string') return String(error);
-  if (message !== '') return lastNodeError ? `${message} ${messageOf(lastNodeError)}` : message; // of a Redis Cluster
-  if (Array.isArray(errors) && errors.length > 0) return messageOf(errors[0]); // of an AggregateError
+  if (message !== '') return lastNodeError ? `${message} ${messageOf(lastNodeError)}` : message; // set by Redis Cluster
+  if (Array.isArray(errors) && errors.length > 0) return messageOf(errors[0]); // an AggregateError
   return typeof code === 'string' ? code : message;
 }
 

@@ -1,7 +1,7 @@
-/** How a URL wants to use TLS: not at all, without or with a check of the certificate, or of the host in it as well. */
+/** The TLS mode of a URL: none, encryption only, certificate verification, or certificate and host name verification. */
 export type TlsMode = 'off' | 'encrypted' | 'verified' | 'identified';
 
-/** The names of the parameter. Most drivers know one of them, and connect without TLS if it is another. */
+/** Matches the spellings of the TLS parameter. Most drivers recognise only one, and connect without TLS if the URL uses another. */
 const NAME = /^(?:ssl[-_]?(?:mode|accept|enabled)?|(?:use|require)[-_]?(?:ssl|tls)|tls)$/i;
 
 /** The values in MySQL, PostgreSQL and Prisma, in lower case and without separators. */
@@ -13,19 +13,19 @@ const VALUES: readonly (readonly [TlsMode, RegExp])[] = [
 ];
 
 /**
- * Takes the way to use TLS out of a URL.
+ * Removes the TLS parameter from a URL. Returns the remaining URL and the requested mode.
  *
- * @param isOfDriver - whether the driver understands this parameter, which then stays in the URL
+ * @param isDriverParameter - returns whether the driver understands the parameter, which then stays in the URL
  */
 export function takeTls(
   url: string,
-  isOfDriver: (name: string, value: string) => boolean = () => false,
+  isDriverParameter: (name: string, value: string) => boolean = () => false,
 ): { readonly url: string; readonly mode: TlsMode | undefined } {
   const [address = '', query] = url.split(/\?(.*)/s, 2);
   const parameters = new URLSearchParams(query);
   let mode: TlsMode | undefined;
   for (const [name, value] of [...parameters]) {
-    if (!NAME.test(name) || isOfDriver(name, value)) continue;
+    if (!NAME.test(name) || isDriverParameter(name, value)) continue;
     const plain = value.toLowerCase().replace(/[-_]/g, '');
     const found = VALUES.find(([, values]) => values.test(plain))?.[0];
     if (found === undefined) continue;

@@ -31,10 +31,10 @@ interface AttemptContext {
   queueOf(row: string): RowQueue;
 }
 
-/** Why a claim asks: see `RowWaiter.ask`. */
-type Reason = 'new' | 'called' | 'due';
+/** Why a request is sent: it is the claim's first request, a notification arrived, or a retry is due. See `RowWaiter.tryAcquire`. */
+type Reason = 'new' | 'notified' | 'due';
 
-/** A claim until it is granted, refused or cancelled. */
+/** Tracks a claim until it is granted, refused or cancelled. */
 export class LeaseAttempt implements RowWaiter {
   readonly #pending: PendingClaim;
   readonly rowClaim: RowClaim;
@@ -43,11 +43,11 @@ export class LeaseAttempt implements RowWaiter {
   #request: Promise<number | undefined> | undefined;
   /** When the last request that may have acquired the lock was sent. */
   #sentAt = 0;
-  /** Whether later shared claims may be waiting for this one. */
+  /** Whether this claim may have left a mark in the row, which blocks later shared claims. */
   #isMarked = false;
   /** Whether this shared claim waits for an exclusive holder only. */
   #isNext = false;
-  /** The row when this claim first left it to an earlier claim. */
+  /** The row as it was when this claim first found it free but reserved for an earlier claim. */
   #yielded: LeaseRow | undefined;
   /** Whether a failed request may have acquired the lock. */
   #mayBeGranted = false;
@@ -67,7 +67,9 @@ export class LeaseAttempt implements RowWaiter {
     return this.#pending.result;
   }
 
-  /** Is defined while the claim waits in the order of the marks. Polling claims do not: a free lock would wait for the next poll. */
+  /**
+   * The ID of this claim's mark, if the claim waits in mark order. Polling claims do not: a free lock would sit idle until the next poll.
+   */
   get markId(): string | undefined {
     const { statements, wakeups } = this.strategy.context;
     const { wait, mode, holder } = this.claim;
@@ -77,11 +79,12 @@ export class LeaseAttempt implements RowWaiter {
   async #start(): Promise<void> {
     const { strategy, claim } = this;
     const mustQueue = claim.wait && strategy.hasWaiters(this.rowClaim.row);
-    if (!mustQueue && (await this.#ask('new', strategy.releases.released(this.rowClaim.row))) === undefined) return;
+    if (!mustQueue && (await this.#sendRequest('new', strategy.releases.released(this.rowClaim.row))) === undefined)
+      return;
     claim.contended();
     if (!claim.wait) {
       this.#pending.resolve(null);
-      this.#cancelIfSent(); // a repeated request may still acquire the lock
+      this.#cancelIfSent(); // a retried request may still acquire the lock
     } else if (!this.#pending.isSettled) this.#joinQueue();
   }
 
@@ -93,19 +96,19 @@ export class LeaseAttempt implements RowWaiter {
   }
 
   /** Retries as the first waiter of the queue. */
-  ask(isCalled: boolean): Promise<number | undefined> {
+  tryAcquire(isNotified: boolean): Promise<number | undefined> {
     this.#outage.onWait();
-    return this.#ask(isCalled ? 'called' : 'due');
+    return this.#sendRequest(isNotified ? 'notified' : 'due');
   }
 
-  /** @param released - an unanswered release, which the request must not overtake on another connection */
-  #ask(reason: Reason, released?: Promise<unknown>): Promise<number | undefined> {
+  /** Sends an acquire request. @param released - a pending release, which the request must not overtake on another connection */
+  #sendRequest(reason: Reason, released?: Promise<unknown>): Promise<number | undefined> {
     const { strategy } = this;
     const send = (): Promise<number | undefined> => {
       if (this.#pending.isSettled) return Promise.resolve(undefined);
-      // Wait for a late request instead of sending a second one: cancelling it would also release the lock of the second.
+      // Reuse a request that is still in flight. Cancelling it later would also release a lock that a second request had acquired.
       this.#request ??= strategy.releases.tasks.add(this.#takeOrWait(reason, released));
-      return strategy.releases.orRefused(this.rowClaim.row, this.#request);
+      return strategy.releases.orReleaseError(this.rowClaim.row, this.#request);
     };
     return retry(send, this.#outage.mayRetry).catch((error: unknown) => {
       if (this.#pending.reject(error)) this.#cancelIfSent();
@@ -113,7 +116,7 @@ export class LeaseAttempt implements RowWaiter {
     });
   }
 
-  /** Takes the row if it is free. Otherwise, records a waiting claim in the row. Resolves as `ask` does. */
+  /** Takes the row if it is free. Otherwise, records a waiting claim in the row. Resolves like `tryAcquire`. */
   async #takeOrWait(reason: Reason, released?: Promise<unknown>): Promise<number | undefined> {
     try {
       if (released) await released;
@@ -126,7 +129,7 @@ export class LeaseAttempt implements RowWaiter {
         if (this.#pending.isSettled) return undefined;
       }
       if (!isOrdered) return await this.#takeOrMark();
-      return reason === 'new' ? 0 : await this.#takeInTurn(); // a mark needs the queue, which listens for its ID
+      return reason === 'new' ? 0 : await this.#takeInTurn(); // join the queue before marking: it listens for the mark's ID
     } catch (error) {
       if (this.#pending.isSettled) this.#cancelIfSent();
       throw error;
@@ -141,11 +144,11 @@ export class LeaseAttempt implements RowWaiter {
     if (this.#isNext) {
       const fence = await strategy.rows.send(
         (statements, database) => statements.share(database, this.rowClaim),
-        this.#onDoubt,
+        this.#onUnknownOutcome,
       );
       if (fence !== undefined) return this.#grant(fence, this.#sentAt);
     }
-    const { row, result } = await strategy.rows.change(this.rowClaim.row, shareOrWait, this, this.#onDoubt);
+    const { row, result } = await strategy.rows.change(this.rowClaim.row, shareOrWait, this, this.#onUnknownOutcome);
     if (result !== undefined) return this.#grant(result, row.readAt);
     this.#isNext = this.claim.wait && isNext(this.rowClaim, row, this.waited);
     return timeLeft(row);
@@ -154,10 +157,16 @@ export class LeaseAttempt implements RowWaiter {
   #take(yields: boolean): Promise<bigint | undefined> {
     const { context, rows } = this.strategy;
     this.#sentAt = context.clock.now();
-    return rows.send((statements, database) => statements.take(database, this.rowClaim, yields), this.#onDoubt);
+    return rows.send(
+      (statements, database) => statements.take(database, this.rowClaim, yields),
+      this.#onUnknownOutcome,
+    );
   }
 
-  /** Keeps the claim's mark in the row. Takes a free row if that mark is the first, and removes a first mark that misses its turn. */
+  /**
+   * Adds or renews the claim's mark, and takes the row if it is free and this mark is first in line. Removes an earlier claim's mark if
+   * that claim has not taken the free row within `TURN`.
+   */
   async #takeInTurn(): Promise<number | undefined> {
     const { rows } = this.strategy;
     const reading = this.#isMarked ? rows.read(this.rowClaim.row) : rows.enqueue(this.rowClaim, this.waited);
@@ -183,7 +192,7 @@ export class LeaseAttempt implements RowWaiter {
     if (!taken && !claim.wait) return timeLeft(row);
     this.#isMarked = claim.wait;
     const next = taken ?? awaitedBy(this.rowClaim, row, this.waited);
-    const isDone = next === row || (await strategy.rows.replace(row, next, this.#onDoubt));
+    const isDone = next === row || (await strategy.rows.replace(row, next, this.#onUnknownOutcome));
     if (!isDone) return MARK_RETRY; // under heavy contention, an immediate retry would conflict again
     return taken ? this.#grant(firstToken(this.rowClaim, taken), row.readAt) : timeLeft(row);
   }
@@ -192,17 +201,17 @@ export class LeaseAttempt implements RowWaiter {
     return this.strategy.context.clock.now() - this.#since;
   }
 
-  readonly #onDoubt = (): void => void (this.#mayBeGranted = true);
+  readonly #onUnknownOutcome = (): void => void (this.#mayBeGranted = true);
 
   #grant(fence: bigint, sentAt: number): undefined {
     const validUntil = provableUntil(sentAt, this.claim.ttl);
-    // A repeated request may still arrive after the release.
+    // A retried request may still reach the server after the release, and acquire the lock again.
     const onReleased = (): void => (this.#mayBeGranted ? this.#cancel() : undefined);
     const grant = new LeaseGrant(this.strategy.releases, this.rowClaim, fence, validUntil, onReleased);
     if (!this.#pending.resolve(grant)) this.#cancel();
   }
 
-  /** Cancels the claim if a request was sent. A pending request cancels the claim when it settles. */
+  /** Undoes the effects of the requests sent so far: a possible grant and the mark. An in-flight request calls this again if it fails. */
   #cancelIfSent(): void {
     if (this.#mayBeGranted) this.#cancel();
     if (this.#isMarked) this.strategy.releases.unmark(this.rowClaim, this.#request);
@@ -214,7 +223,7 @@ export class LeaseAttempt implements RowWaiter {
   }
 }
 
-/** Grants the lease to the readers that can have it, and records that others wait. */
+/** Grants the lease to as many readers as possible, and sets `awaited` if any of them must wait. */
 function shareOrWait(row: LeaseRow, attempts: readonly LeaseAttempt[]): Changed<bigint | undefined> {
   const { row: after, results } = sharedBy(
     row,

@@ -21,6 +21,6 @@ export class LeaseGrant implements Grant {
     if (this.#released) return this.#released;
     const releasing = this.releases.release(this.claim);
     releasing.then(this.onReleased, this.onReleased);
-    return (this.#released = this.releases.orRefused(this.claim.row, releasing));
+    return (this.#released = this.releases.orReleaseError(this.claim.row, releasing));
   }
 }

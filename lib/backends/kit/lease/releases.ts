@@ -7,22 +7,22 @@ import type { RowClaim } from '../row-names';
 import { withoutEntries } from './row';
 import type { LeaseRows } from './rows';
 
-/** How often a cancelled claim is released until it is known not to hold the lock, in ms. */
-const CANCEL_EVERY = 500;
+/** The interval between attempts to release a cancelled claim that may still hold the lock, in ms. */
+const CANCEL_INTERVAL = 500;
 
 /** Removes holders and marks from their rows, and retries in the background. */
 export class Releases {
-  /** Requests that must end before the connections are closed. */
+  /** In-flight requests, which must finish before the connections are closed. */
   readonly tasks = new PendingTasks();
-  /** The unanswered releases, by row. */
+  /** The pending releases, by row. */
   readonly #releases = new Map<string, Promise<unknown>>();
-  /** The last errors of these releases, by row. */
+  /** The last error of each pending release, by row. */
   readonly #failures = new Map<string, unknown>();
   #isClosing = false;
 
   constructor(private readonly rows: LeaseRows) {}
 
-  /** Retries in the background until the lock has expired. */
+  /** Releases the claim. After a failure, retries in the background until the lease has expired. */
   release(claim: RowClaim): Promise<ReleaseAnswer> {
     const releasing = this.tasks.add(this.#release(claim, this.rows.context.clock.now() + claim.ttl));
     this.#releases.set(claim.row, releasing);
@@ -35,7 +35,7 @@ export class Releases {
     return releasing;
   }
 
-  /** Makes sure in the background that the claim does not hold the lock, since a late request may still acquire it. */
+  /** Releases a cancelled claim repeatedly in the background, because a delayed request may still acquire the lock. */
   cancel(claim: RowClaim, deadline: number): void {
     void this.tasks.add(this.#cancel(claim, deadline));
   }
@@ -43,23 +43,25 @@ export class Releases {
   /** Removes the mark of an exclusive claim that no longer waits. If that fails, the mark expires. */
   unmark(claim: RowClaim, request?: Promise<unknown>): void {
     const unmark = async (): Promise<void> => {
-      await request?.catch(() => undefined); // it may leave another mark
+      await request?.catch(() => undefined); // the in-flight request may add another mark
       await this.#end({ ...claim, mode: 'shared' }).catch(() => undefined);
     };
     void this.tasks.add(unmark());
   }
 
-  /** Resolves when the release that this process has sent for the row is answered, or given up. */
+  /**
+   * Returns a promise that resolves when this process's pending release of the row succeeds or is abandoned, if there is such a release.
+   */
   released(row: string): Promise<unknown> | undefined {
     return this.#releases.get(row)?.catch(() => undefined);
   }
 
   /** Works like `orUnavailable` for a request that waits for the row's release. After a timeout, reports the release's last error. */
-  orRefused<T>(row: string, promise: Promise<T>): Promise<T> {
+  orReleaseError<T>(row: string, promise: Promise<T>): Promise<T> {
     const { context } = this.rows;
     return withTimeout(context, promise).catch((error: unknown) => {
-      const isOver = error instanceof LockUnavailableError && error.cause === undefined;
-      throw asUnavailable(context.dialect.name, isOver && this.#failures.has(row) ? this.#failures.get(row) : error);
+      const isTimeout = error instanceof LockUnavailableError && error.cause === undefined;
+      throw asUnavailable(context.dialect.name, isTimeout && this.#failures.has(row) ? this.#failures.get(row) : error);
     });
   }
 
@@ -81,14 +83,14 @@ export class Releases {
   async #cancel(claim: RowClaim, deadline: number): Promise<void> {
     do {
       if (await this.#end(claim).catch(() => false)) return;
-      await sleepUnref(this.rows.context.clock, CANCEL_EVERY);
+      await sleepUnref(this.rows.context.clock, CANCEL_INTERVAL);
     } while (this.rows.context.clock.now() < deadline && !this.#isClosing);
   }
 
   /** Removes the holder or the mark. Resolves with `false` if there was none. */
-  #end(claim: RowClaim, onDoubt?: () => void): Promise<boolean> {
+  #end(claim: RowClaim, onUnknownOutcome?: () => void): Promise<boolean> {
     if (claim.mode !== 'shared')
-      return this.rows.send((statements, database) => statements.release(database, claim), onDoubt);
-    return this.rows.change(claim.row, withoutEntries, claim.holder, onDoubt).then(({ result }) => result);
+      return this.rows.send((statements, database) => statements.release(database, claim), onUnknownOutcome);
+    return this.rows.change(claim.row, withoutEntries, claim.holder, onUnknownOutcome).then(({ result }) => result);
   }
 }

@@ -25,7 +25,7 @@ export async function renew(rows: LeaseRows, grants: readonly LeaseGrant[]): Ret
       failure ??= error as Error;
     }
   }
-  if (answers.size === 0 && failure) throw failure; // becomes the `cause` of a loss
+  if (answers.size === 0 && failure) throw failure; // reported as the `cause` if the lock is lost
   return grants.map((grant) => answers.get(grant));
 }
 

@@ -4,20 +4,20 @@ import { TURN } from './row';
 import type { LeaseContext } from './statements';
 import { NAMED, type Wake } from './wakeups';
 
-/** The pause between two attempts without notifications, in ms: at least the first value, and less than the second. */
+/** The range of the random delay between attempts when there are no notifications, in ms. The upper bound is exclusive. */
 const POLL_INTERVAL = [25, 75] as const;
-/** The longest wait for a notification, in ms: one may be lost, and the mark must be renewed within `MARK_TTL`. */
+/** The longest wait for a notification, in ms. Notifications can be lost, and a waiter must renew its mark within `MARK_TTL`. */
 const MAX_INTERVAL = 2_000;
 
 export interface RowWaiter {
-  /** The ID by which a release names this waiter. Without one, every release wakes the waiter. */
+  /** The ID that identifies this waiter in release notifications. If it is unset, every release wakes the waiter. */
   readonly markId?: string | undefined;
   /**
-   * Tries to acquire the lock. Resolves with how long it is still held, in ms; `undefined` if this waiter is done.
+   * Tries to acquire the lock. Resolves with how long the lock remains held, in ms, or with `undefined` if this waiter is done.
    *
-   * @param isCalled - whether a notification has named this waiter first, or has named no waiter
+   * @param isNotified - whether a notification listed this waiter first, or listed no waiters
    */
-  ask(isCalled: boolean): Promise<number | undefined>;
+  tryAcquire(isNotified: boolean): Promise<number | undefined>;
 }
 
 /** The waiters for one row in this process. Only the first waiter retries: after a notification, an expiry or an interval. */
@@ -27,7 +27,7 @@ export class RowQueue {
   readonly #alarm: Alarm;
   #isTrying = false;
   #mustTryAgain = false;
-  #isCalled = false;
+  #isNotified = false;
 
   constructor(
     row: string,
@@ -40,7 +40,7 @@ export class RowQueue {
 
   join(waiter: RowWaiter): void {
     this.#waiters.add(waiter);
-    if (this.#waiters.size === 1) this.#wake(); // the lock may have been released before the queue listened
+    if (this.#waiters.size === 1) this.#wake(); // the lock may have been released before the queue subscribed
   }
 
   leave(waiter: RowWaiter): void {
@@ -58,9 +58,9 @@ export class RowQueue {
   readonly #onNotification: Wake = (next) => {
     const [first] = this.#waiters;
     const rank = next && first?.markId !== undefined ? next.indexOf(first.markId) : 0;
-    this.#isCalled ||= rank === 0;
+    this.#isNotified ||= rank === 0;
     if (rank > 0) this.#wakeWithin(rank * TURN);
-    else if (rank === 0 || next!.length < NAMED) this.#wake(); // a short list is complete, so the waiter's mark is missing
+    else if (rank === 0 || next!.length < NAMED) this.#wake(); // a short list has every mark, so ours is missing
   };
 
   #wake(): void {
@@ -74,10 +74,10 @@ export class RowQueue {
     let heldFor: number | undefined;
     let first: RowWaiter | undefined;
     do {
-      const isCalled = this.#isCalled;
-      this.#mustTryAgain = this.#isCalled = false;
+      const isNotified = this.#isNotified;
+      this.#mustTryAgain = this.#isNotified = false;
       [first] = this.#waiters;
-      heldFor = await first?.ask(isCalled);
+      heldFor = await first?.tryAcquire(isNotified);
     } while (this.#mustTryAgain && this.#waiters.size > 0);
     this.#isTrying = false;
     if (first && this.#waiters.has(first)) this.#sleep(heldFor ?? 0);

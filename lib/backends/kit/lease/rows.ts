@@ -9,29 +9,32 @@ type Rule<Item, Result> = (row: LeaseRow, items: readonly Item[]) => Changed<Res
 interface Change {
   readonly rule: Rule<never, unknown>;
   readonly item: unknown;
-  readonly onDoubt: (() => void) | undefined;
+  readonly onUnknownOutcome: (() => void) | undefined;
   readonly resolve: (outcome: { row: ReadRow; result: unknown }) => void;
   readonly reject: (error: unknown) => void;
 }
 
 interface ReadRow extends LeaseRow {
-  /** The local time just before it was read. */
+  /** The local time just before the row was read. */
   readonly readAt: number;
 }
 
 /** Reads and changes rows by compare-and-set. */
 export class LeaseRows {
-  /** The changes that wait for a running change of the same row. */
+  /** Changes that are queued behind an in-flight change of the same row, by row name. */
   readonly #changes = new Map<string, Change[]>();
 
   constructor(readonly context: LeaseContext) {}
 
-  /** Sends a statement. Calls `onDoubt` if the statement fails, but may have had an effect. */
-  send<T>(run: (statements: LeaseStatements, database: unknown) => Promise<T>, onDoubt?: () => void): Promise<T> {
+  /** Sends a statement. Calls `onUnknownOutcome` if the statement fails but may have taken effect. */
+  send<T>(
+    run: (statements: LeaseStatements, database: unknown) => Promise<T>,
+    onUnknownOutcome?: () => void,
+  ): Promise<T> {
     const { tables, dialect, statements, database } = this.context;
     const send = (): Promise<T> =>
       run(statements, database).catch((error: unknown) => {
-        if (!hadNoEffect(error, dialect)) onDoubt?.();
+        if (!hadNoEffect(error, dialect)) onUnknownOutcome?.();
         throw error;
       });
     return tables ? tables.use(send) : send();
@@ -50,22 +53,22 @@ export class LeaseRows {
   }
 
   /** Resolves with `false` if the row has changed since it was read. */
-  replace(before: LeaseRow, after: LeaseRow, onDoubt?: () => void): Promise<boolean> {
-    return this.send((statements, database) => statements.replace(database, before, after), onDoubt);
+  replace(before: LeaseRow, after: LeaseRow, onUnknownOutcome?: () => void): Promise<boolean> {
+    return this.send((statements, database) => statements.replace(database, before, after), onUnknownOutcome);
   }
 
   /**
-   * Changes a row, together with all other changes that this process wants to make meanwhile. Each rule runs once, for all of its items.
-   * Resolves with the row after all changes, and with the item's result.
+   * Changes a row in one write, batched with this process's other pending changes to that row. Each rule runs once for all of its items.
+   * Resolves with the row after all changes, and with this item's result.
    */
   change<Item, Result>(
     name: string,
     rule: Rule<Item, Result>,
     item: Item,
-    onDoubt?: () => void,
+    onUnknownOutcome?: () => void,
   ): Promise<{ readonly row: ReadRow; readonly result: Result }> {
     return new Promise((resolve, reject) => {
-      const change = { rule, item, onDoubt, resolve, reject } as Change;
+      const change = { rule, item, onUnknownOutcome, resolve, reject } as Change;
       const waiting = this.#changes.get(name);
       if (waiting) return void waiting.push(change);
       this.#changes.set(name, [change]);
@@ -86,7 +89,7 @@ export class LeaseRows {
   }
 
   async #changeOnce(name: string, changes: readonly Change[]): Promise<void> {
-    const onDoubt = (): void => changes.forEach((change) => change.onDoubt?.());
+    const onUnknownOutcome = (): void => changes.forEach((change) => change.onUnknownOutcome?.());
     const batches = new Map<Change['rule'], Change[]>(changes.map(({ rule }) => [rule, []]));
     for (const change of changes) batches.get(change.rule)!.push(change);
     for (;;) {
@@ -98,7 +101,7 @@ export class LeaseRows {
         if (after.row !== row) row = { ...after.row, readAt: before.readAt, wakes: after.row.wakes || row.wakes };
         batch.forEach((change, i) => results.set(change, after.results[i]));
       }
-      if (row === before || (await this.replace(before, row, onDoubt)))
+      if (row === before || (await this.replace(before, row, onUnknownOutcome)))
         return results.forEach((result, { resolve }) => resolve({ row, result }));
     }
   }
