@@ -39,7 +39,7 @@ test('after silence too, and for a path that ZooKeeper does not have', () => {
     'within 2000 ms (db:5432). If it needs longer, for example to wake up, try again',
   );
   const noNode = new ZooKeeperError(-101, 'create', '/app');
-  expect(zooKeeperUnavailable('x', noNode).message).toMatch(/path \(chroot\) behind the addresses exists/);
+  expect(zooKeeperUnavailable('x', noNode).message).toMatch(/path \(chroot\) after the addresses exists/);
   expect(notConnected('127.0.0.1:6379', 2_000, undefined).message).toBe(
     'There was no connection to ZooKeeper within 2000 ms (127.0.0.1:6379). If it is another store, write its name before the address, ' +
       'as in "redis://127.0.0.1:6379".',

@@ -6,7 +6,7 @@ import type { ZooKeeperSettings } from './options';
 /** How long the DNS may take to answer, in ms. */
 const LOOKUP_TIMEOUT = 1_000;
 
-/** The addresses of the servers. They are tried one after the other, in rounds, until a server accepts the session. */
+/** The servers' addresses, which are tried one at a time, in rounds, until a server accepts the session. */
 export class Addresses {
   /** The result of the last successful lookup. */
   #known: readonly string[] = [];
@@ -24,7 +24,7 @@ export class Addresses {
     return this.#known.length;
   }
 
-  get areTried(): boolean {
+  get isRoundOver(): boolean {
     return this.#untried.length === 0;
   }
 
@@ -43,7 +43,7 @@ export class Addresses {
     this.#rounds = 0;
   }
 
-  /** Uses the known addresses first. Looks the names up again if all addresses have failed, or none is known. */
+  /** Starts a round of attempts. Reuses the known addresses at first, and repeats the DNS lookup if all have failed or none is known. */
   async nextRound(): Promise<void> {
     if (this.#rounds++ > 0 || this.count === 0) {
       const found = await this.#lookUp();
@@ -53,7 +53,7 @@ export class Addresses {
     this.#untried = isOrdered ? [...this.#known] : shuffled(this.#known);
   }
 
-  /** Done here, since the client would block the event loop until the DNS answers. */
+  /** Resolves the host names. The client's own DNS lookup would block the event loop. */
   async #lookUp(): Promise<readonly string[]> {
     const found = this.settings.servers.map(async ({ host, port }) => {
       const looking = lookup(host, { all: true }).catch(() => []);

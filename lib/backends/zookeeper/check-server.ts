@@ -5,9 +5,9 @@ import type { ZooKeeperSettings } from './options';
 import type { Session } from './session';
 import type { Sessions } from './sessions';
 
-/** Checks the first session, at boot. Resolves with a warning, if any. @throws LockConfigError if it can never work */
+/** Checks the first session at boot. Resolves with a warning, if any. @throws LockConfigError if the configuration can never work */
 export async function checkServer(sessions: Sessions, settings: ZooKeeperSettings): Promise<string | undefined> {
-  const session = await firstSession(sessions, settings.commandTimeout);
+  const session = await waitForSession(sessions, settings.commandTimeout);
   const { problem, timeout } = session;
   if (adviceFor(problem)) {
     throw new LockConfigError(unavailable('ZooKeeper cannot be used', problem).message, { cause: problem });
@@ -23,8 +23,8 @@ export async function checkServer(sessions: Sessions, settings: ZooKeeperSetting
   );
 }
 
-/** Resolves when the session is usable or has a problem, or after the timeout, in ms. */
-export async function firstSession(sessions: Sessions, timeout: number): Promise<Session> {
+/** Resolves with the current session once it is usable or has failed, or after `timeout` ms. */
+export async function waitForSession(sessions: Sessions, timeout: number): Promise<Session> {
   return new Promise((resolve) => {
     const check = (): void => {
       const { current } = sessions;

@@ -6,7 +6,7 @@ import { join } from './paths';
 import type { Listing } from './requests';
 import type { Session } from './session';
 
-/** What a node needs from the store. */
+/** The parts of `ZooKeeperStore` that a claim's node uses. */
 export interface NodeContext {
   readonly settings: ZooKeeperSettings;
   /** Deletes the node in the background. */
@@ -15,13 +15,13 @@ export interface NodeContext {
 
 /** The ephemeral sequential node of a claim. The server deletes it when its session ends. */
 export class ClaimNode {
-  /** Whether its creation was requested but not confirmed: it may exist. */
+  /** Whether a create request was sent but not confirmed, so the node may exist. */
   isUnconfirmed = false;
 
   /**
    * @param lockPath - the parent of all claims' nodes for the lock
-   * @param id - is part of the name, so that the node can be found if the answer to its creation is lost
-   * @param name - `undefined` until it is known
+   * @param id - included in the node's name, so that the node can be found if the create response is lost
+   * @param name - the node's name, or `undefined` until it is known
    */
   constructor(
     private readonly store: NodeContext,
@@ -35,7 +35,11 @@ export class ClaimNode {
     return join(this.lockPath, this.name!);
   }
 
-  /** Creates the node, unless an unconfirmed one exists, and lists all in the same round trip. @throws ZooKeeperError */
+  /**
+   * Creates the node, unless an unconfirmed request already did, and lists the lock's children in the same round trip.
+   *
+   * @throws ZooKeeperError
+   */
   async create(tag: string, label: string | undefined, throwIfSettled: () => void): Promise<Listing> {
     const { lockPath, store } = this;
     const { requests } = this.session;
@@ -77,7 +81,7 @@ export class ClaimNode {
     return undefined;
   }
 
-  /** Keeps the first node and deletes the others. There are several after lost answers, or if a holder acquires again. */
+  /** Keeps the claim's first node and deletes its duplicates, which exist after lost responses or if a holder acquires again. */
   async #cancelOthers(listing: Listing): Promise<Listing> {
     const names = this.#namesIn(listing);
     if (names.length > 1) await this.#useFirst(names);
@@ -87,7 +91,7 @@ export class ClaimNode {
     return listing;
   }
 
-  /** Ignores nodes of an earlier session, which the server is about to delete. */
+  /** Adopts the first node that this session owns. Ignores nodes of an earlier session, which the server is about to delete. */
   async #useFirst(names: readonly string[]): Promise<void> {
     const { requests } = this.session;
     this.name = undefined;

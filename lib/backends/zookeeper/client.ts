@@ -28,9 +28,9 @@ export interface ClientRequests {
 
 /** The part of the package `zookeeper` that nestlock uses. */
 export interface ZooKeeperClient extends ClientRequests {
-  /** The same without the wrapper, which formats a log line for each call: that takes longer than the call itself. */
+  /** The native client without its JavaScript wrapper, which formats a log line for each call and so takes longer than the call itself. */
   readonly native?: ClientRequests;
-  /** 0 if there is no connection, and none is being opened. */
+  /** The connection state: 0 if the client is neither connected nor connecting. */
   readonly state: number;
   /** The session timeout that the server has granted, in ms. */
   readonly timeout: number;
@@ -38,7 +38,7 @@ export interface ZooKeeperClient extends ClientRequests {
   readonly client_id: string;
   readonly client_password: string;
   init(): unknown;
-  /** Ends the session, if it is connected. Any call after this, or after the event `close`, crashes the process. */
+  /** Closes the client, and ends the session if connected. Any call after this, or after the `close` event, crashes the process. */
   close(): unknown;
   add_auth(scheme: string, auth: string, done: Done): number;
   a_set_acl(path: string, version: number, acl: readonly object[], done: Done): number;

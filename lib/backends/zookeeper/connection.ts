@@ -2,31 +2,31 @@ import { CONNECTED, defer, type ZooKeeperClient } from './client';
 import type { Driver } from './driver';
 import { Requests } from './requests';
 
-/** Another client can use these to continue the session. */
+/** The session ID and password, with which a new client can resume the session. */
 export interface Credentials {
   readonly client_id: string;
   readonly client_password: string;
 }
 
 export interface ConnectionHandlers {
-  /** Called when the session was created or continued. */
+  /** Called when the session was created or resumed. */
   onConnected(): void;
-  /** Called when the connection was lost or refused. @param code - the client's code, if it has closed itself */
+  /** Called when the connection was lost or refused. @param code - the error code, if the client closed itself */
   onDisconnected(code: number | undefined): void;
   /** Called when a watched node was changed or deleted, or when its children changed. */
   onNodeEvent(path: string): void;
 }
 
 /**
- * One connection, with its own client. The client could reconnect by itself, but that has two bugs:
+ * One connection, with its own client. The client's built-in reconnection is not used, because it has two bugs:
  *
  * - If a request finds the connection broken, the client closes the socket but still polls its file descriptor. If a connection
- *   dies silently, it later uses the closed descriptor. A new socket of the process may have the same descriptor by then. It
- *   receives no events, or an assertion in libuv ends the process.
+ *   dies silently, the client later uses the closed descriptor. By then, a new socket of the process may have the same descriptor.
+ *   That socket then receives no events, or a libuv assertion crashes the process.
  * - After some failures, the client sets no timer, and never reconnects.
  *
- * So a client is closed as soon as its connection is lost. Everything else is deferred, since the client calls back in the middle
- * of its work and may be using such a descriptor.
+ * So a client is closed as soon as its connection is lost. All other event handling is deferred, because the client invokes callbacks
+ * in the middle of its work, when it may be using such a descriptor.
  */
 export class Connection {
   readonly requests: Requests;
@@ -74,7 +74,7 @@ export class Connection {
     return { client_id, client_password };
   }
 
-  /** Also ends the session, if it is connected. This may block the event loop for more than a second. */
+  /** Closes the client, which also ends the session if connected. This may block the event loop for more than a second. */
   close(): void {
     if (this.#isOver) return;
     this.#isOver = true;

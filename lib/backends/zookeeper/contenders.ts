@@ -4,11 +4,11 @@ import { worded } from '../kit/advice';
 
 export interface Recipe {
   readonly name: 'readWrite' | 'mutex';
-  /** The part of a name before its number, for each supported mode. */
+  /** The part of a node name that precedes the sequence number, for each supported mode. */
   readonly tags: Readonly<Partial<Record<LockMode, string>>>;
 }
 
-/** The names of Apache Curator, which can share the locks: `InterProcessReadWriteLock` and `InterProcessMutex`. */
+/** The node names of Apache Curator's `InterProcessReadWriteLock` and `InterProcessMutex`, so that Curator clients can share the locks. */
 export const RECIPES: Readonly<Record<Recipe['name'], Recipe>> = {
   readWrite: { name: 'readWrite', tags: { exclusive: '__WRIT__', shared: '__READ__' } },
   mutex: { name: 'mutex', tags: { exclusive: 'lock-' } },
@@ -16,21 +16,21 @@ export const RECIPES: Readonly<Record<Recipe['name'], Recipe>> = {
 
 interface Contender {
   readonly mode: LockMode;
-  /** A signed 32-bit number that wraps around: the smallest follows the greatest. */
+  /** The node's sequence number: a signed 32-bit integer that wraps around. */
   readonly number: number;
-  /** The maximum number of shared holders, including itself. */
+  /** The maximum number of shared holders, including this contender. */
   readonly permits: number;
 }
 
-/** A claim holds the lock, waits for a permit, has no node, or waits for the end of the node that it is `behind`. */
+/** A claim's state in the queue: it holds the lock, waits for a permit, has no node, or waits until the node `behind` is deleted. */
 export type Position = 'held' | 'noPermit' | 'absent' | { readonly behind: string };
 
-/** The beginning of a claim's names, to find a node after its answer was lost. Curator calls this "protection". */
+/** Returns the prefix of a claim's node names, used to find a node if the create response was lost. Curator calls this "protection". */
 export function prefixOf(id: string): string {
   return `_c_${id}-`;
 }
 
-/** The part between the prefix and the number. @throws LockConfigError if the recipe does not support the mode */
+/** Returns the part of a node name between the prefix and the number. @throws LockConfigError if the recipe does not support the mode */
 export function tagOf(recipe: Recipe, { mode, permits }: Pick<Contender, 'mode' | 'permits'>): string {
   const tag = recipe.tags[mode];
   if (tag === undefined) {
@@ -42,8 +42,8 @@ export function tagOf(recipe: Recipe, { mode, permits }: Pick<Contender, 'mode' 
 }
 
 /**
- * The position of a claim among all children of the lock's node. It only depends on earlier nodes, so no claim overtakes another,
- * and a holder keeps the lock until its node is deleted. @throws LockConfigError if a child belongs to another recipe
+ * Returns a claim's position among the children of the lock's node. The position depends only on earlier nodes, so no claim overtakes
+ * another, and a holder keeps the lock until its node is deleted. @throws LockConfigError if a child belongs to another recipe
  */
 export function positionOf(own: string | undefined, names: readonly string[], recipe: Recipe): Position {
   if (own === undefined || !names.includes(own)) return 'absent';
@@ -65,13 +65,13 @@ export function positionOf(own: string | undefined, names: readonly string[], re
   return holders <= limit ? 'held' : 'noPermit';
 }
 
-/** Who holds a lock, and how many wait for it. */
+/** The holders of a lock, and the number of waiters. */
 export interface Contenders {
   readonly holders: readonly { readonly name: string; readonly mode: LockMode }[];
   readonly waiters: number;
 }
 
-/** For operators: includes the nodes of all recipes, and ignores others. */
+/** Finds the holders and waiters for `inspect`, `list` and `free`. Recognises the nodes of every recipe, and ignores unrelated nodes. */
 export function contendersIn(names: readonly string[]): Contenders {
   const all = Object.values(RECIPES).flatMap((recipe) => {
     const own = names.filter((name) => read(name, recipe));
@@ -85,14 +85,14 @@ export function contendersIn(names: readonly string[]): Contenders {
   return { holders, waiters: all.length - holders.length };
 }
 
-/** The names of a claim's nodes, in the order of their numbers. There may be several if answers were lost. */
+/** Returns a claim's node names, ordered by sequence number. There may be several if create responses were lost. */
 export function namesOf(id: string, names: readonly string[], recipe: Recipe): readonly string[] {
   const own = names.filter((name) => name.startsWith(prefixOf(id)));
   if (own.length < 2) return own;
   return own.sort((a, b) => (isBefore(parse(a, recipe).number, parse(b, recipe).number) ? -1 : 1));
 }
 
-/** `undefined` for a node of another recipe, or of something else. */
+/** Parses a node name. Returns `undefined` if the node belongs to another recipe, or is not a lock node. */
 function read(name: string, { tags }: Recipe): Contender | undefined {
   for (const mode of ['exclusive', 'shared'] as const) {
     const tag = tags[mode];
@@ -118,8 +118,8 @@ function parse(name: string, recipe: Recipe): Contender {
 }
 
 /**
- * Whole names, since other nodes may end alike: `block-0000000001`. Before the tag, there may be a UUID. ZooKeeper appends a number of ten
- * characters, or a minus sign and ten digits.
+ * Patterns for node names, by tag. They match the whole name, because unrelated nodes may have the same suffix: `block-0000000001`. A UUID
+ * may precede the tag. ZooKeeper appends a sequence number of ten characters, or a minus sign and ten digits.
  */
 const NUMBERS: Readonly<Record<string, RegExp>> = {
   __WRIT__: nameWith('__WRIT__'),

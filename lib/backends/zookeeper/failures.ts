@@ -4,11 +4,11 @@ import { unavailable as describe } from '../kit/unavailable';
 import { Code } from './client';
 
 /**
- * The codes that nestlock recognises, from `zookeeper.h` of the C client. `lost`: the connection or the session has ended, so it is
- * unknown whether the request was executed. Advice: it fails until the options or the nodes are changed.
+ * Classifies the error codes that nestlock recognises, from the C client's `zookeeper.h`. `'lost'` means that the connection or session
+ * ended, so the request may or may not have been executed. A code with advice persists until the options or the nodes are changed.
  */
-const ANSWERS: Readonly<Record<number, 'lost' | { readonly advice: Advice }>> = {
-  // The client could not read what the server has answered, for example since the answer before it is missing.
+const ERROR_CODES: Readonly<Record<number, 'lost' | { readonly advice: Advice }>> = {
+  // The client could not parse the server's response, for example because the previous response is missing.
   [Code.systemError]: 'lost',
   [Code.runtimeInconsistency]: 'lost',
   [Code.dataInconsistency]: 'lost',
@@ -22,7 +22,7 @@ const ANSWERS: Readonly<Record<number, 'lost' | { readonly advice: Advice }>> = 
   [Code.noNode]: {
     advice: {
       inCode: 'Check that the path (chroot) at the end of "connect" exists: you must create it',
-      inCommand: 'Check that the path (chroot) behind the addresses exists: you must create it',
+      inCommand: 'Check that the path (chroot) after the addresses exists: you must create it',
     },
   },
   [Code.noAuth]: { advice: 'The ACL of this node does not allow it: check "auth", or choose another "root"' },
@@ -30,7 +30,7 @@ const ANSWERS: Readonly<Record<number, 'lost' | { readonly advice: Advice }>> = 
   [Code.invalidAcl]: { advice: 'Check "auth"' },
 };
 
-/** A request that failed, or whose answer was lost. */
+/** The error of a request that failed, or whose response was lost. */
 export class ZooKeeperError extends Error {
   override readonly name = 'ZooKeeperError';
 
@@ -43,9 +43,9 @@ export class ZooKeeperError extends Error {
     super(`${operation} "${path}": ${message ?? nameOf(code)} (${code})`);
   }
 
-  /** Whether it is unknown if the request was executed. */
+  /** Whether the connection or session was lost, so that the request may or may not have been executed. */
   get isConnectionLoss(): boolean {
-    return ANSWERS[this.code] === 'lost';
+    return ERROR_CODES[this.code] === 'lost';
   }
 }
 
@@ -57,21 +57,21 @@ export function unavailable(what: string, cause?: unknown): LockUnavailableError
   return describe(what, cause, adviceFor(cause));
 }
 
-/** What the command may have taken for ZooKeeper, since its URL had no scheme. */
+/** Advice for CLI users: the CLI treats an address without a scheme as ZooKeeper, but the user may have meant another store. */
 const NOT_ZOOKEEPER = {
   inCode: '',
   inCommand: 'If it is another store, write its name before the address, as in "redis://127.0.0.1:6379"',
 };
 
-/** For a request that could not be sent for `ms`. @param problem - of the session, if it is known */
+/** Creates the error for a request that had no connection for `ms`. @param problem - the session's error, if known */
 export function notConnected(connect: string, ms: number, problem: unknown): LockUnavailableError {
   const advice = adviceFor(problem) ?? (worded(NOT_ZOOKEEPER) || undefined);
   return describe(`There was no connection to ZooKeeper within ${ms} ms (${connect})`, problem, advice);
 }
 
-/** What to change; `undefined` for errors that may be temporary. */
+/** Returns advice on fixing a permanent error, or `undefined` if the error may be temporary. */
 export function adviceFor(error: unknown): string | undefined {
-  const answer = error instanceof ZooKeeperError ? ANSWERS[error.code] : undefined;
+  const answer = error instanceof ZooKeeperError ? ERROR_CODES[error.code] : undefined;
   return typeof answer === 'object' ? worded(answer.advice) : undefined;
 }
 

@@ -2,7 +2,7 @@ import type { Claim, Grant, Loss, ReleaseAnswer } from '../../core/backend';
 import type { ClaimNode } from './claim-node';
 import type { Session, SessionGrant } from './session';
 
-/** The number of fencing tokens for each change of a lock's node. */
+/** How many fencing tokens are reserved for each zxid (ZooKeeper transaction ID) of the lock's node. */
 const TOKENS_PER_CHANGE = 1_024;
 
 /** A lock that is held by a node of this session. */
@@ -12,14 +12,14 @@ export class ZooKeeperGrant implements Grant, SessionGrant {
   readonly validUntil: number;
   readonly session: Session;
   readonly path: string;
-  /** Whether it was lost, or its release has begun. */
+  /** Whether the lock was lost, or its release has begun. */
   isOver = false;
   unwatch: (() => void) | undefined;
   #loss: Loss | undefined;
   #listener: ((loss: Loss) => void) | undefined;
   #answer: Promise<ReleaseAnswer> | undefined;
 
-  /** @param zxid - the zxid of the last change of the lock's node when the lock was acquired. Greater for each holder */
+  /** @param zxid - the transaction ID of the last change to the lock's children at acquisition. It increases with each holder */
   constructor(
     private readonly store: { release(grant: ZooKeeperGrant): Promise<ReleaseAnswer> },
     { session, path }: ClaimNode,

@@ -45,7 +45,7 @@ export interface ZooKeeperBackendOptions {
 
 interface Ensemble {
   readonly servers: readonly { readonly host: string; readonly port: number }[];
-  /** The path of the parent of all nodes; empty for none. */
+  /** The path that prefixes all node paths, or an empty string. */
   readonly chroot: string;
 }
 
@@ -89,7 +89,7 @@ const auth: Check<string> = (name, value) => {
   throw new LockConfigError(`Expected "${name}" to be "user:password", got ${shown}.`);
 };
 
-/** Those that may stand behind the addresses: `zk1,zk2?root=/shop`. */
+/** The options that can also be query parameters of the connection string: `zk1,zk2?root=/shop`. */
 const IN_URL = {
   sessionTimeout: option(duration(100), 10_000),
   root: option(root, '/nestlock'),
@@ -106,7 +106,7 @@ const OPTIONS = {
 
 /** The options with their defaults. Times in ms. */
 export interface ZooKeeperSettings extends Ensemble {
-  /** The option as it was given, for messages. */
+  /** The connection string, for error messages. */
   readonly connect: string;
   readonly sessionTimeout: number;
   readonly root: string;
@@ -125,7 +125,7 @@ export function resolveZooKeeperOptions(target: string | OrUndefined<ZooKeeperBa
     );
   }
   const { url, taken } = takeParameters(typeof target.connect === 'string' ? target.connect : '');
-  if (url !== '') ensemble('connect', url); // first, since a password may have a question mark
+  if (url !== '') ensemble('connect', url); // validate this before the parameters, since a password may contain a question mark
   checkNames('the URL of ZooKeeper', taken, IN_URL);
   const given = { ...taken, ...target, ...(url !== '' && { connect: url }) };
   const { connect, curator, sessionTimeout, ...others } = resolveOptions('zookeeperBackend', given, OPTIONS);

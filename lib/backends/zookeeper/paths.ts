@@ -9,7 +9,7 @@ const INVALID_IN_KEY = new RegExp(`[%/${INVALID}]`, 'gu');
 /** The parent of the heartbeat nodes, below the root. No key is encoded to this name. */
 const HEARTBEATS = '%sessions';
 
-/** Encodes a key as the name of a node: slashes, percent signs and what ZooKeeper does not allow, as in a URL. */
+/** Encodes a key as a node name, by percent-encoding slashes, percent signs and characters that ZooKeeper does not allow. */
 export function nodeNameOf(key: string): string {
   if (key === '.' || key === '..') return key.replaceAll('.', '%2E');
   return key.replace(INVALID_IN_KEY, (character) =>
@@ -17,7 +17,7 @@ export function nodeNameOf(key: string): string {
   );
 }
 
-/** The key whose lock has this node; `undefined` if there is none, as for nodes that others have named, such as `50%-off`. */
+/** Decodes a node name to its key. Returns `undefined` if no key encodes to this name, such as another client's `50%-off`. */
 export function keyOf(name: string): string | undefined {
   try {
     const key = decodeURIComponent(name);
@@ -27,7 +27,7 @@ export function keyOf(name: string): string | undefined {
   }
 }
 
-/** Why a path is invalid, as the end of a sentence; `undefined` if it is valid. */
+/** Returns why a path is invalid, as a clause that ends an error message, or `undefined` if the path is valid. */
 export function faultOf(path: string): string | undefined {
   if (!path.startsWith('/')) return 'which does not begin with a slash';
   if (path === '/') return undefined;
@@ -47,7 +47,7 @@ export function parentOf(path: string): string {
   return path.slice(0, path.lastIndexOf('/')) || '/';
 }
 
-/** Also true for the root itself. */
+/** Returns whether `path` is the root or one of its descendants. */
 export function isBelow(root: string, path: string): boolean {
   return path === root || path.startsWith(join(root, ''));
 }

@@ -10,13 +10,13 @@ export interface Listing {
 
 const ANY_VERSION = -1;
 
-/** All permissions, for clients with the same `auth` as the creator. */
+/** An ACL that grants all permissions to clients with the same `auth` as the node's creator. */
 const CREATOR_ALL = [{ perms: 31, scheme: 'auth', auth: '' }];
 
-/** Sends a request. It calls back only if this returns 0. */
+/** Sends a request. `done` is called only if the function returns 0. */
 type Start<V extends readonly unknown[]> = (done: (code: number, message: string, ...values: V) => void) => number;
 
-/** The requests of one connection. They reject with `ZooKeeperError`: after its end, with the code `invalidState`. */
+/** Sends requests over one connection. Methods reject with `ZooKeeperError`, with the code `invalidState` once it has closed. */
 export class Requests {
   readonly #requests: ClientRequests;
   readonly #listings = new Map<string, Promise<Listing>>();
@@ -63,7 +63,7 @@ export class Requests {
     return this.#send('exists', path, start, ({ ephemeralOwner }) => ephemeralOwner);
   }
 
-  /** After this, reads include all transactions that were committed before it was sent. */
+  /** Syncs the server with the leader, so that later reads see all transactions that were committed before this request. */
   sync(path: string): Promise<void> {
     return this.#send('sync', path, (done) => this.#requests.a_sync(path, done), nothing);
   }
@@ -74,8 +74,8 @@ export class Requests {
   }
 
   /**
-   * Also watches the list for one event, `child`. Concurrent callers share a request. This is safe, since a session receives
-   * answers and events in order: the answer is not older than the events that the callers have received.
+   * Lists the children, and watches the list for one `child` event. Concurrent callers share a request. This is safe, because a session
+   * receives responses and events in order: the response is never older than an event that a caller has already received.
    */
   watchedChildren(path: string): Promise<Listing> {
     const before = this.#listings.get(path);

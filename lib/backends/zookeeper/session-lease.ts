@@ -1,9 +1,9 @@
 import { provableUntil } from '../../core/backend';
 
 /**
- * How long after the answer to one write another must be sent to prove the first, as a part of the session timeout. Every half
- * tick, a follower reports to the leader which clients were active, in order with the writes that it forwards. A session timeout
- * has at least two ticks, unless `minSessionTimeout` was set lower.
+ * The minimum gap between a write's response and a later write that confirms it, as a fraction of the session timeout. Every half tick, a
+ * follower reports its active clients to the leader, in order with the writes that it forwards. A session timeout is at least two ticks,
+ * unless `minSessionTimeout` was set lower.
  */
 const REPORT_INTERVAL = 0.3;
 
@@ -13,7 +13,7 @@ interface Write {
 }
 
 /**
- * Until when a session is certainly alive.
+ * Tracks the time until which a session is guaranteed to be alive.
  *
  * The leader ends a session if no follower has reported activity of its client for the session timeout. An acknowledged write
  * alone proves nothing: the follower may lose the leader before its next report. A later write that the quorum accepts proves
@@ -23,21 +23,21 @@ interface Write {
  */
 export class SessionLease {
   #timeout = 0;
-  /** `-Infinity` before the session was created. Only changed here. */
+  /** `-Infinity` until the session is created. Read-only outside this class. */
   validUntil = -Infinity;
-  /** Acknowledged writes that no later write has proven yet. */
+  /** Acknowledged writes that no later write has confirmed yet. */
   #writes: Write[] = [];
   #resumedAt: number | undefined;
 
-  /** Called when the quorum has accepted the new session, after `requestedAt`. */
+  /** Records that the quorum accepted the new session, at some time after `requestedAt`. */
   created(requestedAt: number, timeout: number): void {
     this.#timeout = timeout;
     this.#extend(requestedAt);
   }
 
   /**
-   * Called when another connection continues the session. The leader accepted that after `requestedAt`, but only a write proves
-   * that it was still the leader. Reports about the previous connection may never arrive.
+   * Records that a new connection resumed the session. The leader accepted the connection after `requestedAt`, but only a write proves that
+   * it was still the leader. Unconfirmed writes are dropped: the activity reports for the previous connection may never arrive.
    */
   resumed(requestedAt: number, timeout: number): void {
     this.#timeout = timeout;

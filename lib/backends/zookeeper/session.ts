@@ -19,7 +19,7 @@ const TICK = 20;
 /** The longest delay between connection attempts, and the longest wait for one address in the first round, in ms. */
 const MAX_DELAY = 1_000;
 
-/** By default, the client reports an expired session if an answer arrives in too many pieces, as a long one may. */
+/** Client options. With the default limit, the client reports an expired session if a long response arrives in too many chunks. */
 const DEFAULTS = { debug_level: 0, response_counter_limit: 2 ** 31 - 1 };
 
 /** A grant that ends with the session. */
@@ -28,22 +28,22 @@ export interface SessionGrant {
 }
 
 /**
- * One session with ZooKeeper, which outlives its connections. Heartbeats renew it: writes to its own node. Reads would prove
- * nothing, since a follower that is cut off from the leader still answers them.
+ * A ZooKeeper session, which can span several connections. It is renewed by heartbeats, which write to the session's own node. A read would
+ * not prove that the session is alive, because a follower that is cut off from the leader still serves reads.
  */
 export class Session {
   readonly watches = new Watches((path) => this.requests.watch(path));
   readonly grants = new Set<SessionGrant>();
   /** Why the session cannot be used, if that is known. */
   problem: Error | undefined;
-  /** As granted by the server, in ms. */
+  /** The session timeout that the server granted, in ms. */
   timeout: number;
-  /** Empty until the first connection. */
+  /** The session ID. Empty until the first connection. */
   id = '';
   #connection: Connection | undefined;
   #credentials: Credentials | undefined;
   readonly #lease = new SessionLease();
-  /** Whether it is connected, and its last heartbeat was accepted. Only changed here, as is `isOver`. */
+  /** Whether the session is connected and its last heartbeat was accepted. Like `isOver`, it is read-only outside this class. */
   isUsable = false;
   isOver = false;
   #isConnected = false;
@@ -51,7 +51,7 @@ export class Session {
   #connectingSince!: number;
   readonly #addresses: Addresses;
   #heartbeat: Promise<void> | undefined;
-  /** For the next heartbeat, or the next look at a connection attempt. */
+  /** Schedules the next heartbeat, or the next check of a connection attempt. */
   readonly #alarm: Alarm;
 
   /** @param onChange - called when `isUsable`, `isOver` or `problem` has changed, but never by the constructor */
@@ -67,7 +67,7 @@ export class Session {
     void this.#connect();
   }
 
-  /** The requests of the last connection. There is one once the session was usable. */
+  /** The request methods of the latest connection, which exists once the session has been usable. */
   get requests(): Requests {
     return this.#connection!.requests;
   }
@@ -91,15 +91,15 @@ export class Session {
     this.#connection?.close();
   }
 
-  /** Stops the heartbeats, so that `validUntil` stays as it is. */
+  /** Stops the heartbeats, so that `validUntil` is no longer extended. */
   stopRenewing(): void {
     this.#alarm.stop();
   }
 
-  /** Gives the client one address at a time, since it would wait for a silent server for longer than the session may last. */
+  /** Connects to one address at a time. Given all addresses, the client could wait for an unresponsive server until the session expires. */
   async #connect(): Promise<void> {
     const addresses = this.#addresses;
-    if (addresses.areTried) await addresses.nextRound();
+    if (addresses.isRoundOver) await addresses.nextRound();
     if (this.isOver) return;
     const address = addresses.next();
     if (address === undefined) {
@@ -114,7 +114,7 @@ export class Session {
       onDisconnected: (code) => this.#disconnected(code),
       onNodeEvent: (path) => this.watches.notify(path),
     }));
-    if (auth !== undefined) void connection.requests.authenticate(auth).catch(() => undefined); // closes the client
+    if (auth !== undefined) void connection.requests.authenticate(auth).catch(() => undefined); // a failure closes the client
     const share = Math.min(MAX_DELAY, this.timeout / 2 / addresses.count);
     const deadline = this.#connectingSince + Math.min(this.timeout / 2, share * addresses.backoff);
     const check = (): void => {
@@ -127,7 +127,7 @@ export class Session {
   }
 
   #connected(connection: Connection): void {
-    // The grants assume the same session and timeout. The driver does not document the options that continue a session.
+    // Existing grants rely on the same session ID and timeout. Verify both: the driver's options to resume a session are undocumented.
     const isOther = this.#credentials && connection.credentials.client_id !== this.id;
     if (isOther || (this.#credentials && connection.timeout < this.timeout)) {
       const shorter = `ZooKeeper shortened the session timeout from ${this.timeout} ms to ${connection.timeout}`;
@@ -176,7 +176,7 @@ export class Session {
     this.onChange();
   }
 
-  /** Also schedules the next one. */
+  /** Sends a heartbeat unless one is in flight, and schedules the next heartbeat. */
   #sendHeartbeat(): Promise<void> {
     this.#alarm.set(this.timeout / HEARTBEATS, () => void this.#sendHeartbeat().catch(() => undefined));
     if (this.#heartbeat) return this.#heartbeat;

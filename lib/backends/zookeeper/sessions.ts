@@ -6,9 +6,9 @@ import { Session } from './session';
 /** The delay before the next session if the server refused the last one, in ms. */
 const RETRY_DELAY = 1_000;
 
-/** Keeps a session open: starts a new one when the current one has ended. */
+/** Keeps a session open, by starting a new session whenever the current one ends. */
 export class Sessions {
-  /** May have ended, until the next one is started. Only changed here, as is `isClosed`. */
+  /** The latest session, which may have ended. Like `isClosed`, it is read-only outside this class. */
   current: Session;
   isClosed = false;
   readonly #listeners = new Set<() => void>();
@@ -21,7 +21,7 @@ export class Sessions {
     this.current = this.#start();
   }
 
-  /** The listener is called when the state of the current session changes, and when a new one starts. */
+  /** Adds a listener that is called when the current session changes state, and when a new session starts. */
   onChange(listener: () => void): void {
     this.#listeners.add(listener);
   }
@@ -30,7 +30,7 @@ export class Sessions {
     this.#listeners.delete(listener);
   }
 
-  /** Closing a session releases its locks. If some are held, it stays open until their holders know that they are lost. */
+  /** Closes the session, which releases its locks. If locks are still held, first waits until their holders consider them expired. */
   close(): void {
     this.isClosed = true;
     const session = this.current;

@@ -1,4 +1,4 @@
-/** Called once: after an event of the node, or with an error if no event can arrive. */
+/** Called once: when the watched node has an event, or with an error if no event can arrive. */
 export type WatchCallback = (error?: Error) => void;
 
 /** The callbacks for watched nodes, by path. */
@@ -8,7 +8,7 @@ export class Watches {
   /** @param setWatch - sets a watch on the server */
   constructor(private readonly setWatch: (path: string) => Promise<void>) {}
 
-  /** Also sets a watch on the server, unless the node already has callbacks. Returns a function that removes the callback. */
+  /** Adds a callback, and sets a watch on the server if it is the node's first. Returns a function that removes the callback. */
   watch(path: string, callback: WatchCallback): () => void {
     const isWatched = this.#callbacks.has(path);
     const stop = this.listen(path, callback);
@@ -16,7 +16,7 @@ export class Watches {
     return stop;
   }
 
-  /** For a node on which the caller has set a watch. Returns a function that removes the callback. */
+  /** Adds a callback for a node that is already watched on the server. Returns a function that removes the callback. */
   listen(path: string, callback: WatchCallback): () => void {
     const callbacks = this.#callbacks.get(path) ?? new Set();
     this.#callbacks.set(path, callbacks.add(callback));
