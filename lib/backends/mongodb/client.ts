@@ -13,29 +13,30 @@ export interface MongoSettings {
   readonly commandTimeout: number;
 }
 
-type Recipe = readonly [Client: typeof MongoClient, url: string, options?: MongoClientOptions, database?: string];
+type ClientSpec = readonly [Client: typeof MongoClient, url: string, options?: MongoClientOptions, database?: string];
 
-/** The options of the application's client that say how to reach the server. */
-const COPIED = `appName dbName replicaSet directConnection serverApi maxPoolSize runtimeAdapters srvServiceName srvMaxHosts
+/** The connection options that are copied from the application's client. */
+const COPIED_OPTIONS = `appName dbName replicaSet directConnection serverApi maxPoolSize runtimeAdapters srvServiceName srvMaxHosts
   srvAllowedHostsSuffix srvHostValidator proxyHost proxyPort proxyUsername proxyPassword family lookup hints localAddress autoSelectFamily
   autoSelectFamilyAttemptTimeout tls tlsCAFile tlsCRLFile tlsCertificateKeyFile ca cert crl key pfx passphrase secureContext servername
   rejectUnauthorized checkServerIdentity allowPartialTrustChain ciphers ecdhCurve minDHSize secureProtocol ALPNProtocols`;
 
 /** Creates the backend's client, without connecting it. @throws LockConfigError if the driver is missing or rejects the settings */
 export async function createClient({ target, options, commandTimeout }: MongoSettings): Promise<[MongoClient, Db]> {
-  const [Client, url, copied, database] = await recipeOf(target);
+  const [Client, url, copied, database] = await clientSpecOf(target);
   try {
     const client = new Client(url, {
       ...copied,
-      // Together, these two fail the requests to a frozen primary within 7 s, before its successor is elected.
+      // Together, these two options make requests to a frozen primary fail within 7 s, before its successor is elected.
       heartbeatFrequencyMS: 2_000,
       connectTimeoutMS: 5_000,
-      // Much shorter than commandTimeout: a lease counts from before its request, so a call waits for an election between requests.
+      // Much shorter than commandTimeout: a lease's time starts before its request, so a call should wait out an election by retrying, not
+      // within one request.
       serverSelectionTimeoutMS: Math.ceil(Math.max(commandTimeout / 10, Math.min(commandTimeout / 2, 2_000))),
       socketTimeoutMS: Math.ceil(commandTimeout) + 2_000, // frees the connections of abandoned requests
       maxIdleTimeMS: 60_000,
       ...options,
-      retryWrites: false, // the lease rule retries, and must know which requests were never sent
+      retryWrites: false, // `LeaseStrategy` retries, and must know which requests were never sent
     });
     const readConcern = { level: 'local' } as ReadConcern; // a compare-and-set confirms the read before a lock is granted
     // A standalone MongoDB 4.2 does not journal majority writes by default.
@@ -47,7 +48,7 @@ export async function createClient({ target, options, commandTimeout }: MongoSet
   }
 }
 
-async function recipeOf(target: string | object): Promise<Recipe> {
+async function clientSpecOf(target: string | object): Promise<ClientSpec> {
   if (typeof target === 'string') return [loadClient(), target];
   if ('databaseName' in target) return copyOf((target as Db).client, (target as Db).databaseName);
   if (!('getClient' in target)) return copyOf(target as MongoClient);
@@ -57,10 +58,10 @@ async function recipeOf(target: string | object): Promise<Recipe> {
   return copyOf(mongoose.getClient(), mongoose.db.databaseName);
 }
 
-function copyOf(client: MongoClient, database?: string): Recipe {
+function copyOf(client: MongoClient, database?: string): ClientSpec {
   const { srvHost, hosts, loadBalanced, credentials, dbName } = client.options;
   const { username, password, source, mechanism, mechanismProperties } = credentials ?? {};
-  const names = COPIED.split(/\s+/).filter((name) => srvHost || !name.startsWith('srv'));
+  const names = COPIED_OPTIONS.split(/\s+/).filter((name) => srvHost || !name.startsWith('srv'));
   const options = {
     ...Object.fromEntries(Object.entries(client.options).filter(([name]) => names.includes(name))),
     ...(username && { auth: { username, password } }),

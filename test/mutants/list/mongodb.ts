@@ -117,8 +117,8 @@ export const mongodb: readonly Mutant[] = [
     name: 'mongodb-purges-done-work',
     breaks: 'The TTL index keeps a record of `once` until the record has ended.',
     file: 'backends/mongodb/statements.ts',
-    from: "{ $max: ['$purgeAt', { $add: ['$$NOW', Math.ceil(ttl) + KEEP] }] }",
-    to: "{ $add: ['$$NOW', Math.ceil(ttl) + KEEP] }",
+    from: "{ $max: ['$purgeAt', { $add: ['$$NOW', Math.ceil(ttl) + RETENTION] }] }",
+    to: "{ $add: ['$$NOW', Math.ceil(ttl) + RETENTION] }",
     suspects: ['mongodb/statements.test.ts'],
   },
   {
