@@ -10,11 +10,11 @@ export function isDataSource(value: unknown): value is TypeOrmDataSource {
   return typeof (value as Partial<TypeOrmDataSource> | null)?.createQueryRunner === 'function';
 }
 
-/** The driver's pool behind a DataSource: with replicas, that of the primary. `undefined` until it is initialized. */
+/** Unwraps a DataSource to the driver's pool (with replicas, the primary's). Returns `undefined` until it is initialised. */
 export function poolBehind(given: object): object | undefined {
   if (!isDataSource(given)) return given;
   const { driver = {} } = given as { driver?: Record<string, unknown> };
-  const { master, pool, poolCluster } = driver; // of PostgreSQL, of MySQL, of MySQL with replicas
+  const { master, pool, poolCluster } = driver; // PostgreSQL, MySQL, and MySQL with replicas
   const nodes = (poolCluster as { _nodes?: { MASTER?: { pool?: unknown } } } | undefined)?._nodes;
   return (master ?? pool ?? nodes?.MASTER?.pool) as object | undefined;
 }

@@ -13,9 +13,9 @@ interface DriverConnection {
   removeListener(event: string, listener: (cause?: Error) => void): unknown;
 }
 
-/** A connection from a pool, until it is released or discarded. */
+/** A connection that is checked out from a pool until `release` or `discard` is called. */
 export abstract class Connection<Client extends DriverConnection = DriverConnection> {
-  /** Whether it was created or checked for its current use. Otherwise it may be dead, or have other settings. */
+  /** Whether the connection is new, or has worked during its current use. Otherwise it may be dead or have different settings. */
   isFresh = false;
   failure: Error | undefined;
   /** The server's id of the session, once a transaction has read it. */
@@ -33,32 +33,32 @@ export abstract class Connection<Client extends DriverConnection = DriverConnect
 
   /** Matches statements that end a transaction, other than COMMIT and ROLLBACK. */
   readonly implicitCommits?: RegExp;
-  /** The connection in the form that `transactionOf` returns: with callbacks or promises. */
+  /** Returns the client in the form that `transactionOf` gives to users: callback-based or promise-based. */
   abstract asGiven(client: Client): unknown;
-  /** Whether a statement is running, from nestlock or from the section. `undefined` if the driver does not show it. */
+  /** Whether a statement of nestlock or the critical section is running. `undefined` if the driver does not expose this. */
   abstract readonly isBusy: boolean | undefined;
-  /** Calls the listeners that the application's pool has for connections in use, such as one that sets the tenant of a request. */
+  /** Emits the event on the application's pool, whose listeners may, for example, set the tenant of a request on the connection. */
   abstract announce(event: 'acquire' | 'release', application: object): void;
-  /** Resolves with one result for each statement; most databases accept one at a time. Bound. */
+  /** Runs SQL, and resolves with one result per statement. Most databases accept one statement at a time. Bound to the connection. */
   abstract readonly query: (sql: string) => Promise<readonly Result[]>;
-  /** The driver's socket, if it shows it. */
+  /** The driver's socket, if the driver exposes it. */
   protected abstract readonly stream: Partial<Socket> | undefined;
-  /** Returns it to its pool, or closes it if it is broken. */
+  /** Returns the connection to its pool, or closes the connection if it is broken. */
   protected abstract giveBack(isBroken: boolean): void;
 
   protected get hasEnded(): boolean {
     return this.#isReturned || this.failure !== undefined;
   }
 
-  /** Calls the listener once, when the connection is lost or if it already is. Replaces the previous listener. */
+  /** Calls the listener once when the connection is lost, or immediately if it is already lost. Replaces the previous listener. */
   whenLost(listener: (cause: Error) => void): void {
     if (this.failure) listener(this.failure);
     else this.#lossListener = listener;
   }
 
   /**
-   * Breaks it, as a fault of the network would: its statements reject with the cause. Otherwise, they would wait for a silent server until
-   * TCP gives up, for many minutes. It must still be discarded.
+   * Destroys the socket, so that running statements reject with `cause`. Otherwise they would wait for an unresponsive server until TCP
+   * times out, which takes many minutes. The caller must still call `discard`.
    */
   break(cause: Error): void {
     this.stream?.destroy?.(cause);
@@ -68,7 +68,7 @@ export abstract class Connection<Client extends DriverConnection = DriverConnect
     this.#return(this.failure !== undefined);
   }
 
-  /** Closes it, which rolls back everything that was not committed. */
+  /** Closes the connection, which rolls back any open transaction. */
   discard(): void {
     this.#return(true);
   }
@@ -80,7 +80,7 @@ export abstract class Connection<Client extends DriverConnection = DriverConnect
       this.giveBack(isBroken);
     } finally {
       this.client.removeListener('end', this.#fail);
-      if (!isBroken) this.client.removeListener('error', this.#fail); // a broken one may still emit errors, which need a listener
+      if (!isBroken) this.client.removeListener('error', this.#fail); // a broken client may still emit errors, which need a listener
       if (!this.failure) this.onEnd?.(isBroken);
     }
   }
@@ -97,8 +97,8 @@ export interface StatementDetails {
   /** MySQL only: a statement to send first on the same connection. */
   readonly before?: string | undefined;
   /**
-   * The values of a frequent statement. It is prepared if the server and its poolers allow that. In PostgreSQL the values are
-   * `$2`, `$3`…, and `$1` is how long the statement may wait for a row, in ms. In MySQL they are `?`.
+   * The parameters of a frequent statement, which is prepared if the server and its poolers allow it. In PostgreSQL, the placeholders are
+   * `$2`, `$3`…, and `$1` is how long the statement may wait for a row lock, in ms. In MySQL, they are `?`.
    */
   readonly values?: readonly (string | null)[];
 }
@@ -106,9 +106,9 @@ export interface StatementDetails {
 export interface Database {
   /** Runs a statement on any connection, outside transactions. */
   query(sql: string, details?: StatementDetails): Promise<readonly Result[]>;
-  /** Runs several statements on one connection. `ms` is how long they may take. */
+  /** Runs several statements on one connection. The callback receives their timeout, in ms. */
   use<T>(statements: (connection: Connection, ms: number) => Promise<T>): Promise<T>;
-  /** Returns a connection on which these statements have succeeded. */
+  /** Checks out a connection, and first runs `statements` on it. The caller must release or discard the connection. */
   connect(statements?: (connection: Connection) => Promise<void>): Promise<Connection>;
   close(): Promise<void>;
 }

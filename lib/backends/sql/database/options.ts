@@ -64,7 +64,7 @@ export interface SqlBackendOptions<Pool> {
 }
 
 export interface SqlFamily<Pool> {
-  /** The function that users call: `postgresBackend`. */
+  /** The name of the public factory, for messages, such as `postgresBackend`. */
   readonly caller: string;
   readonly urls: Omit<UrlFormat, 'what'>;
   readonly exampleUrl: string;
@@ -73,7 +73,7 @@ export interface SqlFamily<Pool> {
 }
 
 /** The maximum number of connections for the backend's own statements. */
-const FOR_STATEMENTS = 5;
+const STATEMENT_CONNECTIONS = 5;
 
 type PoolSettings = Pick<SqlSettings<unknown>, 'strategy' | 'maxConnections'>;
 
@@ -82,15 +82,15 @@ export function maxConnectionsOf({ maxConnections }: PoolSettings, size = 10): n
   return maxConnections ?? Math.max(1, Math.floor(size / 2));
 }
 
-/** The maximum number of connections that the backend opens for a pool of this size. */
+/** Returns the maximum number of connections that the backend opens, given the size of the application's pool. */
 export function poolSizeFor(settings: PoolSettings, size?: number): number {
-  return FOR_STATEMENTS + (settings.strategy === 'lease' ? 0 : maxConnectionsOf(settings, size));
+  return STATEMENT_CONNECTIONS + (settings.strategy === 'lease' ? 0 : maxConnectionsOf(settings, size));
 }
 
-/** PostgreSQL truncates names after 63 bytes, and the name of the sequence is six bytes longer than that of the table. */
+/** PostgreSQL truncates names after 63 bytes, and the sequence's name adds six bytes (`_fence`) to the table's name. */
 const MAX_TABLE_LENGTH = 57;
 
-/** The parts of a table's name: an optional schema, and the table. */
+/** Validates a table name, and splits it into the optional schema and the table. */
 export const tableName: Check<readonly string[]> = (name, value) => {
   const parts = typeof value === 'string' ? value.split('.') : [];
   const isName = (part: string): boolean => /^[A-Za-z_][A-Za-z0-9_]*$/.test(part) && part.length <= MAX_TABLE_LENGTH;

@@ -5,27 +5,27 @@ import { endOf } from '../../kit/row-names';
 import type { Database } from './database';
 import type { Dialect } from './dialect';
 import { codeOf } from './failures';
-import { inParts } from './parts';
+import { inBatches } from './batches';
 
-/** How long an unused row is kept, in ms. The tokens of a new row start at the clock, which may have been set back. */
-const KEEP = 24 * 60 * 60_000;
-/** The time between two purges, by whichever process, in ms. */
-const EVERY = 60 * 60_000;
-/** When another process continues if nothing is heard of this one, in ms. */
+/** How long an unused row is kept, in ms. A new row's fencing tokens start at the server's clock, which may have been set back. */
+const RETENTION = 24 * 60 * 60_000;
+/** The interval between purges across all processes, in ms. */
+const PURGE_INTERVAL = 60 * 60_000;
+/** How long a purge may make no progress before another process takes it over, in ms. */
 const TAKE_OVER_AFTER = 2_000;
-/** The pause between two parts, in ms. Longer than a connection is kept for the next statement, so that the process can exit. */
-const REST = 20;
-/** How long the end of a process waits for a part, in ms. */
-const LAST_PART = 500;
-/** Faults that pass, and say nothing about the next purge. */
-const PASSING: readonly unknown[] = ['conflict', 'locked', 'noTable', 'readOnly'];
+/** The pause between batches, in ms. Longer than `PooledDatabase` keeps a connection checked out, so that the process can exit. */
+const BATCH_PAUSE = 20;
+/** How long `close` waits for the running batch, in ms. */
+const CLOSE_TIMEOUT = 500;
+/** Temporary faults, which cause no warning because the next purge may succeed. */
+const TEMPORARY_FAULTS: readonly unknown[] = ['conflict', 'locked', 'noTable', 'readOnly'];
 
 /**
- * Deletes rows that were not used for long. One process at a time does this for all, part by part, and another one continues where it ends.
- * The row `purge:` says when, as `used_at`, and from which row on, as `label`.
+ * Deletes long-unused rows in batches. Only one process purges at a time, and another process resumes the purge if the first one exits. The
+ * row `purge:` stores when the next purge is due (in `used_at`) and the row at which to resume (in `label`).
  */
 export class Purge {
-  #askAt = -Infinity;
+  #nextCheckAt = -Infinity;
   #running: Promise<void> | undefined;
   #isClosed = false;
 
@@ -36,19 +36,19 @@ export class Purge {
     private readonly table: string,
   ) {}
 
-  /** To be called with each use of the table. Asks once an hour whether a purge is due, after the answer. */
+  /** Checks whether a purge is due, at most once an hour and only after `use` has succeeded. Call it on every use of the table. */
   after(use: Promise<unknown>): void {
-    if (this.clock.now() < this.#askAt) return;
-    this.#askAt = this.clock.now() + EVERY;
+    if (this.clock.now() < this.#nextCheckAt) return;
+    this.#nextCheckAt = this.clock.now() + PURGE_INTERVAL;
     this.#running = use.then(
       () => this.#run().catch((error: unknown) => this.#warn(error)),
-      () => void (this.#askAt = -Infinity),
+      () => void (this.#nextCheckAt = -Infinity),
     );
   }
 
   async close(): Promise<void> {
     this.#isClosed = true;
-    await Promise.race([this.#running, sleepUnref(this.clock, LAST_PART)]);
+    await Promise.race([this.#running, sleepUnref(this.clock, CLOSE_TIMEOUT)]);
   }
 
   async #run(): Promise<void> {
@@ -58,29 +58,29 @@ export class Purge {
     if (next === undefined) return;
     const purge = async (from: string, size: number): Promise<{ next: string | undefined }> => {
       const to = await tables.findNext(database, { from, to: endOf('') }, size);
-      await tables.purge(database, { from, to: to ?? endOf('') }, KEEP);
+      await tables.purge(database, { from, to: to ?? endOf('') }, RETENTION);
       return { next: to };
     };
     try {
-      for await (const part of inParts({ clock, dialect }, next, purge)) {
-        ({ next } = part);
+      for await (const batch of inBatches({ clock, dialect }, next, purge)) {
+        ({ next } = batch);
         if (next === undefined || this.#isClosed) break;
         await tables.postponePurge(database, TAKE_OVER_AFTER, next);
-        await sleepUnref(clock, REST);
+        await sleepUnref(clock, BATCH_PAUSE);
         if (this.#isClosed) break;
       }
-      await tables.postponePurge(database, next === undefined ? EVERY : 0, next ?? '');
+      await tables.postponePurge(database, next === undefined ? PURGE_INTERVAL : 0, next ?? '');
     } catch (error) {
-      await tables.postponePurge(database, EVERY, next ?? '').catch(() => undefined);
+      await tables.postponePurge(database, PURGE_INTERVAL, next ?? '').catch(() => undefined);
       throw error;
     }
   }
 
   #warn(error: unknown): void {
     const { diagnose, isRefusal } = this.dialect;
-    // Without a code, there was no answer in time, or pg has lost the connection.
-    const isAway = !isRefusal(error) && (codeOf(error) !== undefined || /connection/i.test(messageOf(error)));
-    if (this.#isClosed || isAway || PASSING.includes(diagnose(error))) return;
+    // An error without a code is either a timeout, which causes the warning, or pg's error for a lost connection.
+    const isUnavailable = !isRefusal(error) && (codeOf(error) !== undefined || /connection/i.test(messageOf(error)));
+    if (this.#isClosed || isUnavailable || TEMPORARY_FAULTS.includes(diagnose(error))) return;
     emitWarning(
       'PURGE',
       `Unused rows of the table "${this.table}" could not be deleted, so it grows (${messageOf(error)}).`,

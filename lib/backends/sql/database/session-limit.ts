@@ -1,14 +1,14 @@
 // Closing a connection does not end a statement that waits on the server, for example for a backup or a synchronous standby. If each such
 // connection were replaced, the sessions would pile up until the server refused the whole application.
 //
-// A discarded connection therefore keeps its slot until the server reports that its statement is no longer running. The server is asked,
-// because a client cannot tell a blocked statement from a dead connection, whose slot must become available again after a failover.
+// A discarded connection therefore keeps its slot until the server reports that its statement is no longer running. Only the server can
+// tell a blocked statement from a dead connection, whose slot must become available again after a failover.
 import { type Clock, sleepUnref } from '../../../core/runtime/clock';
 import type { Timeouts } from '../../kit/timeouts';
 import { tooSlow } from '../../kit/unavailable';
 import type { Connection } from './database';
 
-/** The pause after the server has reported running statements, in ms. */
+/** The pause before the next check while abandoned statements are still running, in ms. */
 const CHECK_INTERVAL = 200;
 
 /** A discarded connection, whose statement may still be running. */
@@ -44,7 +44,7 @@ export class SessionLimit {
   async reserve(): Promise<void> {
     if (this.#requests.size === 0 && this.#hasRoom) return void this.#inUse++;
     const { timeouts, commandTimeout } = this.context;
-    const ms = this.#running > 0 ? commandTimeout / 2 : commandTimeout; // before the caller's timeout, which cannot name the cause
+    const ms = this.#running > 0 ? commandTimeout / 2 : commandTimeout; // expires before the caller's less specific timeout
     let stopTimeout!: () => void;
     await new Promise<void>((resolve, reject) => {
       const request = { resolve, reject };
@@ -62,7 +62,7 @@ export class SessionLimit {
     if (this.#requests.size > 0) this.check();
   }
 
-  /** Asks the server about the abandoned sessions, and repeats the question while requests wait. */
+  /** Asks the server which abandoned statements are still running, and polls while requests wait for a slot. */
   check(): void {
     this.#isCheckDue = true;
     if (!this.#isChecking) void this.#checkWhileNeeded();

@@ -1,4 +1,4 @@
-// eslint-disable-next-line @typescript-eslint/no-explicit-any -- the type of Node's EventEmitter, which no other one fits
+// eslint-disable-next-line @typescript-eslint/no-explicit-any -- only `any` is compatible with Node's EventEmitter
 type Listener = (...args: any[]) => void;
 // eslint-disable-next-line @typescript-eslint/no-explicit-any -- the caller knows the type of the rows
 type Answer = any;

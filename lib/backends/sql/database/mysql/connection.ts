@@ -3,13 +3,13 @@ import { Connection, type StatementDetails } from '../database';
 import { isPromisePool, type MysqlConnectionOfPool, type MysqlPool } from './client';
 import { type MysqlResult, send } from './statement';
 
-/** The common statements of https://dev.mysql.com/doc/refman/8.4/en/implicit-commit.html */
+/** Matches the common statements that commit implicitly: https://dev.mysql.com/doc/refman/8.4/en/implicit-commit.html */
 const IMPLICIT_COMMITS =
   /^\s*(?:(?:alter|rename|truncate|lock\s+tables?|create(?!\s+(?:or\s+replace\s+)?temporary)|drop(?!\s+(?:temporary|prepare)))\s|set\s+(?:session\s+|@@(?:session\.)?)?autocommit\s*:?=\s*(?:1|on|true)\b)/i;
 
 export class MysqlConnection extends Connection<MysqlConnectionOfPool> {
   override readonly implicitCommits = IMPLICIT_COMMITS;
-  /** Rejects the running statements when the connection is discarded, since the driver would never call back. */
+  /** The `reject` functions of running statements. Called on discard, because the driver would never call back. */
   readonly #running = new Set<(cause: Error) => void>();
 
   /** @param hasPromises - whether users receive a connection of `mysql2/promise` */
@@ -52,7 +52,7 @@ export class MysqlConnection extends Connection<MysqlConnectionOfPool> {
   protected giveBack(isBroken: boolean): void {
     if (isBroken) {
       this.client.destroy();
-      this.stream?.destroy?.(); // `client.destroy` only ends our side, which the server does not notice during a wait
+      this.stream?.destroy?.(); // `client.destroy` only half-closes the socket, which a waiting server does not notice
       for (const reject of this.#running) reject(new Error('The connection was closed'));
     }
     this.stream?.unref?.(); // idle connections do not keep the process alive

@@ -18,9 +18,9 @@ export const Code = {
 const FAULTS: Readonly<Record<string | number, Fault>> = {
   [Code.deadlock]: 'conflict',
   1020: 'conflict', // the row has changed since the snapshot
-  [Code.noSuchSavepoint]: 'conflict', // a deadlock has rolled back the transaction and a mapper's savepoint
+  [Code.noSuchSavepoint]: 'conflict', // a deadlock has rolled back the transaction, including an ORM's savepoint
   1412: 'conflict', // the table was altered since the snapshot
-  3101: 'conflict', // another member of a replication group was faster
+  3101: 'conflict', // another member of a replication group committed first
   [Code.lockWaitTimeout]: 'locked',
   3572: 'locked', // NOWAIT
   1146: 'noTable',
@@ -31,7 +31,7 @@ const FAULTS: Readonly<Record<string | number, Fault>> = {
   1406: 'otherShape', // a column that is too short
   1007: 'exists', // the database
   1050: 'exists',
-  1684: 'exists', // another process is creating it
+  1684: 'exists', // another process is creating the table
   1317: 'cancelled',
   1969: 'cancelled', // max_statement_time
   3024: 'cancelled', // max_execution_time
@@ -40,7 +40,7 @@ const FAULTS: Readonly<Record<string | number, Fault>> = {
   1046: 'refused', // no database chosen
   [Code.unknownDatabase]: 'refused',
   1129: 'refused', // the host is blocked
-  1130: 'refused', // not from this host
+  1130: 'refused', // the user may not connect from this host
   1142: 'refused', // no privileges for the table
   1143: 'refused',
   1227: 'refused',
@@ -50,8 +50,8 @@ const FAULTS: Readonly<Record<string | number, Fault>> = {
   1820: 'refused', // the password has expired
   1862: 'refused',
   3118: 'refused', // the account is locked
-  3955: 'refused', // after failed logins
-  4150: 'refused', // the same two in MariaDB
+  3955: 'refused', // the account is blocked after failed logins
+  4150: 'refused', // this and the next: MariaDB's codes for a blocked or locked account
   4151: 'refused',
   3159: 'refused', // the server requires TLS
   PUBLIC_KEY_RETRIEVAL_NOT_ALLOWED: 'refused', // mysql2 needs an option to log in
@@ -69,7 +69,7 @@ const FAULTS: Readonly<Record<string | number, Fault>> = {
   1927: 'ended', // connection killed
   3032: 'ended', // offline_mode
   3169: 'ended', // session killed
-  4031: 'ended', // MySQL 8.0.24 or newer has closed an idle connection, and the driver learns it with the next statement
+  4031: 'ended', // MySQL 8.0.24 or newer has closed an idle connection, which the driver notices on the next statement
   2003: 'ended', // MaxScale has no connection to the server
   2006: 'ended',
   2013: 'ended',
@@ -85,7 +85,7 @@ export class OtherShapeError extends Error {}
 
 export function diagnoseMysql(error: unknown): Fault | undefined {
   if (error instanceof OtherShapeError) return 'otherShape';
-  // MySQL reports the missing database of a table, and MariaDB the missing table. A failed login is about the database of the URL.
+  // If the table's database is missing, MySQL reports that, and MariaDB a missing table. At login, the code means the URL's database.
   if (hasCode(error, Code.unknownDatabase) && !isUnsent(error)) return 'noTable';
   if (messageOf(error).includes('authentication using unknown plugin')) return 'refused'; // mysql2 has no code for this
   return FAULTS[codeOf(error) ?? ''] ?? (stateOf(error) === '40001' ? 'conflict' : undefined);
@@ -95,10 +95,10 @@ export function hasCode(error: unknown, code: number): boolean {
   return Number(codeOf(error)) === code;
 }
 
-/** Whether the server has refused the statement, so that the connection is still usable. */
+/** Returns whether the server rejected the statement, and the connection is still usable. */
 export function isRefusal(error: unknown): boolean {
   const state = stateOf(error);
-  if (!state || state.startsWith('08')) return false; // 08: errors of the connection
+  if (!state || state.startsWith('08')) return false; // class 08: connection errors
   return (error as { fatal?: unknown }).fatal !== true && diagnoseMysql(error) !== 'ended';
 }
 

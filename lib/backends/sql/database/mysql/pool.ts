@@ -13,8 +13,8 @@ import { resolveTls } from './url';
 
 type ConnectionConfig = Readonly<Record<string, unknown>>;
 
-/** The defaults of the options that a connection for leases does not copy, because they change statements or results. */
-const FOR_LEASES = {
+/** Resets the application's options that change statements or results to their defaults, for the `lease` strategy. */
+const LEASE_OVERRIDES = {
   queryFormat: undefined,
   namedPlaceholders: false,
   nestTables: undefined,
@@ -22,7 +22,7 @@ const FOR_LEASES = {
   typeCast: true,
 };
 
-/** The pool behind a `mysql2/promise` pool. It has the same methods with callbacks. */
+/** The callback-based pool that a `mysql2/promise` pool wraps. */
 interface CorePool extends MysqlCallbackPool {
   readonly config: { readonly connectionLimit: number; readonly connectionConfig: ConnectionConfig };
   on(event: string, listener: (connection: MysqlConnectionOfPool) => void): unknown;
@@ -33,7 +33,7 @@ interface CorePool extends MysqlCallbackPool {
 export class MysqlPools implements PoolDriver<MysqlPool> {
   #canPrepare = true;
 
-  /** The URL, and the way to use TLS that it asks for. */
+  /** The URL, and the `ssl` option that its parameters request. */
   readonly #address: ReturnType<typeof resolveTls> | undefined;
 
   constructor(private readonly settings: SqlSettings<unknown>) {
@@ -42,10 +42,10 @@ export class MysqlPools implements PoolDriver<MysqlPool> {
 
   createPool(): CorePool {
     const { commandTimeout, strategy } = this.settings;
-    // After a reset, the session has the server's default of "autocommit".
+    // Ignore `resetOnRelease`: a reset would restore the server's default for "autocommit".
     const { resetOnRelease: _, ...options } = this.settings.options as { resetOnRelease?: unknown };
     const { createPool } = loadMysql2();
-    return watched(
+    return withSessionDefaults(
       coreOf(
         createPool({
           connectTimeout: commandTimeout,
@@ -66,22 +66,22 @@ export class MysqlPools implements PoolDriver<MysqlPool> {
     const pool = new Pool({
       config: {
         ...{ connectionLimit, maxIdle: connectionLimit, idleTimeout: 60_000, waitForConnections: true, queueLimit: 0 },
-        /** A new one for each connection, which may change it. */
+        /** Returns a new copy for each connection, because a connection may modify its config. */
         get connectionConfig() {
           return configOf();
         },
       },
     });
-    // The application may prepare its connections in this event, for example by SET ROLE.
+    // Forward the event: the application may use it to initialise connections, for example with SET ROLE.
     pool.on('connection', (connection) => void coreOf(application()).emit('connection', connection));
-    return watched(pool);
+    return withSessionDefaults(pool);
   }
 
-  /** Sections of transactions use their connection for data, so it keeps what changes values: `timezone`, `dateStrings`, … */
+  /** Copies the application's config. Keeps options such as `timezone` for transactions, which also run the user's queries. */
   #connectionConfig(application: ConnectionConfig): ConnectionConfig {
     const { commandTimeout: connectTimeout, strategy } = this.settings;
     const copy = Object.create(Object.getPrototypeOf(application) as object) as ConnectionConfig;
-    return Object.assign(copy, application, { connectTimeout }, strategy === 'lease' && FOR_LEASES);
+    return Object.assign(copy, application, { connectTimeout }, strategy === 'lease' && LEASE_OVERRIDES);
   }
 
   sizeOf(pool: MysqlPool): number | undefined {
@@ -95,7 +95,7 @@ export class MysqlPools implements PoolDriver<MysqlPool> {
 
   connect(pool: CorePool): Promise<MysqlConnection> {
     const { pool: application } = this.settings;
-    // Sections receive connections of `mysql2/promise`, unless the application's pool has callbacks.
+    // Critical sections receive `mysql2/promise` connections, unless the application's pool is callback-based.
     const hasPromises = !application || isPromisePool(application);
     return new Promise((resolve, reject) => {
       pool.getConnection((error, connection) => {
@@ -115,7 +115,7 @@ export class MysqlPools implements PoolDriver<MysqlPool> {
     if (Number(result!.rows[0]!['autocommit']) === 1) return connection;
     connection.release();
     throw new Error(
-      'the server accepts no further connection, and those of the pool have autocommit = 0. Allow the user more connections',
+      "the server accepts no further connection, and the pool's connections have autocommit = 0. Allow the user more connections",
     );
   }
 
@@ -152,7 +152,7 @@ export class MysqlPools implements PoolDriver<MysqlPool> {
       "SELECT ID AS id, INFO REGEXP '.(lease|transaction|optimistic|done):' AS ours FROM information_schema.PROCESSLIST " +
         `WHERE COMMAND <> 'Sleep' AND ID <> CONNECTION_ID() AND (${threads.join(' OR ')})`,
     )) as [Result];
-    for (const { id, ours } of rows) if (ours === '1') await query(`KILL ${Number(id)}`).catch(() => undefined); // it may have ended
+    for (const { id, ours } of rows) if (ours === '1') await query(`KILL ${Number(id)}`).catch(() => undefined); // the thread may be gone
     const ids = rows.map(({ id }) => Number(id));
     return abandoned.map(({ connection }) => connection).filter(({ client }) => ids.includes(client.threadId!));
   }
@@ -162,10 +162,10 @@ function coreOf(pool: MysqlPool): CorePool {
   return (isPromisePool(pool) ? pool.pool : pool) as CorePool;
 }
 
-function watched(pool: CorePool): CorePool {
+function withSessionDefaults(pool: CorePool): CorePool {
   pool.on('connection', (connection) => {
     connection.query({ sql: 'SET autocommit = 1' }, () => undefined);
-    // The server's default. Checks of another connection's transaction must not read uncommitted data.
+    // Restore the server's default level: checks on another connection's transaction must not read uncommitted data.
     connection.query({ sql: 'SET SESSION TRANSACTION ISOLATION LEVEL REPEATABLE READ' }, () => undefined);
   });
   return pool;
@@ -179,7 +179,7 @@ function loadMysql2(): { createPool(options: object): MysqlPool } {
     load(part, fail) {
       try {
         if (part === 'driver') return require('mysql2/promise') as unknown;
-        // By its path, since early versions do not export it.
+        // Read package.json by its path, because early versions of mysql2 do not export it.
         return JSON.parse(readFileSync(join(dirname(require.resolve('mysql2')), 'package.json'), 'utf8')) as unknown;
       } catch (error) {
         return fail(error);

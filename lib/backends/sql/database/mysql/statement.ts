@@ -3,7 +3,7 @@ import type { MysqlConnectionOfPool } from './client';
 
 /** The result of a statement, and the state of the session after it. */
 export interface MysqlResult extends Result {
-  /** Bits of `Status`; `undefined` after a statement that returns rows, since the driver does not report it then. */
+  /** A bit set of `Status` flags. `undefined` after a statement that returns rows, for which the driver reports no status. */
   readonly status: number | undefined;
 }
 
@@ -17,7 +17,7 @@ interface Header {
   readonly serverStatus?: number;
 }
 
-/** Returns all columns as text, whatever the options of the application's pool. */
+/** Query options that return all columns as strings, regardless of the options of the application's pool. */
 const PLAIN = {
   rowsAsArray: false,
   nestTables: false,
@@ -25,7 +25,7 @@ const PLAIN = {
   typeCast: (field: { string(encoding: string): string | null }): string | null => field.string('utf8'),
 };
 
-/** @param values - of a prepared statement. Others are sent as text, since the server could not keep all of them */
+/** Sends a statement. Prepares it only if it has `values`, because the server limits the number of prepared statements. */
 export function send(
   connection: MysqlConnectionOfPool,
   sql: string,
@@ -39,13 +39,13 @@ export function send(
     try {
       if (!error) results = resultsOf(answer);
     } catch (thrown) {
-      failure = thrown as Error; // an unexpected answer, perhaps from a proxy. Throwing here would end the process.
+      failure = thrown as Error; // an unexpected reply, perhaps from a proxy. Throwing here would crash the process.
     }
     callback(failure, results);
   });
 }
 
-/** A block of statements returns several results, the first of them with rows. */
+/** Converts the driver's reply to results. A `block` of statements returns several results, of which the first has rows. */
 function resultsOf(answer: unknown): readonly MysqlResult[] {
   return Array.isArray(answer) && Array.isArray(answer[0]) ? answer.map(resultOf) : [resultOf(answer)];
 }

@@ -3,7 +3,7 @@ import { LockConfigError } from '../../../../core/errors';
 import { worded } from '../../../kit/advice';
 import { takeTls } from '../../../kit/url-tls';
 
-/** mysql2's `ssl`. */
+/** The value of mysql2's `ssl` option for each TLS mode. */
 const SSL = {
   off: undefined,
   encrypted: { rejectUnauthorized: false },
@@ -11,11 +11,11 @@ const SSL = {
   identified: { rejectUnauthorized: true, verifyIdentity: true },
 };
 
-/** The URL and the option `ssl` for mysql2. @throws LockConfigError if the URL asks for TLS in a way that is not known */
+/** Converts the URL's TLS parameters to mysql2's `ssl` option. @throws LockConfigError for an unknown TLS parameter */
 export function resolveTls(text: string): { readonly uri: string; readonly ssl?: object } {
   const { url, mode } = takeTls(text);
   for (const [name, value] of new URL(url).searchParams) {
-    if (!/ssl|tls/i.test(name) || name === 'ssl') continue; // "ssl" is JSON or the name of a profile: mysql2 knows both
+    if (!/ssl|tls/i.test(name) || name === 'ssl') continue; // mysql2 parses "ssl" itself, as JSON or a profile name
     throw new LockConfigError(
       `The URL asks for TLS with ${show(`${name}=${value}`)}, which ${worded({
         inCode: "mysqlBackend() does not know. Pass mysql2's option: mysqlBackend({ url, options: { ssl: { … } } }).",

@@ -8,14 +8,14 @@ interface PgResult {
   readonly rowCount: number | null;
 }
 
-/** The longest delay of a timer. It overrides the pool's "query_timeout", which would end a wait for a lock. */
+/** The maximum timer delay, in ms. Overrides the pool's "query_timeout", which would abort a wait for a lock. */
 const NO_TIMEOUT = 2 ** 31 - 1;
 
-/** Returns all columns as text, whatever parsers the application has set. */
+/** Type parsers that return all columns as strings, overriding the application's parsers. */
 const TEXT = { getTypeParser: () => String };
 
 export class PostgresConnection extends Connection<PostgresPoolClient> {
-  readonly #release = this.client.release; // pg replaces this method for each user of a client
+  readonly #release = this.client.release; // pg replaces this method on each checkout
   /** The last statement that nestlock has sent. */
   statement = '';
   #isUnconfirmed = false;

@@ -10,7 +10,7 @@ export const State = {
   undefinedTable: '42P01',
   undefinedColumn: '42703',
   undefinedSchema: '3F000',
-  missingRight: '42501',
+  insufficientPrivilege: '42501',
 } as const;
 
 /** From https://www.postgresql.org/docs/current/errcodes-appendix.html */
@@ -27,7 +27,7 @@ const FAULTS: Readonly<Record<string, Fault>> = {
   '22P02': 'otherShape', // text where a number was expected
   '23502': 'otherShape', // an unknown column needs a value
   '42P10': 'otherShape', // the key is not unique
-  '23505': 'exists', // in the catalogue
+  '23505': 'exists', // a duplicate key in the system catalogue
   '42P04': 'exists',
   '42P06': 'exists', // the schema
   '42P07': 'exists',
@@ -36,20 +36,20 @@ const FAULTS: Readonly<Record<string, Fault>> = {
   '28P01': 'refused', // wrong password
   '3D000': 'refused', // no such database
   [State.undefinedSchema]: 'refused',
-  [State.missingRight]: 'refused',
+  [State.insufficientPrivilege]: 'refused',
   '25006': 'readOnly',
   '53300': 'full',
   '26000': 'unprepared', // no such statement
   '42P05': 'unprepared', // another client of the pooler has prepared it
 };
 
-/** Poolers have one code for what they refuse and for servers that are away: PgBouncer 08P01, Supavisor XX000. */
-const OF_POOLERS = ['08P01', 'XX000'] as readonly unknown[];
+/** Poolers use the same code for a rejected login and an unavailable server: PgBouncer 08P01, Supavisor XX000. */
+const POOLER_CODES = ['08P01', 'XX000'] as readonly unknown[];
 const REFUSED = /authentication failed|no such (user|database)|database ".*" does not exist|user not found/i;
 
 export function diagnosePostgres(error: unknown): Fault | undefined {
   const code = codeOf(error);
-  if (OF_POOLERS.includes(code) && REFUSED.test(messageOf(error))) return 'refused';
+  if (POOLER_CODES.includes(code) && REFUSED.test(messageOf(error))) return 'refused';
   return FAULTS[code ?? ''];
 }
 
@@ -60,7 +60,7 @@ export function hasState(error: unknown, state: string): boolean {
 /** Errors of the connection or the whole server. The statement may still have been executed. */
 const FATAL = /^(08|53|57P0|58|XX|25P0[34])/;
 
-/** Whether the server has refused the statement, so that the connection is still usable. (Severities are translated.) */
+/** Returns whether the server rejected the statement, and the connection is still usable. Uses the code: `severity` is localised. */
 export function isRefusal(error: unknown): boolean {
   const { code, severity } = (error ?? {}) as { code?: unknown; severity?: unknown };
   return (

@@ -22,18 +22,18 @@ interface Pool extends PostgresPool {
   end(): Promise<void>;
 }
 
-/** The options of the application's pool that a connection for leases does not copy, because they change results or cancel statements. */
-const FOR_APPLICATION =
+/** Matches the application's pool options that the `lease` strategy does not copy, because they change results or cancel statements. */
+const APPLICATION_ONLY =
   /^(types|binary|client_encoding|pipeline|(query|statement|lock|idle_in_transaction_session)_timeout)$/;
 
 /** How many characters of a statement identify it. By default, `pg_stat_activity` shows 1,023 bytes. */
-const IDENTIFYING = 500;
+const STATEMENT_PREFIX_LENGTH = 500;
 
-/** The server cancels a statement before the client stops waiting, so that the connection stays usable. */
-const SERVER_PART = 0.9;
+/** The server's timeout as a fraction of the client's. The server cancels the statement first, so the connection stays usable. */
+const SERVER_TIMEOUT_RATIO = 0.9;
 
 export class PostgresPools implements PoolDriver<Pool> {
-  /** Whether a pooler sends each statement to another session, which does not know earlier prepared statements. */
+  /** Whether a pooler was detected that switches sessions between statements, which loses prepared statements. */
   #isPooled = false;
 
   constructor(private readonly settings: SqlSettings<unknown>) {}
@@ -41,7 +41,7 @@ export class PostgresPools implements PoolDriver<Pool> {
   createPool(): Pool {
     const { url, options, commandTimeout, strategy } = this.settings;
     const { Pool, Client } = loadPg();
-    return watched(
+    return ignoreIdleErrors(
       new Pool({
         application_name: 'nestlock',
         connectionTimeoutMillis: commandTimeout,
@@ -57,40 +57,40 @@ export class PostgresPools implements PoolDriver<Pool> {
     const { options } = application();
     if (!options) return undefined;
     const { commandTimeout: connectionTimeoutMillis, strategy } = this.settings;
-    /** Sections of transactions use their connection for data, so it keeps what changes values: `types`, `binary`, … */
-    const optionsNow = (): object => {
+    /** Copies the application's options. Keeps options such as `types` for transactions, which also run the user's queries. */
+    const currentOptions = (): object => {
       const { password, ...others } = application().options ?? {};
-      const kept = Object.entries(others).filter(([name]) => strategy !== 'lease' || !FOR_APPLICATION.test(name));
+      const kept = Object.entries(others).filter(([name]) => strategy !== 'lease' || !APPLICATION_ONLY.test(name));
       return { ...Object.fromEntries(kept), password, application_name: 'nestlock', connectionTimeoutMillis };
     };
     const Pool = driverClassOf(application(), 'connect') as new (options: object) => Pool;
     function Client(): object {
-      return new (application().Client)(optionsNow());
+      return new (application().Client)(currentOptions());
     }
     const pool = new Pool({
       Client,
       connectionTimeoutMillis,
       max: poolSizeFor(this.settings, options.max),
       allowExitOnIdle: hasUnref(application().Client),
-      onConnect: options.onConnect, // prepares connections, as the event below
+      onConnect: options.onConnect, // initialises connections, like the event below
     });
-    // The application may prepare its connections in this event, for example by SET ROLE.
+    // Forward the event: the application may use it to initialise connections, for example with SET ROLE.
     pool.on('connect', (client: PostgresPoolClient) => void application().emit?.('connect', client));
-    return watched(pool);
+    return ignoreIdleErrors(pool);
   }
 
   sizeOf({ options }: Pool): number | undefined {
     return options?.max;
   }
 
-  /** Of a client that does not connect: it also knows the URL and the environment variables. */
+  /** Returns an unconnected client, which has resolved the address from the options, the URL and the environment variables. */
   addressOf({ Client, options }: Pool): object {
     return options ? new Client(options) : {};
   }
 
   connect(pool: Pool): Promise<PostgresConnection> {
     return new Promise((resolve, reject) => {
-      // With a promise, an error that arrives together with the connection would have no listener and end the process.
+      // Use a callback: with a promise, an error arriving together with the connection would have no listener and crash the process.
       pool.connect((error, client) => {
         if (error) reject(error);
         else resolve(new PostgresConnection(client!));
@@ -105,7 +105,7 @@ export class PostgresPools implements PoolDriver<Pool> {
   async borrow(application: Pool): Promise<PostgresConnection> {
     const connection = await this.connect(application);
     const status = connection.client.getTransactionStatus?.() ?? 'I';
-    if (status !== 'I') await connection.query('ROLLBACK'); // a request has left it in a transaction
+    if (status !== 'I') await connection.query('ROLLBACK'); // the application has left a transaction open
     return connection;
   }
 
@@ -114,25 +114,25 @@ export class PostgresPools implements PoolDriver<Pool> {
   }
 
   run(connection: PostgresConnection, sql: string, ms: number, details?: StatementDetails): Promise<readonly Result[]> {
-    const limit = Math.ceil(ms * SERVER_PART);
-    if (!details?.values) return this.#runText(connection, sql, limit);
+    const limit = Math.ceil(ms * SERVER_TIMEOUT_RATIO);
+    if (!details?.values) return this.#runUnprepared(connection, sql, limit);
     const values = [String(limit), ...details.values];
-    if (this.#isPooled) return this.#runText(connection, withValues(sql, values), limit);
+    if (this.#isPooled) return this.#runUnprepared(connection, withValues(sql, values), limit);
     return connection.execute(sql, { name: nameOf(sql), values }).catch((error: unknown) => {
       const isForgotten = diagnosePostgres(error) === 'unprepared';
-      if (!isForgotten && !hasState(error, State.missingRight)) throw error;
+      if (!isForgotten && !hasState(error, State.insufficientPrivilege)) throw error;
       this.#isPooled ||= isForgotten;
-      return this.#runText(connection, withValues(sql, values), limit);
+      return this.#runUnprepared(connection, withValues(sql, values), limit);
     });
   }
 
-  /** Behind a pooler, another client may have changed the role of the session. */
-  async #runText({ query }: Connection, sql: string, limit: number): Promise<readonly Result[]> {
+  /** Retries with the role reset if access is denied, because another client of a pooler may have changed the session's role. */
+  async #runUnprepared({ query }: Connection, sql: string, limit: number): Promise<readonly Result[]> {
     const limited = `SET LOCAL statement_timeout = ${limit}; ${sql}`;
     try {
       return (await query(limited)).slice(1);
     } catch (error) {
-      if (!hasState(error, State.missingRight)) throw error;
+      if (!hasState(error, State.insufficientPrivilege)) throw error;
       return (await query(`SET LOCAL ROLE NONE; ${limited}`)).slice(2);
     }
   }
@@ -143,13 +143,15 @@ export class PostgresPools implements PoolDriver<Pool> {
 
   /**
    * Finds a session by its id or, because a pooler hides the id outside transactions, by its statement. Cancels nothing: a cancelled
-   * commit becomes visible before the synchronous standby has it.
+   * commit becomes visible before the synchronous standby has received it.
    */
   async findRunning(abandoned: readonly Abandoned<PostgresConnection>[], query: Connection['query']) {
     const counts = abandoned.map(({ connection: { session = '', statement }, age }, i) => {
-      // Waiters in other processes send the same statement, and may wait for minutes.
-      const text = statement.endsWith('FOR UPDATE) AS locked') ? 'NULL' : inHex(statement.slice(0, IDENTIFYING));
-      const isSame = `pid::text = ${literal(session)} OR left(query, ${IDENTIFYING}) = ${text}`;
+      // Do not match a wait for a row lock by its SQL: waiters in other processes send the same statement, and may wait for minutes.
+      const text = statement.endsWith('FOR UPDATE) AS locked')
+        ? 'NULL'
+        : inHex(statement.slice(0, STATEMENT_PREFIX_LENGTH));
+      const isSame = `pid::text = ${literal(session)} OR left(query, ${STATEMENT_PREFIX_LENGTH}) = ${text}`;
       return `count(*) FILTER (WHERE (${isSame}) AND query_start <= now() - interval '${Math.floor(age)} ms') AS "${i}"`;
     });
     const [, result] = await query(
@@ -159,7 +161,7 @@ export class PostgresPools implements PoolDriver<Pool> {
   }
 }
 
-/** The name of a prepared statement: one for each text, since a pooler may share the session with another version. */
+/** Names a prepared statement by the hash of its SQL, because a pooler may share the session with another version of nestlock. */
 function nameOf(sql: string): string {
   let name = names.get(sql);
   if (!name) names.set(sql, (name = `nestlock ${createHash('sha1').update(sql).digest('hex')}`));
@@ -168,12 +170,12 @@ function nameOf(sql: string): string {
 
 const names = new Map<string, string>();
 
-/** Whether idle connections can let the process exit. Before pg 8.7, they could not, and its pool would fail. */
+/** Returns whether pg supports `allowExitOnIdle`. Before pg 8.7, clients have no `unref`, and the pool would fail. */
 function hasUnref({ prototype }: ClientClass): boolean {
   return prototype.unref !== undefined;
 }
 
-function watched(pool: Pool): Pool {
+function ignoreIdleErrors(pool: Pool): Pool {
   pool.on('error', () => undefined); // an idle connection failed, and the pool replaces it
   return pool;
 }

@@ -3,20 +3,20 @@ import { literal } from '../names';
 import { NOW } from './sql';
 import type { PostgresNames } from './table';
 
-/** A setting of sessions that have checked the sequence. It ends with the session, and so with a crash or a failover. */
+/** A setting that marks sessions that have checked the sequence. A crash or failover ends the session, which clears the setting. */
 const CHECKED = 'nestlock.checked';
 
-/** An expression that yields 'true' in those sessions. */
+/** A SQL expression that yields 'true' if the session has checked the sequence. */
 export const IS_CHECKED = `current_setting('${CHECKED}', true)`;
 
-/** The sequence of the fencing tokens. A crash or a failover may have lost some of them. */
+/** The sequence that generates fencing tokens. A crash or failover may have set it back. */
 export class FenceSequence {
-  /** Connections whose session has checked the sequence. A pooler may lead the next statement to another session. */
+  /** Connections whose session has checked the sequence. Excludes connections through a pooler, whose session may change. */
   readonly #checkedBy = new WeakSet<object>();
 
   constructor(private readonly names: PostgresNames) {}
 
-  /** Sets the sequence to the server's clock if it is behind. Once for each session, outside transactions. */
+  /** Advances the sequence to the server's clock if it is behind. Runs once per session. Call it outside transactions. */
   async check({ client, query }: Connection): Promise<void> {
     if (this.#checkedBy.has(client)) return;
     const { given, sequence, sequenceText } = this.names;

@@ -1,4 +1,4 @@
-/** The server's clock when this is evaluated, in microseconds since 1970. */
+/** The server's clock at the moment of evaluation, in microseconds since 1970. */
 export const NOW = epochMicros('clock_timestamp()');
 
 /** When the transaction began, in microseconds since 1970. Different for each transaction of a connection. */
@@ -9,7 +9,7 @@ export function epochMicros(time: string): string {
   return `(date_part('epoch', ${time}) * 1e6)::bigint`;
 }
 
-/** Put before a statement on a part of the table: without statistics, the planner might read the whole table. */
+/** A prefix for statements on a range of rows. Without statistics, the planner might otherwise scan the whole table. */
 export const BY_INDEX = 'SET LOCAL enable_seqscan = off; SET LOCAL enable_bitmapscan = off; ';
 
 /** The channel that notifies waiters of a release. The payload is the name of the row. */
@@ -20,12 +20,12 @@ export function textOf(value: unknown): string {
   return String(value);
 }
 
-/** A string in hexadecimal, since some clients would treat a question mark as a parameter. */
+/** Returns a hex-encoded string expression, because some clients treat a question mark in a string as a placeholder. */
 export function inHex(text: string): string {
   return `convert_from(decode('${Buffer.from(text).toString('hex')}', 'hex'), 'UTF8')`;
 }
 
-/** Makes the statement fail with this word in the message, so that a COMMIT in the same request is not executed. */
+/** Returns an expression that fails with `word` in the error message, so that a COMMIT in the same request is not executed. */
 export function failWith(word: string): string {
   return `concat('${word} ', pg_backend_pid())::integer`; // a constant would fail when it is parsed
 }

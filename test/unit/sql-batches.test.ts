@@ -1,4 +1,4 @@
-import { inParts } from '../../lib/backends/sql/database/parts';
+import { inBatches } from '../../lib/backends/sql/database/batches';
 import { FakeClock } from '../../lib/testing';
 
 /** Goes through a table with so many rows, where each takes `ms`. Answers longer than `limit` do not arrive. Returns the sizes of parts. */
@@ -12,7 +12,7 @@ async function walk(rows: number, ms: number, limit = 1_000): Promise<readonly n
     const next = Number(from) + size;
     return { next: next < rows ? String(next) : undefined };
   };
-  for await (const _ of inParts({ clock, dialect: { diagnose: () => undefined } }, '0', use));
+  for await (const _ of inBatches({ clock, dialect: { diagnose: () => undefined } }, '0', use));
   return sizes;
 }
 

@@ -1,0 +1,44 @@
+import type { Clock } from '../../../core/runtime/clock';
+import type { Fault } from './failures';
+
+/** A range of row names, including `from` and excluding `to`. */
+export interface RowRange {
+  readonly from: string;
+  readonly to: string;
+}
+
+/** The size of the first batch, in rows. */
+const FIRST_SIZE = 100;
+/** The maximum number of rows that one statement reads or changes. */
+const MAX_SIZE = 50_000;
+/** How long a batch should take, in ms. */
+const TARGET_DURATION = 100;
+
+/**
+ * Iterates over rows in batches, ordered by name, because one statement would take too long on a large table. Batches grow while the
+ * database is fast. A batch that times out is retried with fewer rows.
+ *
+ * @param use - processes `size` rows, and resolves with the name of the following row as `next` (`undefined` at the end)
+ */
+export async function* inBatches<T extends { readonly next: string | undefined }>(
+  { clock, dialect }: { readonly clock: Clock; readonly dialect: { diagnose(error: unknown): Fault | undefined } },
+  from: string,
+  use: (from: string, size: number) => Promise<T>,
+): AsyncGenerator<T> {
+  let next: string | undefined = from;
+  for (let size = FIRST_SIZE; next !== undefined;) {
+    const since = clock.now();
+    let batch: T;
+    try {
+      batch = await use(next, size);
+    } catch (error) {
+      const isTooSlow = !(error as Error).cause || dialect.diagnose(error) === 'cancelled'; // a client timeout has no cause
+      if (size === 1 || !isTooSlow) throw error;
+      size = Math.ceil(size / FIRST_SIZE);
+      continue;
+    }
+    size = Math.ceil(Math.min(MAX_SIZE, size * Math.min(4, TARGET_DURATION / (clock.now() - since))));
+    next = batch.next;
+    yield batch;
+  }
+}
