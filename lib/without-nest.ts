@@ -49,4 +49,4 @@ export type {
   Transactions,
   TryAcquireOptions,
   WithinOptions,
-} from './core/input/options';
+} from './core/options';

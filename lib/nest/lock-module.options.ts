@@ -1,8 +1,9 @@
 import type { LockBackend } from '../core/backend';
 import { checkNames, expected, flag } from '../core/input/checks';
 import { LockConfigError } from '../core/errors';
-import type { LockServiceOptions, OrUndefined } from '../core/input/options';
-import { SERVICE_OPTIONS, checkBackend, checkNamesBesideBackend, resolveSettings } from '../core/input/options';
+import type { LockServiceOptions, OrUndefined } from '../core/options';
+import { SERVICE_OPTIONS, resolveSettings } from '../core/input/options';
+import { checkBackend, checkNamesBesideBackend } from '../core/input/check-backend';
 import { checkInstance } from './lock.tokens';
 
 /** Options of `LockModule.forRoot()`, and the result of a `forRootAsync()` factory. */

@@ -3,7 +3,7 @@ import { Inject, Module, Optional } from '@nestjs/common';
 import type { ApplicationConfig, ModulesContainer } from '@nestjs/core';
 import { warnOfSurplus } from '../core/input/checks';
 import { LockConfigError } from '../core/errors';
-import type { OrUndefined } from '../core/input/options';
+import type { OrUndefined } from '../core/options';
 import { closeRef, type Locks, LockServiceRef, openRef } from './lock-service-ref';
 import type { LockModuleExtras, LockModuleOptions } from './lock-module.options';
 import { checkAsyncOptions, checkModuleOptions } from './lock-module.options';

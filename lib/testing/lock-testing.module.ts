@@ -1,7 +1,7 @@
 import { type DynamicModule, Module } from '@nestjs/common';
 import { checkNames, warnOfSurplus } from '../core/input/checks';
 import type { Clock } from '../core/runtime/clock';
-import type { OrUndefined } from '../core/input/options';
+import type { OrUndefined } from '../core/options';
 import { FOR_ROOT, type LockModuleExtras, type LockModuleOptions } from '../nest/lock-module.options';
 import { LockModule } from '../nest/lock.module';
 import { TestLockBackend } from './test-lock.backend';

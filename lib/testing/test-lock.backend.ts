@@ -17,7 +17,8 @@ import { type Clock, MAX_TIMER_MS, systemClock } from '../core/runtime/clock';
 import { duration } from '../core/input/duration';
 import { LockUnavailableError } from '../core/errors';
 import { checkKey } from '../core/input/key';
-import { CALL_OPTIONS, type OrUndefined, SERVICE_OPTIONS } from '../core/input/options';
+import { CALL_OPTIONS, SERVICE_OPTIONS } from '../core/input/options';
+import type { OrUndefined } from '../core/options';
 import { deriveClaim } from './derive-claim';
 
 /** Options for the `TestLockBackend` constructor. */

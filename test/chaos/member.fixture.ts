@@ -5,7 +5,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { LockLostError } from '../../lib/core/errors';
 import type { Lock } from '../../lib/core/lock';
 import { LockService } from '../../lib/core/lock-service';
-import type { AcquireOptions, TryAcquireOptions } from '../../lib/core/input/options';
+import type { AcquireOptions, TryAcquireOptions } from '../../lib/core/options';
 import { type BackendChoice, makeBackend, transactionOf } from '../processes/backend-choice';
 import { brokenBackend } from './broken-backends';
 import { type Entry, now, type Outcome } from './history';

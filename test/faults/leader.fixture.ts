@@ -1,7 +1,7 @@
 // Run by leaders.test.ts in a process of its own: stands for election, and says when it leads.
 import { setTimeout as sleep } from 'node:timers/promises';
 import { LockService } from '../../lib/core/lock-service';
-import type { LockServiceOptions } from '../../lib/core/input/options';
+import type { LockServiceOptions } from '../../lib/core/options';
 import { type BackendChoice, makeBackend } from '../processes/backend-choice';
 
 /** One term of a leader, on the clock that all processes share, in ns. The second message of a term says when it ended. */

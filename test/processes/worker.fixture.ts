@@ -4,7 +4,7 @@ import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promi
 import type { LockEvent } from '../../lib/core/holding/events';
 import type { Lock } from '../../lib/core/lock';
 import { LockService } from '../../lib/core/lock-service';
-import type { AcquireOptions, LockServiceOptions } from '../../lib/core/input/options';
+import type { AcquireOptions, LockServiceOptions } from '../../lib/core/options';
 import { type BackendChoice, makeBackend, transactionOf } from './backend-choice';
 import { bustle } from './bustle';
 

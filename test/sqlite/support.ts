@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { sqliteBackend } from '../../lib/backends/sqlite';
 import { loadSqlite } from '../../lib/backends/sqlite/database';
 import { LockService, type LockServiceInit } from '../../lib/core/lock-service';
-import type { LockServiceOptions } from '../../lib/core/input/options';
+import type { LockServiceOptions } from '../../lib/core/options';
 import { spawnScript } from '../processes/spawn';
 import { Worker } from '../processes/worker';
 import type { Attempt } from './attempt.fixture';

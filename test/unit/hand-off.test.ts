@@ -1,4 +1,4 @@
-import type { RunOptions } from '../../lib/core/input/options';
+import type { RunOptions } from '../../lib/core/options';
 import { begin, recordEvents, type Section, TTL, withMemory, withScript } from './support';
 
 type Script = ReturnType<typeof withScript>;

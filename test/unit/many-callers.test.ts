@@ -1,7 +1,8 @@
 import { randomInt } from 'node:crypto';
 import type { Claim } from '../../lib/core/backend';
 import { Lease } from '../../lib/core/holding/lease';
-import type { ResolvedOptions, RunOptions } from '../../lib/core/input/options';
+import type { ResolvedOptions } from '../../lib/core/input/options';
+import type { RunOptions } from '../../lib/core/options';
 import { Caller } from '../../lib/core/waiting/caller';
 import { Callers } from '../../lib/core/waiting/callers';
 import { TTL, withMemory } from './support';

@@ -3,7 +3,7 @@ import type * as heldLocks from '../../lib/core/sections/sections';
 import { runApart } from '../../lib/core/sections/sections';
 import type { LockKey } from '../../lib/core/input/key';
 import type { Lock } from '../../lib/core/lock';
-import type { RunOptions } from '../../lib/core/input/options';
+import type { RunOptions } from '../../lib/core/options';
 import { TTL, begin, gate, track, withMemory, withScript } from './support';
 
 describe('a call for a key inside of its own section', () => {

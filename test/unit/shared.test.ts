@@ -1,4 +1,4 @@
-import type { AcquireOptions } from '../../lib/core/input/options';
+import type { AcquireOptions } from '../../lib/core/options';
 import { TTL, begin, track, withMemory, withScript } from './support';
 
 const exclusive: AcquireOptions = {};

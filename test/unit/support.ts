@@ -4,7 +4,7 @@ import type { LockEvent } from '../../lib/core/holding/events';
 import type { LockKey } from '../../lib/core/input/key';
 import type { Lock } from '../../lib/core/lock';
 import { LockService, type LockServiceInit } from '../../lib/core/lock-service';
-import type { RunOptions } from '../../lib/core/input/options';
+import type { RunOptions } from '../../lib/core/options';
 import { memoryBackend } from '../../lib/backends/memory/memory.backend';
 import { FakeClock } from '../../lib/testing/fake-clock';
 import { ScriptedBackend } from './scripted-backend';

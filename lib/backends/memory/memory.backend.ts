@@ -4,7 +4,7 @@ import { clock, option, resolveOptions, warnOfSecond } from '../../core/input/ch
 import { Alarm } from '../../core/runtime/alarm';
 import { type Clock, epochMicros, systemClock } from '../../core/runtime/clock';
 import { LockLostError } from '../../core/errors';
-import type { OrUndefined } from '../../core/input/options';
+import type { OrUndefined } from '../../core/options';
 import { DoneWork } from './done-work';
 
 /** Options for `memoryBackend()`. */

@@ -4,7 +4,7 @@ import { fileURLToPath } from 'node:url';
 import type { LockBackend } from '../../core/backend';
 import { type Check, expected, flag, option, resolveOptions, unwrapped, warnOfSecond } from '../../core/input/checks';
 import { duration } from '../../core/input/duration';
-import type { Duration, OrUndefined } from '../../core/input/options';
+import type { Duration, OrUndefined } from '../../core/options';
 import { ConnectingBackend, EVERY_FEATURE } from '../kit/connecting-backend';
 import { ME } from './entry';
 import { locationWarning, realPathOf } from './location';

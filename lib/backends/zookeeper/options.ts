@@ -11,7 +11,7 @@ import {
 } from '../../core/input/checks';
 import { duration } from '../../core/input/duration';
 import { LockConfigError } from '../../core/errors';
-import type { Duration, OrUndefined } from '../../core/input/options';
+import type { Duration, OrUndefined } from '../../core/options';
 import { takeParameters, withoutPassword } from '../kit/connection-url';
 import { type Recipe, RECIPES } from './contenders';
 import { faultOf } from './paths';

@@ -1,6 +1,6 @@
 import { AsyncLocalStorage } from 'node:async_hooks';
 import type { LockService } from '../../../lib/core/lock-service';
-import type { Transactions } from '../../../lib/core/input/options';
+import type { Transactions } from '../../../lib/core/options';
 import type { Database, Row, UserConnection, UserPool } from '../databases';
 import { type Fixture, transactionOn } from '../support';
 

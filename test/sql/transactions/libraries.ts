@@ -1,7 +1,7 @@
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { Module } from '@nestjs/common';
 import { NestFactory } from '@nestjs/core';
-import type { Transactions } from '../../../lib/core/input/options';
+import type { Transactions } from '../../../lib/core/options';
 import { load } from '../../mappers/install';
 import type { Row } from '../databases';
 

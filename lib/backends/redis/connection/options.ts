@@ -13,7 +13,7 @@ import {
 } from '../../../core/input/checks';
 import { duration } from '../../../core/input/duration';
 import { LockConfigError } from '../../../core/errors';
-import type { Duration, OrUndefined } from '../../../core/input/options';
+import type { Duration, OrUndefined } from '../../../core/options';
 import { takeParameters } from '../../kit/connection-url';
 import { checkSources, source } from '../../kit/sources';
 import type { RedisClient } from './client';

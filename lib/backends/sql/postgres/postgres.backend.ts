@@ -2,7 +2,7 @@ import type { LockBackend } from '../../../core/backend';
 import { flag, option, warnOfSecond } from '../../../core/input/checks';
 import { systemClock } from '../../../core/runtime/clock';
 import { LockConfigError } from '../../../core/errors';
-import type { OrUndefined } from '../../../core/input/options';
+import type { OrUndefined } from '../../../core/options';
 import { noWakeups } from '../../kit/lease/wakeups';
 import { isDataSource, type TypeOrmDataSource } from '../database/data-source';
 import type { Dialect } from '../database/dialect';
