@@ -1,27 +1,27 @@
-// V8 shows async functions that await each other in the stack trace. It follows `await`, `Promise.all` and `then`, but not a promise that
-// two callers await, nor code compiled to ES2016 or older.
+// V8's async stack traces show which functions await a call. They follow `await`, `Promise.all` and `then`, but not a promise that two
+// callers await, nor code compiled to ES2016 or older.
 
-/** An async function that returns a promise adopts it after three microtasks, and such functions can be nested. */
+/** How many microtasks `awaiting()` waits. An async function takes three to adopt a promise that it returns, and such calls can nest. */
 const MICROTASKS = 100;
 
 /** A function in a stack trace. */
 export interface Frame {
   readonly name: string | null;
-  /** With its class, as in `'OrderService.ship'`. */
+  /** The function's name with its class, as in `'OrderService.ship'`. */
   readonly where: string;
-  /** The line in its file. */
+  /** The source location, as `file:line:column`. */
   readonly position: string;
-  /** Whether it is `Promise.all`, whose name in stack traces depends on the version of V8. */
+  /** Whether the function is `Promise.all`, whose name in stack traces depends on the version of V8. */
   readonly isPromiseAll: boolean;
 }
 
-/** The name of the function that awaits a section, as stack traces show it. */
+/** The name, in stack traces, of the nestlock function that awaits a critical section. */
 export const SECTION = 'lockedSection';
 
-/** The name of the outermost functions of nestlock that await a call, as stack traces show it. What follows is the application's. */
+/** The name, in stack traces, of nestlock's outermost async functions. The frames after such a function belong to the application. */
 export const OUTERMOST = 'lockedCall';
 
-/** The functions that have called the current one, from the innermost one on, and then those that await them. */
+/** Returns the current stack, innermost first: the synchronous callers, and then the async functions that await them. */
 export function callers(): readonly Frame[] {
   const { stackTraceLimit, prepareStackTrace } = Error;
   const trace: { stack?: unknown } = {};
@@ -42,13 +42,13 @@ export function callers(): readonly Frame[] {
   }
 }
 
-/** The async functions that await the caller, from the innermost one on. Empty on engines other than V8. */
+/** Returns the async functions that await the caller, innermost first. Empty on engines other than V8. */
 export async function awaiting(): Promise<readonly Frame[]> {
-  for (let i = 0; i < MICROTASKS; i++) await Promise.resolve(); // until the callers await their promises
+  for (let i = 0; i < MICROTASKS; i++) await Promise.resolve(); // lets the callers reach their `await`
   return callers();
 }
 
-/** Gives a function its name in stack traces, at run time, since minifiers rename functions. */
+/** Sets the name that stack traces show for a function. It must be set at run time, because minifiers rename functions. */
 export function nameInTraces(method: object, name: string): void {
   Object.defineProperty(method, 'name', { value: name });
 }

@@ -1,10 +1,10 @@
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { inAllCopies } from '../runtime/copies';
 
-/** All async contexts of nestlock. */
+/** Every `AsyncLocalStorage` that nestlock uses, in any of its copies in the process. */
 const own = inAllCopies('contexts', () => new Set<AsyncLocalStorage<unknown>>());
 
-/** An async context that all copies of nestlock share. Give it another name when its type changes. */
+/** Returns the `AsyncLocalStorage` with this name, which all copies of nestlock share. Change the name whenever `T` changes. */
 export function contextOf<T>(name: string): AsyncLocalStorage<T> {
   const storage = inAllCopies(name, () => new AsyncLocalStorage<T>());
   own.add(storage);
@@ -12,8 +12,10 @@ export function contextOf<T>(name: string): AsyncLocalStorage<T> {
 }
 
 /**
- * An async context that can be entered from others: the one in which the object was created. `AsyncResource.bind` would not leave the
- * contexts of `cls-hooked`, which follow async resources: but a reaction to a promise runs where `then` was called.
+ * Captures the async context in which it is constructed, and runs functions in that context later.
+ *
+ * It uses a promise callback, which always runs in the context in which `then` was called. `AsyncResource.bind` is not enough, because it
+ * would not leave the caller's `cls-hooked` contexts.
  */
 export class HomeContext {
   #calls: (() => void)[] = [];
@@ -23,7 +25,7 @@ export class HomeContext {
     this.#listen();
   }
 
-  /** Runs the function there. */
+  /** Runs the function in the captured context. */
   run<T>(work: () => T | PromiseLike<T>): Promise<T> {
     return new Promise((resolve, reject) => {
       this.#calls.push(() => void (async () => work())().then(resolve, reject));
@@ -31,7 +33,7 @@ export class HomeContext {
     });
   }
 
-  /** Runs the function there, but with the sections and the request around the call. */
+  /** Runs the function in the captured context, but keeps nestlock's own context: the caller's critical sections and request. */
   runInside<T>(work: () => T | PromiseLike<T>): Promise<T> {
     let inside = work;
     for (const storage of own) {
@@ -52,5 +54,5 @@ export class HomeContext {
   }
 }
 
-/** Where nestlock was loaded, so outside all requests and transactions. */
+/** The async context in which nestlock was loaded, which is outside all requests and transactions. */
 export const home = new HomeContext();

@@ -30,17 +30,17 @@ export interface Loan {
  * interceptors and pipes make for the same keys, including retries of the handler, borrow the leases one at a time.
  */
 export class RetainedLocks {
-  /** Usually one. */
+  /** Usually has one element. */
   #slots: readonly Slot[] = [];
   readonly #onReturn: (() => void)[] = [];
   hasEnded = false;
-  /** Whether the handler has requested a lease that is meant to be retained. */
+  /** Whether the handler has requested a lease that will be retained after its critical section. */
   isRequested = false;
 
-  /** @param onEarlyRelease - called when a lease is given up before `release`, for a call that cannot borrow it */
+  /** @param onEarlyRelease - called when a lease is released before `release()`, because a call needs its key but cannot borrow it */
   constructor(private readonly onEarlyRelease: () => void) {}
 
-  /** Whether a call must wait for another call of this request. Readers do not wait for each other. */
+  /** Checks whether a call must wait because another call of this request is using one of its keys. Readers do not wait for each other. */
   isInUse(owner: object, keys: readonly string[], { permits }: ResolvedOptions): boolean {
     return this.#slotsOf(owner, keys).some(
       ({ isInUse, mode }) => isInUse && (mode !== 'shared' || permits !== Infinity),
@@ -86,7 +86,7 @@ export class RetainedLocks {
   /**
    * Releases all locks. Does not wait for a critical section that is still running: its locks are released when it ends.
    *
-   * @throws LockLostError with this result
+   * @throws LockLostError if a retained lock was lost. The error carries `result`
    */
   release(result?: unknown): Promise<void> {
     this.hasEnded = true;
@@ -103,7 +103,7 @@ export class RetainedLocks {
     return ends.length === 1 ? ends[0]! : Promise.all(ends);
   }
 
-  /** A lost lock is not retained: the call reports the loss, and a retry acquires the lock again. */
+  /** Ends a loan and returns the holds to release. A lost lock is not retained: the call reports the loss, and a retry reacquires it. */
   #takeBack(lent: readonly Slot[], holds: readonly Hold[], outcome: Outcome): readonly Hold[] {
     const retained: Hold[] = [];
     for (const slot of lent) {
