@@ -6,7 +6,7 @@ interface BackendState {
   readonly users: Set<BackendUse>;
   opening?: Promise<void | string> | undefined;
   closing?: Promise<void> | undefined;
-  /** Closed, and not used since. */
+  /** Whether the backend was closed and has not been used since. */
   isClosed: boolean;
 }
 
@@ -25,13 +25,13 @@ export class BackendUse {
     this.join();
   }
 
-  /** Called before each use of the backend. */
+  /** Registers this service as a user of the backend. Call it before each use. */
   join(): void {
     this.#state.users.add(this);
     this.#state.isClosed = false;
   }
 
-  /** Resolves with the backend's warning, for the first caller only. After a rejection, it can be called again. */
+  /** Opens the backend once. Only the first caller receives the backend's warning. Can be called again after a rejection. */
   async open(): Promise<string | undefined> {
     this.join();
     const { opening } = this.#state;

@@ -3,10 +3,10 @@ import { MAX_TIMER_MS, systemClock } from '../runtime/clock';
 import type { Hold } from '../holding/hold';
 import type { IndexedSet } from '../runtime/indexed-set';
 
-/** The locks of each service. Weak references, since some services are never closed. */
+/** The holds of each service. The references are weak, because some services are never closed. */
 const services = new Set<WeakRef<IndexedSet<Hold>>>();
 
-/** Keeps the process alive. Set when nothing else does, but work runs under a lock. */
+/** A timer that only keeps the process alive. Set when the event loop is otherwise empty while work still runs under a lock. */
 const alarm = new Alarm(systemClock);
 
 /**
@@ -18,7 +18,7 @@ export function stayAliveFor(holds: IndexedSet<Hold>): void {
   services.add(new WeakRef(holds));
 }
 
-/** Keeps the process alive until `work` has ended: what its caller does next must not be lost. */
+/** Keeps the process alive until `work` settles, so that the code that awaits it still runs. */
 export async function stayAliveUntil(work: Promise<void>): Promise<void> {
   const until = new Alarm(systemClock);
   until.set(MAX_TIMER_MS, () => undefined);
@@ -29,7 +29,7 @@ export async function stayAliveUntil(work: Promise<void>): Promise<void> {
   }
 }
 
-/** To be called whenever such work may have ended. */
+/** Lets the process exit if no more work runs under a lock. Call it whenever a hold may have settled. */
 export function onWorkEnded(): void {
   if (alarm.isSet) check();
 }
@@ -43,25 +43,25 @@ function isWorking(): boolean {
   return [...services].some((holds) => [...(holds.deref() ?? [])].some((hold) => !hold.isSettled));
 }
 
-/** What has to be done when the process ends in good order. */
-const farewells = new Set<() => void>();
+/** The callbacks to run when the process exits normally. */
+const exitCallbacks = new Set<() => void>();
 let hasExitListeners = false;
 
 /**
- * Calls back once, when the process has nothing left to do or calls `process.exit()`. In the latter case, only what is sent at once
- * arrives. Returns a function that prevents it.
+ * Runs the callback once, when the event loop is empty or `process.exit()` is called. After `process.exit()`, only data that the callback
+ * sends synchronously is delivered. Returns a function that unregisters the callback.
  */
-export function atExit(farewell: () => void): () => void {
+export function atExit(callback: () => void): () => void {
   if (!hasExitListeners) {
-    process.on('beforeExit', () => isWorking() || sayFarewell());
-    process.on('exit', sayFarewell);
+    process.on('beforeExit', () => isWorking() || runExitCallbacks());
+    process.on('exit', runExitCallbacks);
     hasExitListeners = true;
   }
-  farewells.add(farewell);
-  return () => void farewells.delete(farewell);
+  exitCallbacks.add(callback);
+  return () => void exitCallbacks.delete(callback);
 }
 
-function sayFarewell(): void {
-  for (const farewell of farewells) farewell();
-  farewells.clear();
+function runExitCallbacks(): void {
+  for (const callback of exitCallbacks) callback();
+  exitCallbacks.clear();
 }

@@ -3,12 +3,12 @@ import type { Clock } from '../runtime/clock';
 import type { Hold } from '../holding/hold';
 import type { IndexedSet } from '../runtime/indexed-set';
 
-/** How long after `shutdownTimeout` the locks of sections that end late are still released, in ms. */
+/** For how long after `shutdownTimeout` a critical section can still end and have its lock released, in ms. */
 const GRACE_MS = 1_000;
 
-/** A call that wants a lock. */
+/** A call that requests a lock. */
 interface Call {
-  /** Whether it is made in a running section, which a shutdown waits for. */
+  /** Whether the call is made inside a running critical section, which the shutdown waits for. */
   readonly isInside: boolean;
 }
 
@@ -19,28 +19,28 @@ interface ShutdownContext {
   /** `shutdownTimeout`, in ms. */
   readonly timeout: number;
   readonly warn: (message: string) => void;
-  /** Refuses the callers that wait in queues, as far as `isRefused` says. */
+  /** Rejects the queued callers for which `isRefused` is true. */
   readonly refuseCallers: () => void;
 }
 
 /**
- * The end of a service:
+ * The graceful shutdown of a service:
  *
  * 1. `begin` starts `shutdownTimeout`. Locks work as before, since open requests still need them.
- * 2. `end` refuses all callers except those inside a running section, and waits for the sections.
- * 3. When `shutdownTimeout` has passed, in either step, all callers are refused, and the signals of sections abort.
- * 4. Finally, all locks are released except those of sections that still run. These expire after their ttl.
+ * 2. `end` rejects all callers except those inside a running critical section, and waits for the critical sections.
+ * 3. When `shutdownTimeout` expires, in either step, all callers are rejected and the signals of critical sections abort.
+ * 4. Finally, all locks are released, except that the locks of critical sections that still run expire after their ttl.
  */
 export class Shutdown {
-  /** Whether `end` was called. Only changed here. */
+  /** Whether `end` was called. Written only by this class. */
   hasEnded = false;
-  /** The callers that wait outside the queues. */
+  /** The calls that wait for something other than a `KeyQueue`. */
   readonly calls = new Set<Call & { refuse(): void }>();
-  /** The number of calls, claims and releases of unused grants that wait for an answer of the store. */
+  /** The number of calls, claims and releases of unused grants that are waiting for the store's reply. */
   #unanswered = 0;
-  /** Rings after `shutdownTimeout`. */
+  /** Fires after `shutdownTimeout`. */
   readonly #alarm: Alarm;
-  #isTimeOver = false;
+  #hasTimedOut = false;
   #check: (() => void) | undefined;
 
   constructor(private readonly context: ShutdownContext) {
@@ -52,7 +52,7 @@ export class Shutdown {
   }
 
   isRefused({ isInside }: Call): boolean {
-    return this.#isTimeOver || (this.hasEnded && !isInside);
+    return this.#hasTimedOut || (this.hasEnded && !isInside);
   }
 
   readonly onSent = (): void => void this.#unanswered++;
@@ -62,25 +62,25 @@ export class Shutdown {
     this.#check?.();
   };
 
-  /** To be called whenever a hold has settled. */
+  /** Rechecks whether the shutdown can continue. Call it whenever a hold has settled. */
   onSettled(): void {
     this.#check?.();
   }
 
   begin(): void {
-    if (this.#alarm.isSet || this.#isTimeOver) return;
-    // Starts here, not in end(): between the two, Nest waits for open requests without a limit.
+    if (this.#alarm.isSet || this.#hasTimedOut) return;
+    // The timeout starts here rather than in end(), because Nest waits indefinitely for open requests between the two calls.
     this.#alarm.set(this.context.timeout, this.#endSections);
   }
 
-  /** To be called once, after `begin`. */
+  /** Waits for the critical sections, and then releases the locks. Call it once, after `begin`. */
   async end(): Promise<void> {
     const { holds, timeout } = this.context;
     this.#alarm.ref();
     this.hasEnded = true;
     this.#refuse();
     const isSettled = (): boolean => this.#unanswered === 0 && [...holds].every((hold) => hold.isSettled);
-    await this.#until(() => this.#isTimeOver || isSettled(), timeout);
+    await this.#until(() => this.#hasTimedOut || isSettled(), timeout);
     this.#endSections();
     for (const hold of holds) hold.finish();
     await this.#until(() => holds.size === 0 && this.calls.size === 0, Math.min(GRACE_MS, timeout));
@@ -109,15 +109,15 @@ export class Shutdown {
   readonly #endSections = (): void => {
     const { holds, timeout, warn } = this.context;
     this.#alarm.stop();
-    this.#isTimeOver = true;
+    this.#hasTimedOut = true;
     this.#refuse();
     const late = [...holds].filter((hold) => hold.endSection());
-    if (late.length > 0) warn(outlived(late, timeout));
+    if (late.length > 0) warn(timeoutWarning(late, timeout));
     this.#check?.();
   };
 }
 
-function outlived(holds: readonly Hold[], shutdownTimeout: number): string {
+function timeoutWarning(holds: readonly Hold[], shutdownTimeout: number): string {
   const key = holds[0]!.key;
   const locks = holds.length === 1 ? `lock "${key}"` : `${holds.length} locks (such as "${key}")`;
   const handle = holds.find(({ isEntered }) => !isEntered);
@@ -125,7 +125,8 @@ function outlived(holds: readonly Hold[], shutdownTimeout: number): string {
     `The application is shutting down, and work under ${locks} still runs after ${shutdownTimeout} ms. ` +
     `Other callers may have to wait until its ttl passes. Raise "shutdownTimeout", or end the work when lock.signal aborts.` +
     (handle
-      ? ` Lock "${handle.key}" counts until its release(): if the process holds it for life, acquire it with { onShutdown: 'release' }.`
+      ? ` Lock "${handle.key}" delays the shutdown until its release(). ` +
+        `If the process holds it for its whole lifetime, acquire it with { onShutdown: 'release' }.`
       : '')
   );
 }
