@@ -1,11 +1,11 @@
 import { apart, type Clock, MAX_TIMER_MS, type Timer } from './clock';
 
 /**
- * A timer that is set again and again, and rings at most once each time. It keeps the process alive, unless `unref` was called. It does not
- * keep the async context of whoever has set it, since it outlives that call.
+ * A reusable one-shot timer. It keeps the process alive unless `unref` was called. It does not capture the async context of the call that
+ * sets it, because it outlives that call.
  */
 export class Alarm {
-  /** The time of the last `setBy`, on the clock, until it rings or is stopped. Only changed here. */
+  /** The clock time that `setBy` has scheduled, or `Infinity` once the timer has fired or stopped. Written only by this class. */
   time = Infinity;
   #timer: Timer | undefined;
   #hasRef = true;
@@ -16,23 +16,23 @@ export class Alarm {
     return this.#timer !== undefined;
   }
 
-  /** Rings after `ms`, instead of what it was set for. Rings too early if that is more than `MAX_TIMER_MS`. */
-  set(ms: number, ring: () => void): void {
+  /** Schedules the callback in `ms`, replacing any pending one. The delay is capped at `MAX_TIMER_MS`, so a longer one fires early. */
+  set(ms: number, callback: () => void): void {
     this.stop();
     const onTime = (): void => {
       this.#timer = undefined;
       this.time = Infinity;
-      ring();
+      callback();
     };
     const delay = Math.min(MAX_TIMER_MS, Math.max(0, Math.ceil(ms)));
     this.#timer = apart(() => this.clock.setTimeout(onTime, delay));
     if (!this.#hasRef) this.#timer.unref?.();
   }
 
-  /** Rings at this time on the clock, unless another call has asked for an earlier one. `ring` may be called later than its `time`. */
-  setBy(time: number, ring: (time: number) => void): void {
+  /** Schedules the callback for this clock time, unless an earlier time is scheduled. It receives `time`, but may run later than that. */
+  setBy(time: number, callback: (time: number) => void): void {
     if (time >= this.time) return;
-    this.set(time - this.clock.now(), () => ring(time));
+    this.set(time - this.clock.now(), () => callback(time));
     this.time = time;
   }
 
@@ -42,14 +42,14 @@ export class Alarm {
     this.time = Infinity;
   }
 
-  /** Keeps the process alive whenever it is set, from now on. */
+  /** Makes the pending timer and all later ones keep the process alive. */
   ref(): this {
     this.#hasRef = true;
     this.#timer?.ref?.();
     return this;
   }
 
-  /** Lets the process exit, from now on. */
+  /** Lets the process exit despite the pending timer and all later ones. */
   unref(): this {
     this.#hasRef = false;
     this.#timer?.unref?.();

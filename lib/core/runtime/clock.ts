@@ -20,17 +20,17 @@ export interface Clock {
   clearTimeout(timer: Timer): void;
 }
 
-/** The real function behind a fake of Jest or Sinon, if the fake was installed before this module was loaded. */
+/** Returns the real function behind a Jest or Sinon fake that was installed before this module was loaded, or else `value`. */
 function original<T>(name: string, value: T): T {
   return (value as { readonly clock?: Readonly<Record<string, T>> }).clock?.[`_${name}`] ?? value;
 }
 
-/** Whether the function is a fake of Jest or Sinon. Tracing tools replace functions too, but not by fakes. */
+/** Checks whether the function is a Jest or Sinon fake. A wrapper installed by a tracing tool does not count. */
 export function isFake(value: object): boolean {
   return 'clock' in value || '_isMockFunction' in value;
 }
 
-// Locks use real time even in tests with fake timers, as their store does. So these functions are read only once.
+// Locks use real time even in tests with fake timers, as their store does. So the real functions are captured at load time.
 export const nextTick = original('nextTick', process.nextTick);
 export const setImmediate = original('setImmediate', timers.setImmediate);
 const setTimeout = original('setTimeout', timers.setTimeout);
@@ -40,8 +40,8 @@ const { bigint: hrtime } = original('hrtime', process.hrtime);
 const wallNow = original('Date', Date).now;
 
 /**
- * Calls the function outside the current async context. A timer or a promise that is created there does not keep everything that a
- * request has in its context in memory.
+ * Calls the function outside the current async context, so that a timer or promise that it creates does not keep the current request's
+ * context in memory.
  */
 export const apart = AsyncResource.bind(<T>(create: () => T): T => create());
 
@@ -50,7 +50,7 @@ export function sleep(clock: Clock, ms: number): Promise<void> {
   return new Promise((resolve) => void clock.setTimeout(resolve, ms));
 }
 
-/** The same, but lets the process exit meanwhile. */
+/** Resolves after `ms`, without keeping the process alive. */
 export function sleepUnref(clock: Clock, ms: number): Promise<void> {
   return new Promise((resolve) => void clock.setTimeout(resolve, ms).unref?.());
 }
@@ -58,14 +58,14 @@ export function sleepUnref(clock: Clock, ms: number): Promise<void> {
 /** The longest delay of Node's timers, in ms: about 24.8 days. */
 export const MAX_TIMER_MS = 2 ** 31 - 1;
 
-/** A wall clock that goes back by more than this, in ms, was set back. Less is rounding. */
+/** A backward step of the wall clock by more than this many ms means that the clock was adjusted. A smaller step is a rounding error. */
 const STEP_BACK_MS = 50;
 
 /**
  * Creates a monotonic clock that also counts the time while the machine is suspended.
  *
- * The monotonic clock of the operating system may stop during a suspension, but leases continue to expire in the store. So
- * whatever the wall clock gains on the monotonic clock is added permanently. If the wall clock is set forward, leases expire too
+ * The monotonic clock of the operating system may stop during a suspend, but leases continue to expire in the store. So any
+ * time that the wall clock gains on the monotonic clock is added permanently. If the wall clock is set forward, leases expire too
  * early, which is safe. If it is set back, nothing changes.
  */
 export function createClock(monotonic = monotonicNow, wall = wallNow): Clock {
@@ -93,8 +93,8 @@ interface CallerTimer extends Timer {
 }
 
 /**
- * The system clock for the times that callers set: `waitTimeout`, `minHold`, `maxHold`. In a test with fake timers, a timer fires
- * when the test has advanced its time far enough, or when the real time has passed, so that no test hangs.
+ * The system clock for the durations that callers set: `waitTimeout`, `minHold` and `maxHold`. Under fake timers, a timer fires when either
+ * the fake time or the real time has elapsed, so that tests never hang.
  */
 export const callerClock: Clock = {
   now: systemClock.now,
@@ -106,7 +106,7 @@ export const callerClock: Clock = {
     const timer: CallerTimer = systemClock.setTimeout(fire, ms);
     if (globalThis.setTimeout !== setTimeout) {
       timer.fake = globalThis.setTimeout(fire, ms);
-      timer.fake.unref?.(); // a real timer, if a tracing tool has replaced the function
+      timer.fake.unref?.(); // this is a real timer if a tracing tool has replaced setTimeout
     }
     return timer;
   },
@@ -116,15 +116,15 @@ export const callerClock: Clock = {
   },
 };
 
-/** The wall clock, in µs since 1970. Stores that may lose their token counter start it here, so that tokens grow. */
+/** Returns the wall-clock time in µs since 1970. Stores that can lose their token counter seed it with this, so tokens keep growing. */
 export function epochMicros(): number {
   return wallNow() * 1_000;
 }
 
-/** On Bun and Deno, `machineNow` counts from the start of the process instead. */
+/** Whether `machineNow` is comparable between processes. On Bun and Deno, it counts from the start of the process. */
 export const HAS_MACHINE_CLOCK = !('bun' in process.versions || 'deno' in process.versions);
 
-/** In ms since the machine was started: the same for all of its processes. Nobody can set it, and it stands still in a suspension. */
+/** Returns the ms since boot, which is the same in all processes of the machine. This clock cannot be set, and stops during a suspend. */
 export function machineNow(): number {
   return Number(hrtime()) / 1e6;
 }

@@ -1,7 +1,7 @@
 // A process can contain several copies of nestlock: in monorepos, with `npm link`, or when two packages need different versions.
 // They share objects through `Symbol.for`, which returns the same symbol in each copy.
 
-/** An object that all copies share. Give it another name when its type changes. */
+/** Returns a singleton that all copies share, creating it on first use. Change `name` whenever the object's type changes. */
 export function inAllCopies<T>(name: string, create: () => T): T {
   const all = globalThis as unknown as Record<symbol, T | undefined>;
   return (all[Symbol.for(`nestlock.${name}`)] ??= create());
