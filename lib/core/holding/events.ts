@@ -51,21 +51,21 @@ export interface LockTrace extends Pick<LockEvent, 'name' | 'mode' | 'backend' |
   readonly error?: unknown;
 }
 
-/** Adds what JSON needs, which has no bigint. Not a class, whose instances `structuredClone` and `assert.deepEqual` treat differently. */
+/** Adds a `toJSON` method, because JSON has no bigint. A class would change how `structuredClone` and `assert.deepEqual` treat events. */
 export function withJson<T extends object>(message: T): T {
   return Object.defineProperty(message, 'toJSON', { value: toJSON }); // not enumerable, since functions cannot be cloned
 }
 
 function toJSON(this: object): object {
-  const isWritten = (value: unknown): boolean => typeof value === 'bigint' || value instanceof Error;
+  const needsString = (value: unknown): boolean => typeof value === 'bigint' || value instanceof Error;
   return Object.fromEntries(
-    Object.entries(this).map(([name, value]) => [name, isWritten(value) ? String(value) : value]),
+    Object.entries(this).map(([name, value]) => [name, needsString(value) ? String(value) : value]),
   );
 }
 
 type Granted = Pick<Lease, 'storeKey' | 'options' | 'fence'>;
 
-/** What events say about a hold. */
+/** The properties of a hold that events report. */
 interface Held {
   readonly fencingTokens: ReadonlyMap<string, bigint>;
   readonly since: number;

@@ -6,15 +6,15 @@ import type { Clock } from '../runtime/clock';
 import type { LockEvents } from './events';
 import type { Lease } from './lease';
 
-// All three are fractions of the ttl.
+// These three durations are fractions of the ttl.
 /** A lease is due for renewal after this time. */
 const DUE = 0.3;
-/** A lease that is due waits for at most this time, so that others can be renewed in the same request. */
-const GATHER = 1 / 3 - DUE;
-/** A renewal that failed is repeated after this time. */
+/** A due renewal is delayed by at most this time, so that it can be batched with other renewals. */
+const BATCH_WINDOW = 1 / 3 - DUE;
+/** A failed renewal is retried after this time. */
 const RETRY = 1 / 15;
 
-/** Renews the leases of a service, all that are due in one request, and ends those that expire, even during a renewal. */
+/** Renews the leases of a service, batching all due leases into one request. Marks expired leases as lost, even during a renewal. */
 export class LeaseKeeper {
   readonly #leases = new IndexedSet<Lease>();
   readonly #alarm: Alarm;
@@ -34,7 +34,7 @@ export class LeaseKeeper {
     this.#wake(wakeTime(lease), now);
   }
 
-  /** Also ignores the answer to a renewal in flight. */
+  /** Stops renewing the lease, and ignores the reply to a renewal in flight. */
   delete(lease: Lease): void {
     this.#leases.delete(lease);
   }
@@ -45,7 +45,7 @@ export class LeaseKeeper {
     this.#alarm.stop();
   }
 
-  /** Bound, since it would otherwise run in the async context of the call that started the timer. */
+  /** Expires and renews leases. Bound, because it would otherwise run in the async context of the call that started the timer. */
   readonly #tick = AsyncResource.bind((): void => {
     const now = this.clock.now();
     const due: Lease[] = [];
@@ -93,17 +93,17 @@ export class LeaseKeeper {
   }
 
   #wake(at: number, now: number): void {
-    // After a suspension, the clock may have passed the timer's time before the timer fires. Then fire it now, once.
+    // After a system suspend, the pending timer may be overdue by the clock without having fired. In that case, fire it now, once.
     this.#alarm.setBy(this.#alarm.time <= now ? -Infinity : at, this.#tick);
   }
 }
 
-/** After this part of the ttl, or after half of the remaining validity if that is sooner (a late grant, a session). */
+/** Returns when to renew: after `part` of the ttl, or after half of the remaining validity if that is sooner (a late grant, a session). */
 function dueTime(lease: Lease, now: number, part: number): number {
   return Math.min(now + lease.claim.ttl * part, (now + lease.validUntil) / 2);
 }
 
 function wakeTime({ isInFlight, isGivenUp, validUntil, dueAt, claim }: Lease): number {
   if (isInFlight || isGivenUp) return validUntil;
-  return Math.min(dueAt + claim.ttl * GATHER, (dueAt + validUntil) / 2);
+  return Math.min(dueAt + claim.ttl * BATCH_WINDOW, (dueAt + validUntil) / 2);
 }

@@ -3,13 +3,13 @@ import type { Lease } from '../holding/lease';
 import type { ResolvedOptions } from '../input/options';
 import type { Linked } from '../runtime/linked-list';
 
-/** One caller that wants to acquire a key. It is granted or refused once, which also removes its timer and listener. */
+/** A call that is waiting to acquire one key. It is granted or rejected once, which also removes its timer and abort listener. */
 export class Caller implements Linked<Caller> {
   previous: Caller | undefined;
   next: Caller | undefined;
-  /** Its position among all callers of the key in this process. */
+  /** The caller's sequence number among all callers of the key in this process. */
   arrival = 0;
-  /** Whether `nestlock:contended` was published for it, and `waitTimeout` counts. */
+  /** Whether `nestlock:contended` was published for this caller. Only then can `waitTimeout` end the call. */
   isAnnounced = false;
   isOverdue = false;
   #resolve!: (lease: Lease) => void;
@@ -18,10 +18,10 @@ export class Caller implements Linked<Caller> {
   #stopListening: (() => void) | undefined;
 
   constructor(
-    /** As the caller gave it, without the prefix. */
+    /** The key without the prefix. */
     readonly key: string,
     readonly options: ResolvedOptions,
-    /** When the call began, on the clock. `waitTimeout` starts then. */
+    /** The clock time at which the call began. `waitTimeout` counts from this time. */
     readonly since: number,
     readonly isInside: boolean,
   ) {}

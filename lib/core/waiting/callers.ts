@@ -7,9 +7,9 @@ export class Callers extends LinkedList<Caller> {
   /** The last caller that `countAlike` has counted, and the count up to that caller. */
   #lastAlike: Caller | undefined;
   #alike = 0;
-  /** The callers that act when they learn that the lock is held: they are not announced yet, or overdue. */
+  /** The callers to process once the lock is known to be held: their contention is not announced yet, or their `waitTimeout` expired. */
   readonly #undecided = new Set<Caller>();
-  /** A lower bound of their `permits`. */
+  /** A lower bound of the `permits` of the undecided callers. */
   #fewestPermits = Infinity;
   #hasMinHold = false;
 
@@ -47,7 +47,7 @@ export class Callers extends LinkedList<Caller> {
     this.#undecided.delete(caller);
   }
 
-  /** Removes and returns all undecided callers, unless each of them tolerates this number of other holders. */
+  /** Removes and returns all undecided callers. Returns none if `holders` is below the `permits` of each, since none has to wait. */
   takeUndecided(holders: number): readonly Caller[] {
     if (this.#undecided.size === 0 || holders < this.#fewestPermits) return [];
     const callers = [...this.#undecided];

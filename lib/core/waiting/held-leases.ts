@@ -2,7 +2,7 @@ import type { Lease } from '../holding/lease';
 
 /** The leases that this process holds on one key. */
 export class HeldLeases {
-  /** Rarely more than one. */
+  /** Rarely has more than one element. */
   exclusive: readonly Lease[] = [];
   #shared: Set<Lease> | undefined;
   /** A lower bound of the deadlines of the shared leases. */

@@ -1,9 +1,9 @@
-/** The callers of each key in this process, one at a time. A turn needs no connection, unlike a wait in the store. */
+/** An in-process FIFO mutex per key. Waiting for a turn needs no connection, unlike waiting in the store. */
 export class Turns {
-  /** Resolves when the last caller of the key has ended its turn. */
+  /** For each key, a promise that resolves when its last caller has ended its turn. */
   readonly #last = new Map<string, Promise<unknown>>();
 
-  /** Resolves with a function that ends the turns, after all earlier callers. @throws the reason of the signal */
+  /** Waits for all earlier callers of the keys, and resolves with a function that ends this turn. @throws the signal's abort reason */
   async take(keys: readonly string[], signal: AbortSignal): Promise<() => void> {
     const ends: (() => void)[] = [];
     const end = (): void => ends.forEach((each) => each());
@@ -25,7 +25,7 @@ export class Turns {
   }
 }
 
-/** Resolves when `settled` does. @throws the reason of the signal */
+/** Waits for `settled`, unless the signal aborts first. @throws the signal's abort reason */
 export function until(settled: Promise<unknown>, signal: AbortSignal): Promise<void> {
   return new Promise((resolve, reject) => {
     const abort = (): void => reject(signal.reason as Error);
