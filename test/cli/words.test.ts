@@ -54,7 +54,7 @@ test.each<[string[], string]>([
   [['run', 'k', '–', 'true'], 'got "–" with a dash'],
   [
     ['run', 'k', '--permits', 'three', '--', 'true'],
-    'Expected "--permits" to be an integer from 1 to 1000000, not a text, got "three"',
+    'Expected "--permits" to be an integer from 1 to 1000000, not a string, got "three"',
   ],
   [['run', 'k', '--permits', '', '--', 'true'], 'got "". Is an environment variable unset?'],
   [['list', '--url', 'postgres:/db/app'], 'a URL such as "postgres://localhost/app", got "postgres:/…"'],

@@ -43,7 +43,7 @@ describe('forRoot refuses', () => {
     [{ exceptionFilter: { status: 409 } }, 'Unknown option "status" of exceptionFilter.'],
     [{ instance: '' }, 'Expected "instance" to be a non-empty string, got ""'],
     [{ instance: 5 }, 'Expected "instance" to be a non-empty string, got 5'],
-    [{ isGlobal: 'no' }, 'Expected "isGlobal" to be true or false, not a text, got "no"'],
+    [{ isGlobal: 'no' }, 'Expected "isGlobal" to be true or false, not a string, got "no"'],
     [
       { backend: undefined },
       'Expected "backend" to be a LockBackend, got undefined. Is an environment variable unset?',

@@ -27,7 +27,7 @@ test.each<[(target: any, more?: object) => unknown, string, string]>([
   expect(emitWarning).not.toHaveBeenCalled();
   create(target, { commandTimeout: '5s' });
   const { name } = create;
-  const message = `${name}() has one argument, and ignores what comes after. Write ${name}({ ${option}, … }).`;
+  const message = `${name}() has one argument, and ignores any further arguments. Write ${name}({ ${option}, … }).`;
   expect(emitWarning.mock.calls).toEqual([[message, ARGUMENT]]);
 });
 
@@ -44,7 +44,7 @@ test.each<[(...args: any[]) => unknown, unknown[]]>([
   call.apply(LockModule, args);
   expect(emitWarning).not.toHaveBeenCalled();
   call.apply(LockModule, [...args, { ttl: '5s' }]);
-  expect(emitWarning).toHaveBeenCalledWith(expect.stringContaining('and ignores what comes after.'), ARGUMENT);
+  expect(emitWarning).toHaveBeenCalledWith(expect.stringContaining('and ignores any further arguments.'), ARGUMENT);
 });
 
 test('nothing is too much that map() or a wrapper passes on', async () => {

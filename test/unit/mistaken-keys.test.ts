@@ -63,13 +63,13 @@ test.each([
 });
 
 test.each([
-  ['basket:7\n', 'is a space too much'],
-  [' basket', 'is a space too much'],
-  ['basket:', 'is a value missing'],
-  ['basket:$ID', 'is a value missing'],
-])('%j is used as it is, with a warning', async (key, question) => {
+  ['basket:7\n', 'has leading or trailing whitespace'],
+  [' basket', 'has leading or trailing whitespace'],
+  ['basket:', 'seems to be missing a value'],
+  ['basket:$ID', 'seems to be missing a value'],
+])('%j is used as it is, with a warning', async (key, problem) => {
   await expect(withMemory().locks.run(key, (lock) => lock.keys)).resolves.toEqual([key]);
-  const message = `In the lock key ${JSON.stringify(key)}, ${question}? It is used as it is.`;
+  const message = `The lock key ${JSON.stringify(key)} ${problem}. It is used unchanged.`;
   expect(emitWarning.mock.calls).toEqual([[message, { type: 'NestlockWarning', code: 'NESTLOCK_KEY' }]]);
 });
 

@@ -72,7 +72,7 @@ const EXTRAS: readonly [string, unknown, RegExp][] = [
   ['commandTimeout', 'soon', /"commandTimeout" to be a duration of at least 10 ms, such as "30s" or "5m", got "soon"/],
   ['commandTimeout', 9, /at least 10 ms, with a unit, such as "30s" or "5m", got 9\.$/],
   ['commandTimeout', Infinity, /at most \d+ days, got Infinity/],
-  ['notifications', 'false', /"notifications" to be true or false, not a text, got "false"/],
+  ['notifications', 'false', /"notifications" to be true or false, not a string, got "false"/],
   ['replicas', 2, /"replicas" to be an object, got 2/],
   ['replicas', {}, /"replicas\.atLeast" to be an integer from 1 to 100, got undefined/],
   ['replicas', { atLeast: 0 }, /integer from 1 to 100, got 0/],

@@ -101,7 +101,7 @@ describe('options of a call', () => {
     ['signal', new AbortController(), /AbortSignal, got an instance of AbortController/],
     ['label', 7, /Expected "label" to be a string of at most 256 characters, got 7/],
     ['label', 'x'.repeat(257), /Expected "label"/],
-    ['reentrant', 'yes', /Expected "reentrant" to be true or false, not a text, got "yes"/],
+    ['reentrant', 'yes', /Expected "reentrant" to be true or false, not a string, got "yes"/],
     ['reentrant', 1, /Expected "reentrant"/],
   ];
 
@@ -134,7 +134,7 @@ describe('options of a call', () => {
     [
       'another object',
       Object.assign(new Error(), { status: 1 }),
-      /Unknown option "status" of run\(\)\. It is that of an instance of Error/,
+      /Unknown option "status" of run\(\)\. Expected an options object, got an instance of Error/,
     ],
     ['a promise of options', Promise.resolve({ ttl: '5s' }), /to be an object, got an instance of Promise/],
   ])('%s is refused', async (_, options, message) => {

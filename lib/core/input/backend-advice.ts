@@ -4,7 +4,7 @@ type Row = readonly [words: RegExp, call: string, entry: string];
 
 const REDIS: Row = [/redis|valkey/i, 'redisBackend("redis://…")', 'redis'];
 
-/** The functions that create backends, by the words for their stores. */
+/** For each store: a pattern that recognises it, an example call of its backend factory, and the factory's entry point. */
 const BACKENDS: readonly Row[] = [
   REDIS,
   [/postgres|\bpg\b|BoundPool/i, 'postgresBackend("postgres://…")', 'postgres'],
@@ -14,18 +14,18 @@ const BACKENDS: readonly Row[] = [
   [/sqlite|\.db\b/i, 'sqliteBackend("locks.db")', 'sqlite'],
 ];
 
-/** How options begin that say where a store is. */
+/** Matches the names of options that specify a store or its location. */
 const STORE =
   /^(url|uri|dsn|host|port|connection|client|store|type|driver|redis|valkey|postgres|mysql|mongo|zookeeper|sqlite)/i;
 
-/** What to write instead of a URL, a name or a client of a store. `undefined` if the value is none of them. */
+/** Suggests the backend factory call for a store's URL, name or client. Returns `undefined` for any other value. */
 export function backendFor(value: unknown): string | undefined {
   const shown = 'evalsha' in Object(value) ? 'a client of Redis' : show(value);
   const [, call, entry] = BACKENDS.find(([words]) => words.test(shown)) ?? [];
   return call && `${call}, from "nestlock/${entry}"`;
 }
 
-/** The same, for an option of this name. */
+/** Suggests the backend factory call for an unknown option such as `url` or `host`. Defaults to Redis. */
 export function backendForOption(name: string, value: unknown): string | undefined {
   if (!STORE.test(name)) return undefined;
   return backendFor(value) ?? backendFor(name) ?? `${REDIS[1]}, from "nestlock/${REDIS[2]}"`;

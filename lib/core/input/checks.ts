@@ -29,7 +29,7 @@ export function defaultsOf<T extends object>(table: OptionTable<T>): T {
   return Object.fromEntries(rows.map(([name, { otherwise }]) => [name, otherwise])) as T;
 }
 
-/** Checks the given options, and adds the defaults. `caller` is for messages: `run()`. @throws LockConfigError */
+/** Checks the given options, and adds the defaults. `caller` names the function in messages, as in `'run()'`. @throws LockConfigError */
 export function resolveOptions<T extends object>(
   caller: string,
   given: unknown,
@@ -44,14 +44,14 @@ export function resolveOptions<T extends object>(
   return resolved as T;
 }
 
-/** The options as own properties, so that they can be spread: an object of a class may have getters, or inherit them. */
+/** Returns the options as own properties, so that they can be spread. A class instance may have getters or inherited properties. */
 function ownOptions<T extends object>(given: T, known: object): T {
   if (Object.getPrototypeOf(given) === Object.prototype) return given;
   const names = Object.keys(known).filter((name) => name in given) as (keyof T)[];
   return Object.fromEntries(names.map((name) => [name, given[name]])) as T;
 }
 
-/** Checks that the options are an object, all of whose names are also in `known`, and returns them. @throws LockConfigError */
+/** Checks that `given` is an object with no property outside `known`, and returns its options. @throws LockConfigError */
 export function checkNames<T extends object>(caller: string, given: T, known: object): T {
   const fail = (what: string): never => {
     throw new LockConfigError(`${what} Known: ${Object.keys(known).join(', ')}.`);
@@ -62,11 +62,11 @@ export function checkNames<T extends object>(caller: string, given: T, known: ob
   const name = Object.keys(given).find((each) => !Object.hasOwn(known, each));
   if (name === undefined) return options as T;
   const what = show(given);
-  const advice = what === 'an object' ? adviceOn(name, known) : `It is that of ${what}.`;
+  const advice = what === 'an object' ? adviceOn(name, known) : `Expected an options object, got ${what}.`;
   return fail(`Unknown option "${name}" of ${caller}. ${advice}`.trimEnd());
 }
 
-/** Checks what a call shall run. A promise of it would run before the lock is there. @throws LockConfigError */
+/** Checks that the work is a function. A promise would already be running before the lock is acquired. @throws LockConfigError */
 export function checkFunction(call: string, name: string, value: unknown): void {
   if (typeof value === 'function') return;
   throw new LockConfigError(
@@ -74,22 +74,25 @@ export function checkFunction(call: string, name: string, value: unknown): void 
   );
 }
 
-/** Warns of an Observable or a generator, which does its work only when the caller uses it: after the lock. */
+/** Warns if the result is an Observable or a generator. Both are lazy, so their work would run after the lock is released. */
 export function warnOfLazyResult(result: unknown): void {
   if (typeof result !== 'object' || result === null) return;
-  const isObservable = 'subscribe' in result && 'pipe' in result && !('next' in result); // a Subject does no work
+  const isObservable = 'subscribe' in result && 'pipe' in result && !('next' in result); // a Subject is not lazy
   if (!isObservable && !types.isGeneratorObject(result)) return;
-  const [what, cure] = isObservable ? ['an Observable', 'firstValueFrom(…)'] : ['a generator', 'a promise'];
-  warnOfMistake('RESULT', `A function that runs under a lock returned ${what}, which runs without it. Return ${cure}.`);
+  const [what, remedy] = isObservable ? ['an Observable', 'firstValueFrom(…)'] : ['a generator', 'a promise'];
+  warnOfMistake(
+    'RESULT',
+    `A function that runs under a lock returned ${what}, which runs without it. Return ${remedy}.`,
+  );
 }
 
-/** How often each warning was given. */
+/** How often each kind of warning has been emitted. */
 const warnings = new Map<string, number>();
 
 /**
- * Warns of what is accepted, but hardly does what is meant: a few times, since a call may be made often.
+ * Warns about input that is valid but probably a mistake. Emits each warning at most five times, because the call may be frequent.
  *
- * @param kind - what counts as the same warning. Default: the message
+ * @param kind - identifies the warning for that limit. Default: the message
  */
 export function warnOfMistake(code: 'ARGUMENT' | 'KEY' | 'RESULT', message: string, kind = message): void {
   const times = warnings.get(kind) ?? 0;
@@ -103,38 +106,38 @@ export function emitWarning(code: string, message: string): void {
   process.emitWarning(visible(message), { type: 'NestlockWarning', code: `NESTLOCK_${code}` });
 }
 
-/** Warns of arguments that a function does not have, which only JavaScript can pass. */
+/** Warns about extra arguments, which only JavaScript callers can pass. Ignores the index and array that `Array.map()` adds. */
 export function warnOfSurplus(call: string, args: ArrayLike<unknown>, known: 1 | 2 | 3, advice = ''): void {
   if (args.length <= known) return;
   const { 0: value, 1: index, 2: list } = args;
   const isByMap = Array.isArray(list) && list[index as number] === value;
   if (isByMap || Array.from(args).every((arg, i) => i < known || arg === undefined)) return;
   const has = ['one argument', 'two arguments', 'three arguments'][known - 1]!;
-  warnOfMistake('ARGUMENT', `${call} has ${has}, and ignores what comes after. ${advice}`.trimEnd());
+  warnOfMistake('ARGUMENT', `${call} has ${has}, and ignores any further arguments. ${advice}`.trimEnd());
 }
 
-/** The same for a factory. @param option - to be written with the others in an object */
+/** Warns about a second argument to a backend factory. @param option - the name of the first argument in the options object */
 export function warnOfSecond(call: string, args: ArrayLike<unknown>, option: string): void {
   warnOfSurplus(`${call}()`, args, 1, `Write ${call}({ ${option}, … }).`);
 }
 
-/** Spaces and line breaks, also those that nobody sees. */
+/** Whitespace, including zero-width characters. */
 const SPACE = '[\\s\\u200B-\\u200D\\u2060]*';
 const WRAPPED = new RegExp(
-  `^${SPACE}(?:(["'\`])(?<quoted>.*)\\1|[“‘<](?<typeset>.*)[”’>]|(?<plain>.*?))${SPACE}$`,
+  `^${SPACE}(?:(["'\`])(?<quoted>.*)\\1|[“‘<](?<bracketed>.*)[”’>]|(?<plain>.*?))${SPACE}$`,
   'su',
 );
 
-/** The text without what files, shells and the clipboard add around it. */
+/** Strips the whitespace, quotes and angle brackets that files, shells and copy-and-paste leave around a value. */
 export function unwrapped(text: string): string {
-  const { quoted, typeset, plain } = WRAPPED.exec(text)?.groups ?? {};
-  return (quoted ?? typeset ?? plain ?? text).trim();
+  const { quoted, bracketed, plain } = WRAPPED.exec(text)?.groups ?? {};
+  return (quoted ?? bracketed ?? plain ?? text).trim();
 }
 
-/** What an unset variable becomes, and what is written for one that nobody has replaced: `$URL`, `${URL}`. */
+/** Matches the typical values of an unset environment variable, and unexpanded references such as `$URL` and `${URL}`. */
 const UNSET = /^"?\s*(undefined|null|NaN|\$\w+|\$\{\w+\})?\s*"?$/;
 
-/** The end of a message about a wrong value: `got "5".`, with a question if the value looks like that of an unset variable. */
+/** Formats the end of a message about an invalid value, as in `got "5".` Adds a hint if the value suggests an unset variable. */
 export function butGot(value: unknown): string {
   const shown = show(value);
   return `got ${shown}.${UNSET.test(shown) ? ' Is an environment variable unset?' : ''}`;
@@ -144,13 +147,13 @@ export function expected(name: string, what: string, got: unknown): LockConfigEr
   return new LockConfigError(`Expected "${name}" to be ${what}, ${butGot(got)}`);
 }
 
-/** Environment variables are always text. */
-const notText = (value: unknown): string => (typeof value === 'string' ? ', not a text' : '');
+/** Returns a hint for a string value, which probably comes from an environment variable. */
+const stringHint = (value: unknown): string => (typeof value === 'string' ? ', not a string' : '');
 
 export function integer(min: number, max: number): Check<number> {
   return (name, value) => {
     if (Number.isInteger(value) && (value as number) >= min && (value as number) <= max) return value as number;
-    throw expected(name, `an integer from ${min} to ${max}${notText(value)}`, value);
+    throw expected(name, `an integer from ${min} to ${max}${stringHint(value)}`, value);
   };
 }
 
@@ -168,7 +171,7 @@ export const nonEmptyText: Check<string> = (name, value) => {
 
 export const flag: Check<boolean> = (name, value) => {
   if (typeof value === 'boolean') return value;
-  throw expected(name, `true or false${notText(value)}`, value);
+  throw expected(name, `true or false${stringHint(value)}`, value);
 };
 
 export const clock: Check<Clock> = (name, value) => {
@@ -196,7 +199,7 @@ export function plainObject(what: string): Check<object> {
   };
 }
 
-/** Not an instance without properties, such as a promise: nothing of it would be used. */
+/** Checks for an options object. Rejects a class instance without own properties, such as a promise, because it would be ignored. */
 function isPlainObject(value: unknown): value is Record<string, unknown> {
   return isObject(value) && (Object.keys(value).length > 0 || show(value) === 'an object');
 }
@@ -221,7 +224,7 @@ function shorten(text: string): string {
   return text.length > 60 ? `${text.slice(0, 60)}…` : text;
 }
 
-/** Of a URL, or of a command with one, only the first word: anything after it can be a password. */
+/** Redacts a string that may contain a password. Keeps only the first word of a URL, or of a command line that contains a URL. */
 function withoutSecrets(text: string): string {
   const [, word, rest] = /^["'\s]*([a-z][\w+.-]*)([^@]*?):\/\//is.exec(text) ?? [];
   if (word !== undefined) return rest === '' ? `${word}://…` : `${word}…`;

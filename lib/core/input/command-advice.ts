@@ -1,9 +1,9 @@
 import { visible } from './visible';
 
 /**
- * What to type so that the work of `once` is done again.
+ * Builds the `nestlock forget` command line that lets the work of `once` run again.
  *
- * @param options - those of the command that find the store's keys of the application
+ * @param options - the CLI options that locate the application's keys in the store, such as `prefix`
  */
 export function forgetCommand(key: string, options: { readonly [name: string]: string | undefined }): string {
   const words = Object.entries(options).map(([name, value]) =>
@@ -12,7 +12,7 @@ export function forgetCommand(key: string, options: { readonly [name: string]: s
   return `nestlock forget${words.join('')} ${key.startsWith('-') ? '-- ' : ''}${quoted(key)}`;
 }
 
-/** For a shell, on one line. */
+/** Quotes a string as a single-line shell argument. */
 function quoted(text: string): string {
   const json = JSON.stringify(text);
   if (visible(text) !== text) return `$'${visible(json.slice(1, -1), 'shell').replaceAll("'", "\\'")}'`;

@@ -3,18 +3,18 @@ import { type Check, emitWarning, expected, show, unwrapped } from './checks';
 import { MAX_TIMER_MS } from '../runtime/clock';
 import { LockConfigError } from '../errors';
 
-/** A text with a smaller number, in ms, must name its unit: whoever writes `'10'` means seconds. */
+/** A string without a unit is rejected below this many ms, because a user who writes `'10'` means seconds. */
 const MIN_WITHOUT_UNIT = 30;
 
 const DAY = 86_400_000;
 
-/** Converts a duration to ms, from a number or from a text such as `'30s'` or `'1m 30s'`. `max` may be `Infinity`. */
+/** Creates a check that converts a number, or a string such as `'30s'` or `'1m 30s'`, to ms. `max` may be `Infinity`. */
 export function duration(min: number, max: number = MAX_TIMER_MS): Check<number> {
   const longestFinite = max === Infinity ? MAX_TIMER_MS : max;
   return (name, value) => {
-    const parsed = typeof value === 'string' ? (parsedBefore.get(value) ?? parse(value)) : value;
+    const parsed = typeof value === 'string' ? (parseCache.get(value) ?? parse(value)) : value;
     if (typeof parsed === 'number' && parsed >= min && (parsed <= longestFinite || parsed === max)) {
-      if (unclear.get(value)?.has(name) === false) warn(name, value as string, parsed, longestFinite);
+      if (ambiguous.get(value)?.has(name) === false) warn(name, value as string, parsed, longestFinite);
       return parsed;
     }
     const isTooLong = typeof parsed === 'number' && parsed > longestFinite;
@@ -27,30 +27,30 @@ export function duration(min: number, max: number = MAX_TIMER_MS): Check<number>
   };
 }
 
-/** Most texts are constants that each call passes again. */
-const parsedBefore = new Map<string, number>();
+/** Caches parsed strings, because most are constants that every call passes again. */
+const parseCache = new Map<string, number>();
 
-/** Those of them that people often mean otherwise, with the options whose warning was given. */
-const unclear = new Map<unknown, Set<string>>();
+/** Maps each cached string whose unit is ambiguous to the options for which a warning was already emitted. */
+const ambiguous = new Map<unknown, Set<string>>();
 
-/** A number without a unit, which may be meant in seconds, or with an "M", in months. */
-const UNCLEAR = /^([\d.]+)\s*(M?)$/;
+/** Matches a number without a unit (read as ms, perhaps meant as seconds) or with "M" (read as minutes, perhaps meant as months). */
+const AMBIGUOUS_UNIT = /^([\d.]+)\s*(M?)$/;
 
-/** `undefined` if it is no duration. */
+/** Parses a duration and caches the result. Returns `undefined` if the string is invalid. */
 function parse(given: string): number | undefined {
   const text = unwrapped(given).replace(/\s+/g, ' ');
   const ms = read(text);
-  if (ms !== undefined && parsedBefore.size < 100) {
-    parsedBefore.set(given, ms);
-    if (ms > 0 && UNCLEAR.test(text)) unclear.set(given, new Set());
+  if (ms !== undefined && parseCache.size < 100) {
+    parseCache.set(given, ms);
+    if (ms > 0 && AMBIGUOUS_UNIT.test(text)) ambiguous.set(given, new Set());
   }
   return ms;
 }
 
-/** Says how the text is read, and how to write what else may be meant, if the option accepts that. */
+/** Warns how an ambiguous string is interpreted, and suggests the other interpretation if it is within the option's range. */
 function warn(name: string, given: string, time: number, max: number): void {
-  unclear.get(given)!.add(name);
-  const [, number, isMonths] = UNCLEAR.exec(unwrapped(given))!;
+  ambiguous.get(given)!.add(name);
+  const [, number, isMonths] = AMBIGUOUS_UNIT.exec(unwrapped(given))!;
   const rounded = ms(time);
   const exact = readPart(rounded) === time ? rounded : `${time / 1_000}s`;
   const other = isMonths ? `${Number(number) * 30}d` : `${number}s`;
@@ -72,6 +72,6 @@ function readPart(text: string): number | undefined {
   try {
     return ms(text as Parameters<typeof ms>[0]);
   } catch {
-    return undefined; // ms throws for an empty or very long text, and returns undefined for other invalid ones
+    return undefined; // ms throws for an empty or very long string, and returns undefined for other invalid strings
   }
 }

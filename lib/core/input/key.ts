@@ -28,37 +28,37 @@ export function checkKeys(key: unknown): readonly string[] {
   return [...new Set(Array.from(key, (each) => checkKey(each)))].sort(); // map() would skip holes
 }
 
-/** What a template literal makes of a missing value and of an object, and a placeholder that only decorators replace. */
-const MISTAKES =
+/** Matches a missing value or an object interpolated into a template literal, or a placeholder like `{id}` that only decorators replace. */
+const FAILED_INTERPOLATION =
   /(?<=^|[\s:/|#,=])(?:undefined|null|NaN|Invalid Date)(?=$|[\s:/|#,=])|(?<=^\w+[-_.])(?:undefined|NaN)$|\[object \w+\]|\{(?:\w+\.)*(?:id|\w+(?:Id|_id))\}/;
 
-/** What a file, a shell or an empty variable leaves at the ends of a text, and a variable that a shell did not replace. */
-const DOUBTFUL = /^\s|[\s:|,]$|(?<=^|[\s:/|#,=])\$[A-Z_]{2}/;
+/** Matches leading or trailing whitespace, a trailing separator left by an empty variable, or an unexpanded shell variable. */
+const MALFORMED = /^\s|[\s:|,]$|(?<=^|[\s:/|#,=])\$[A-Z_]{2}/;
 
-/** What all of them contain. Five times as fast, and each call looks for it. */
+/** A pre-filter for both patterns above. It is five times as fast, which matters because every call checks its key. */
 const SUSPICIOUS = /undefined|null|NaN|Invalid Date|\[object |\{|^\s|[\s:|,]$|\$/;
 
-/** What in a text was meant to be a value. */
+/** Returns the part of the string that shows a failed interpolation, such as `undefined` or `[object Object]`. */
 export function mistakeIn(text: string): string | undefined {
-  return SUSPICIOUS.test(text) ? MISTAKES.exec(text)?.[0] : undefined;
+  return SUSPICIOUS.test(text) ? FAILED_INTERPOLATION.exec(text)?.[0] : undefined;
 }
 
-/** Warns of a key that is hardly meant so: another caller who means the same lock may get another one. */
+/** Warns about a key that is probably malformed: a caller that spells it correctly would get a different lock. */
 export function warnOfDoubt(key: string): void {
-  const doubt = DOUBTFUL.exec(key)?.[0] ?? mistakeIn(key);
-  if (doubt === undefined) return;
-  const question = doubt.trim() === '' ? 'is a space too much' : 'is a value missing';
-  warnOfMistake('KEY', `In the lock key ${show(key)}, ${question}? It is used as it is.`, doubt); // names may end with a space
+  const found = MALFORMED.exec(key)?.[0] ?? mistakeIn(key);
+  if (found === undefined) return;
+  const problem = found.trim() === '' ? 'has leading or trailing whitespace' : 'seems to be missing a value';
+  warnOfMistake('KEY', `The lock key ${show(key)} ${problem}. It is used unchanged.`, found); // a name may really end with a space
 }
 
 /**
- * Refuses a key that was meant to contain a value: all callers would share its lock. Not for the templates of decorators, which check
- * the values themselves. @throws LockKeyError
+ * Rejects a key with a failed interpolation, because all callers would share its lock. Not used for decorator templates, which check their
+ * values themselves. @throws LockKeyError
  */
 export function refuseMistakes(keys: readonly string[]): readonly string[] {
   for (const key of keys) {
     if (!SUSPICIOUS.test(key)) continue;
-    const found = MISTAKES.exec(key)?.[0];
+    const found = FAILED_INTERPOLATION.exec(key)?.[0];
     if (found === undefined) {
       warnOfDoubt(key);
       continue;

@@ -1,5 +1,5 @@
-/** What options are called elsewhere, and which of ours do the same. */
-const HABITS: readonly (readonly [words: RegExp, names: readonly string[]])[] = [
+/** Maps option names from other libraries to nestlock's equivalents. */
+const SYNONYMS: readonly (readonly [words: RegExp, names: readonly string[]])[] = [
   [/least/i, ['minHold']],
   [/lease|expir|duration|atMost|^lockT|^[ep]x$/i, ['ttl', 'sessionTimeout']],
   [/^((command|query|request|response)?_?timeout(ms)?)$/i, ['waitTimeout', 'wait', 'commandTimeout']],
@@ -24,8 +24,8 @@ const HABITS: readonly (readonly [words: RegExp, names: readonly string[]])[] = 
   [/^(client|datasource)$/i, ['pool']],
 ];
 
-/** Where else an option exists. */
-const OWNERS: readonly (readonly [names: RegExp, owner: string])[] = [
+/** Maps option names to the API that accepts them, for options that were passed to the wrong one. */
+const ACCEPTED_BY: readonly (readonly [names: RegExp, owner: string])[] = [
   [/^(onBusy|returns|once)$/, '@DistributedLock'],
   [/^remember$/, 'once()'],
   [/^onShutdown$/, 'acquire()'],
@@ -38,17 +38,17 @@ const OWNERS: readonly (readonly [names: RegExp, owner: string])[] = [
   [/^(curator|root|sessionTimeout)$/, 'zookeeperBackend()'],
 ];
 
-/** What to do about an unknown option. Empty if nobody knows. */
+/** Returns a hint for an unknown option, or an empty string if there is none. */
 export function adviceOn(name: string, known: object): string {
   const names = Object.keys(known);
   const other = meantBy(name, names);
   if (other !== undefined) return `Did you mean "${other}"?`;
-  const owner = OWNERS.find(([each]) => each.test(name))?.[1];
+  const owner = ACCEPTED_BY.find(([each]) => each.test(name))?.[1];
   if (owner !== undefined) return `It is an option of ${owner}.`;
   return names.includes('options') ? `For an option of the driver, write { options: { ${name}: … } }.` : '';
 }
 
-/** The known name that is almost the same or, if there is none, that does the same. */
+/** Returns the known name with the closest spelling or, if none is close, a known name with the same meaning. */
 export function meantBy(name: string, known: readonly string[]): string | undefined {
   const isNegated = (text: string): boolean => /^no(?!t)/i.test(text);
   const [best] = known
@@ -56,9 +56,9 @@ export function meantBy(name: string, known: readonly string[]): string | undefi
     .map((candidate) => ({ candidate, edits: editDistance(name.toLowerCase(), candidate.toLowerCase()) }))
     .sort((a, b) => a.edits - b.edits);
   const isClose = (best?.edits ?? Infinity) <= Math.max(2, name.length / 3);
-  // Two changes make another word of a short one, unless letters have changed places.
+  // Two edits can turn a short name into a different word. Accept them only if the first letter matches, as with swapped letters.
   if (best && isClose && (best.edits < 2 || name.length > 5 || best.candidate[0] === name[0])) return best.candidate;
-  const names = HABITS.flatMap(([words, ours]) => (words.test(name) ? ours : []));
+  const names = SYNONYMS.flatMap(([words, ours]) => (words.test(name) ? ours : []));
   return names.find((each) => known.includes(each));
 }
 
