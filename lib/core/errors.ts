@@ -46,7 +46,7 @@ export abstract class LockError extends Error {
 
   constructor(message: string, { key, cause }: ErrorDetails = {}) {
     super(visible(message), cause === undefined ? undefined : { cause });
-    this.name = new.target.name; // in JSON and in copies, too
+    this.name = new.target.name; // an own property, so that it appears in JSON and in copies
     if (key !== undefined) this.key = key;
   }
 }
@@ -130,7 +130,7 @@ export class LockLostError extends LockError {
   }
 }
 
-/** A copy that JSON can hold; `undefined` if there is none. */
+/** Returns a JSON-safe copy of the value, or `undefined` if it cannot be serialised. */
 function jsonOf(value: unknown): unknown {
   const replacer = (_: string, each: unknown): unknown => (typeof each === 'bigint' ? each.toString() : each);
   try {
@@ -259,7 +259,7 @@ const CLASSES = {
   LockNotReadyError,
 };
 for (const [name, type] of Object.entries(CLASSES)) {
-  // Minifiers rename classes. The prototype's name is the one in the first line of `stack`, which is older than the instance's.
+  // Minifiers rename classes. The first line of `stack` uses the prototype's name, because it is captured before the instance's is set.
   Object.defineProperty(type, 'name', { value: name, configurable: true });
   Object.defineProperty(type.prototype, 'name', { value: name, writable: true, configurable: true });
   sameInAllCopies(name, type);

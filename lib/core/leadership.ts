@@ -8,19 +8,19 @@ import type { Lock } from './lock';
 const FIRST_PAUSE = 1_000;
 const MAX_PAUSE = 8_000;
 
-/** What a leadership needs from its `LockService`. */
+/** The operations that a `Leadership` needs from its `LockService`. */
 export interface Campaign {
-  /** For the pauses between failures. */
+  /** Times the pauses between retries. */
   readonly clock: Clock;
-  /** Receives failures of the election and of the work. */
+  /** Logs failures of the election and of the leader's work. */
   readonly warn: (...lines: string[]) => void;
-  /** Waits for the lock without a limit, and runs the body under it. The signal ends the wait. */
+  /** Waits for the lock without a timeout, and runs `body` under it. Aborting the signal cancels the wait. */
   run(body: (lock: Lock) => Promise<void>, signal: AbortSignal): Promise<void>;
-  /** Aborts the signal of a lock that is still held, so that its section ends. */
+  /** Aborts the signal of a lock that is still held, so that its critical section ends. */
   callOff(lock: Lock): void;
-  /** Whether the current call is part of the section of this lock. */
+  /** Checks whether the current call is inside this lock's critical section. */
   isInside(lock: Lock): boolean;
-  /** Called when the work has ended for good. */
+  /** Called when this process has left the election and its work has ended. */
   readonly onEnd: () => void;
 }
 
@@ -67,7 +67,7 @@ export class Leadership {
           this.#lock = lock;
           if (signal.aborted) return;
           await work(lock);
-          // After the work has ended, keep the lead. Otherwise each process would do the work in turn.
+          // Stay the leader after the work returns. Otherwise each process would do the work in turn.
           if (this.isLeader) await once(lock.signal, 'abort');
         }, signal);
       } catch (error) {
@@ -99,7 +99,7 @@ export class Leadership {
   }
 }
 
-/** Whether the work failed only because its signal has aborted. A lost lock was already reported. */
+/** Checks whether the work failed only because its signal aborted. That needs no warning, since a lost lock is already logged. */
 function isAbort(error: unknown): boolean {
   return error instanceof LockLostError || /^(Abort|Cancel)/.test(String((error as Error | null)?.name));
 }

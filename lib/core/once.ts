@@ -3,25 +3,25 @@ import { type Clock, sleep, systemClock } from './runtime/clock';
 import { LockLostError, LockUnavailableError } from './errors';
 import type { Hold } from './holding/hold';
 
-/** How much longer work is remembered than asked for, in ms: callers who came in time may still wait for the lock. */
-const FOR_WAITERS = 600_000;
+/** How long a record is kept beyond the requested period, in ms. Calls made within the period may still be waiting for the lock. */
+const EXTRA_RETENTION = 600_000;
 
-/** How soon the store is asked again to remember work that was done, in ms. */
+/** The delay before retrying a failed write of the record, in ms. */
 const RETRY_AFTER = 250;
 
 /** The result of `LockService.once()`. If the work was already done, `ran` is `false` and there is no `result`. */
 export type OnceResult<T> =
   { readonly ran: true; readonly result: T } | { readonly ran: false; readonly result?: undefined };
 
-/** Whether the backend can remember what was done. */
+/** Checks whether the backend can record completed work, which `once()` requires. */
 export function canRemember({ attempts, recall, remember }: LockBackend): boolean {
   return recall !== undefined && remember !== undefined && attempts === undefined;
 }
 
-/** The services that have warned of work that releases its lock. */
+/** The services for which `warnOfRelease` has already warned. */
 const warned = new WeakSet<object>();
 
-/** Warns, once for each service, if the work itself has released the lock: then nobody could remember it. */
+/** Warns once per service if the work released its own lock, because its success cannot be recorded without the lock. */
 export function warnOfRelease(service: object, { key, hasEnded, isLost }: Hold, warn: (message: string) => void): void {
   if (!hasEnded || isLost || warned.has(service)) return;
   warned.add(service);
@@ -31,30 +31,30 @@ export function warnOfRelease(service: object, { key, hasEnded, isLost }: Hold, 
   );
 }
 
-/** What a store remembers of one key. */
+/** Reads and writes the store's record of completed work for one key. */
 export interface Memory {
-  /** Whether what was done is undone if it cannot be remembered. */
+  /** Whether the work is rolled back if its record cannot be written. */
   readonly isTransactional: boolean;
   recall(holding?: Holding): Promise<Recollection>;
   remember(work: { readonly began: number; readonly ms: number }, holding: Holding): Promise<void>;
 }
 
 /**
- * A call whose work is done once. All times are the store's. Work counts from when its call was made, however late it began: if the first
- * try fails late, the next one does not take the place of work that is due after it.
+ * One call of `once()`. All times are on the store's clock. The record holds the time of the call, not the time at which the work began.
+ * Otherwise, work that starts late because an earlier attempt failed late would suppress the next scheduled run.
  */
 export class OnceCall {
   #madeAt = Infinity;
   #calledAt: number | undefined;
 
-  /** @param ms - work is repeated if its call was made longer ago than this, before this one */
+  /** @param ms - the work is skipped if a successful call was made less than this many ms before this call */
   constructor(
     private readonly memory: Memory,
     private readonly ms: number,
     private readonly clock: Clock = systemClock,
   ) {}
 
-  /** Whether the work need not be done. To be asked when the call is made, and again under the lock. */
+  /** Checks whether the work is already done. Call it when the call is made, and again under the lock. */
   async isDone(holding?: Holding): Promise<boolean> {
     const sentAt = this.clock.now();
     this.#calledAt ??= sentAt;
@@ -64,14 +64,16 @@ export class OnceCall {
     return began !== undefined && this.#madeAt - began < this.ms;
   }
 
-  /** Remembers the work. @throws LockLostError if the lock was lost before that */
+  /** Records the work as done. @throws LockLostError if the lock was already lost */
   async remember(holding: Holding): Promise<void> {
-    await this.memory.remember({ began: this.#madeAt, ms: this.ms + FOR_WAITERS }, holding);
+    await this.memory.remember({ began: this.#madeAt, ms: this.ms + EXTRA_RETENTION }, holding);
   }
 
   /**
-   * Remembers the work that has ended under the lock, unless the lock is lost. While the lock is held, nobody else begins the work: so a
-   * store that is away for a moment is asked again, for up to the ttl or until the signal aborts. @throws LockUnavailableError after that
+   * Records the work as done, unless the lock is lost. If the store is unavailable, retries for up to the ttl or until the signal aborts.
+   * That is safe, because no other caller can start the work while the lock is held.
+   *
+   * @throws LockUnavailableError if all retries fail
    */
   async rememberUnder(lock: Hold, holding: Holding, clock: Clock, signal?: AbortSignal): Promise<void> {
     for (const until = clock.now() + lock.ttl; lock.held; await sleep(clock, RETRY_AFTER)) {

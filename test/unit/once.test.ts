@@ -169,7 +169,7 @@ describe('once', () => {
     await expect(once()).resolves.toMatchObject({ ran: true });
     await expect(locks.forget('')).rejects.toThrow(LockKeyError);
     const { locks: other } = withScript();
-    await expect(other.forget('job')).rejects.toThrow('does not remember what was done');
+    await expect(other.forget('job')).rejects.toThrow('cannot record completed work');
   });
 
   test('does nothing if the store does not answer, and says whether the work was done', async () => {
@@ -234,7 +234,7 @@ describe('once', () => {
     await expect(locks.once('k', 'work' as never, { remember: '1d' })).rejects.toThrow('to be a function');
     const { locks: other, backend } = withScript();
     backend.grantAll();
-    await expect(other.once('k', () => 1, { remember: '1d' })).rejects.toThrow('does not remember what was done');
+    await expect(other.once('k', () => 1, { remember: '1d' })).rejects.toThrow('cannot record completed work');
     await expect(other.run('k', () => 'as before')).resolves.toBe('as before');
   });
 });
