@@ -38,7 +38,10 @@ export function managerOf<Manager>(
 
 type QueryRunner = { manager: unknown } & Record<'connect' | 'release' | 'query', (...args: unknown[]) => unknown>;
 
-/** Returns the runner's manager, on the lock's connection. That takes a protected field, so `connect()` verifies the effect. */
+/**
+ * Binds the query runner to the lock's connection and returns its manager. This sets a protected field of TypeORM, so the first query
+ * verifies that `connect()` returns that connection.
+ */
 function attach(runner: QueryRunner, client: unknown): unknown {
   const { query, release } = runner;
   const verify = async (): Promise<void> => {

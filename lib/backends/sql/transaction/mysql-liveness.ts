@@ -4,7 +4,7 @@ import { type MysqlResult, Status } from '../database/mysql/statement';
 import { literal } from '../database/names';
 import type { TransactionId } from './statements';
 
-/** The stamps of transactions that share their row or have not locked one. All others are stamped with their fencing token. */
+/** Values of `TransactionId.stamp` for a shared lock and for no lock. A transaction with an exclusive lock uses its fencing token. */
 export const SHARED = 'shared';
 export const NOT_LOCKED = '';
 
@@ -14,8 +14,8 @@ export class Liveness {
   constructor(private readonly names: { readonly table: string }) {}
 
   /**
-   * The transaction is alive if its own connection sees its fencing token and others do not: it was neither rolled back nor
-   * committed. Without a token, this finds any open transaction, and only the commit checks that it is the same one.
+   * Checks on the transaction's own connection whether it is still open. If only that connection sees the fencing token, the transaction
+   * was neither rolled back nor committed. Without a token, any open transaction passes, and only the commit detects a different one.
    */
   async ping(
     connection: Connection,
@@ -38,7 +38,7 @@ export class Liveness {
     );
     const [thread] = result!.rows;
     if (!thread || thread['command'] === 'Killed') return false;
-    // An idle session proves nothing: its last answer may have been lost.
+    // An idle session proves nothing: its last response may have been lost.
     if (!['Query', 'Execute'].includes(textOf(thread['command']))) return undefined;
     if (stamp === NOT_LOCKED) return true;
     if (stamp === SHARED) return this.#isLocked(database, row);
@@ -65,7 +65,7 @@ export class Liveness {
   }
 }
 
-/** The session of a connection. After a failover, another server may have a thread with the same number. */
+/** A SQL expression that identifies a session. Includes the server ID, since another server may reuse the thread ID after a failover. */
 export const SESSION = "CONCAT(@@server_id, ':', CONNECTION_ID())";
 
 export function isThread(session: string): string {

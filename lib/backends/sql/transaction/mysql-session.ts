@@ -5,11 +5,11 @@ import { type MysqlServer, textOf } from '../database/mysql/sql';
 export interface Settings {
   readonly autocommit: string;
   readonly isolation: string;
-  /** When the server closes an idle connection, in s. */
+  /** How long a connection may be idle before the server closes it, in seconds. */
   readonly waitTimeout: string;
-  /** How long a statement waits for a row, in s. */
+  /** How long a statement waits for a row lock, in seconds. */
   readonly lockTimeout: string;
-  /** How long a statement may run; 0: no limit. */
+  /** The longest time that a statement may run. 0 means no limit. */
   readonly statementTime: string;
 }
 

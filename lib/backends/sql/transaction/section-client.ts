@@ -1,6 +1,6 @@
 import { LockConfigError, LockLostError } from '../../../core/errors';
 
-/** The savepoint for a transaction that the section, or a mapper, begins within the lock's transaction. */
+/** The savepoint that replaces a transaction begun by the critical section or an ORM inside the lock's transaction. */
 const NESTED = 'nestlock_nested';
 
 const SAVEPOINTS: Readonly<Record<string, string>> = {
@@ -16,19 +16,19 @@ const SAVEPOINTS: Readonly<Record<string, string>> = {
 const PLAIN =
   /^\s*(begin|start(?=\s+transaction\b)|commit|end|rollback|abort)(?:\s+(?:work|transaction))?(?:\s|;|\/\*(?:[^*]|\*(?!\/))*\*\/)*$/i;
 
-/** All that begin or end a transaction, but not savepoints, blocks (BEGIN NOT ATOMIC) or prepared transactions. */
-const ANY =
+/** Matches statements that begin or end a transaction, but not savepoints, blocks (BEGIN NOT ATOMIC) or COMMIT/ROLLBACK PREPARED. */
+const TRANSACTION_CONTROL =
   /^\s*(?:begin(?=\s*;|\s*$|\s+(?:work|transaction|isolation|read|deferrable|not\s+deferrable)\b)|start\s+transaction|commit(?!\s+prepared\b)|end|rollback(?!\s+(?:(?:work|transaction)\s+)?to\b|\s+prepared\b)|abort|prepare\s+transaction)\b/i;
 
-/** The drivers' methods that accept a statement, as text or as the property `text` or `sql` of an object. */
+/** The driver methods that accept a statement, as a string or in the property `text` or `sql` of an object. */
 const METHODS: readonly unknown[] = ['query', 'execute', 'prepare'];
 
 /**
- * The driver's connection for a section. It refuses statements that would end the transaction of the lock, before they are sent.
- * A transaction that a mapper begins becomes a savepoint.
+ * Wraps the driver's connection for a critical section. The wrapper rejects statements that would end the lock's transaction before
+ * they are sent, and turns a nested transaction, such as an ORM's, into a savepoint.
  *
  * @param implicit - matches other statements that end a transaction
- * @param isOver - whether another section may be using the connection. @throws LockLostError
+ * @param isOver - returns whether another critical section may be using the connection by now. May throw LockLostError
  */
 export function sectionClient<Client extends object>(
   client: Client,
@@ -37,26 +37,26 @@ export function sectionClient<Client extends object>(
 ): Client {
   let isNested = false;
 
-  /** @throws LockConfigError */
+  /** Returns the statement to send: `sql` itself, or the savepoint statement that replaces it. @throws LockConfigError */
   function allowed(sql: string): string {
-    if (isOver()) throw new LockConfigError(OVER);
+    if (isOver()) throw new LockConfigError(SECTION_ENDED);
     const word = PLAIN.exec(sql)?.[1]!.toLowerCase();
     if (word && (word === 'begin' || word === 'start') !== isNested) {
       isNested = !isNested;
       return SAVEPOINTS[word]!;
     }
-    if (word || ANY.test(sql) || implicit?.test(sql)) throw new LockConfigError(refusalOf(sql));
+    if (word || TRANSACTION_CONTROL.test(sql) || implicit?.test(sql)) throw new LockConfigError(refusalOf(sql));
     return sql;
   }
 
   return new Proxy(client, {
     get(target, name): unknown {
       const value: unknown = Reflect.get(target, name);
-      if (name === 'release') return () => undefined; // some mappers call it after each statement
+      if (name === 'release') return () => undefined; // some ORMs call release() after each statement
       if (typeof value !== 'function' || !METHODS.includes(name)) return value;
       return (given: unknown, ...rest: unknown[]): unknown => {
         try {
-          return value.call(target, withText(given, allowed), ...rest);
+          return value.call(target, mapSql(given, allowed), ...rest);
         } catch (error) {
           const callback = rest.at(-1);
           if (!(error instanceof LockConfigError || error instanceof LockLostError)) throw error;
@@ -69,7 +69,7 @@ export function sectionClient<Client extends object>(
   });
 }
 
-function withText(given: unknown, change: (sql: string) => string): unknown {
+function mapSql(given: unknown, change: (sql: string) => string): unknown {
   if (typeof given === 'string') return change(given);
   for (const name of ['text', 'sql']) {
     const sql = (given as Record<string, unknown> | undefined)?.[name];
@@ -89,5 +89,5 @@ function refusalOf(sql: string): string {
         'commits when the section returns, and rolls back when it throws. Use a savepoint to undo a part of it.';
 }
 
-const OVER =
+const SECTION_ENDED =
   'This statement was not sent, since its section and the transaction of the lock have ended. Await all statements in the section.';

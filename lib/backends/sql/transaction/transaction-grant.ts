@@ -14,8 +14,8 @@ import type { Connections } from './connections';
 import { sectionClient } from './section-client';
 import type { CommitAnswer, TransactionContext, TransactionId } from './statements';
 
-/** How long a ping may take before the transaction is inspected on another connection, as a part of the ttl. */
-const PING_PART = 1 / 10;
+/** How long a ping may take before the transaction is inspected from another connection, as a fraction of the ttl. */
+const PING_FRACTION = 1 / 10;
 
 export interface TransactionGrantInit {
   readonly context: TransactionContext;
@@ -41,14 +41,16 @@ export class TransactionGrant implements Grant {
   #pinging: Promise<boolean | undefined> | undefined;
   #released: Promise<ReleaseAnswer> | undefined;
   readonly #deadline: Alarm;
-  /** Set as soon as a section writes through the transaction, for its errors. */
+  /** Set when a critical section asks for the transaction. After a loss, its statements fail with this lock's LockLostError. */
   lock: Lock | undefined;
   /** TypeORM's managers for this transaction, by DataSource. */
   readonly managers = new Map<object, unknown>();
   #client: object | undefined;
   #givenClient: unknown;
   #hasReturnedConnection = false;
-  /** Whether a wait was cancelled. The connection is closed then, since a late cancellation could hit the next statement. */
+  /**
+   * Whether the wait for a later key was cancelled. If so, the connection is not reused: a late cancellation could hit its next statement.
+   */
   isCancelled = false;
 
   constructor(private readonly init: TransactionGrantInit) {
@@ -59,7 +61,7 @@ export class TransactionGrant implements Grant {
     this.#endAt(this.validUntil);
   }
 
-  /** What all keys of a call have in common. */
+  /** The grant that owns the transaction. `AdditionalKeyGrant` has the same property, so all keys of a call lead to one object. */
   get transaction(): this {
     return this;
   }
@@ -72,17 +74,17 @@ export class TransactionGrant implements Grant {
     return this.init.context.pool;
   }
 
-  /** The driver's connection of the transaction, for the section. */
+  /** The driver's connection, wrapped so that the critical section cannot end the transaction. */
   get client(): object {
     if (!this.#client) {
       const { client, implicitCommits } = this.connection;
       this.#client = sectionClient(client, implicitCommits, () => this.#isOver);
-      this.#announce('acquire'); // now, in the async context of the section
+      this.#announce('acquire'); // emitted here, so that the pool's listeners run in the critical section's async context
     }
     return this.#client;
   }
 
-  /** The same, in the form that `transactionOf` returns. */
+  /** `client` in the form that `transactionOf` returns: with callbacks or promises. */
   get givenClient(): unknown {
     return (this.#givenClient ??= this.connection.asGiven(this.client as Connection['client']));
   }
@@ -106,7 +108,7 @@ export class TransactionGrant implements Grant {
     else this.#lossListeners.push(listener);
   }
 
-  /** Breaks the connection when the time of the lock is over. Otherwise, a statement of the section could outlast it. */
+  /** Schedules breaking the connection when the lock expires. Otherwise, a statement of the critical section could outlast the lock. */
   #endAt(time: number): void {
     const { clock } = this.init.context;
     const onTime = (): void => (clock.now() < time ? this.#endAt(time) : this.#break('expired'));
@@ -131,7 +133,7 @@ export class TransactionGrant implements Grant {
   #lose(cause: Error): void {
     const { connections, connection, onEnd } = this.init;
     if (!this.#hasReturnedConnection) {
-      connections.writeOff(connection); // discarded only at the end, since mysql2 would never settle the section's statements
+      connections.writeOff(connection); // discarded only on release, or mysql2 would never settle the critical section's statements
       onEnd?.();
     }
     this.#report({ reason: 'session', cause });
@@ -141,7 +143,10 @@ export class TransactionGrant implements Grant {
     if (!this.#released) for (const listener of this.#lossListeners.splice(0)) listener(loss);
   }
 
-  /** Checks that the transaction is alive, which also keeps its session alive. `null`: lost. `undefined`: unknown. */
+  /**
+   * Checks that the transaction is alive, which keeps its session alive. Resolves with the new deadline, `null` if the lock is lost, or
+   * `undefined` if that is unknown.
+   */
   renew(): Promise<number | null | undefined> {
     return (this.#renewing ??= this.#renew().finally(() => (this.#renewing = undefined)));
   }
@@ -173,7 +178,7 @@ export class TransactionGrant implements Grant {
     return this;
   }
 
-  /** `undefined` if a statement of the section is running, or the answer takes too long. */
+  /** Pings the transaction. The result is `undefined` if the connection is busy or the response takes too long. */
   #ping(): Promise<boolean | undefined> | undefined {
     const { context, id, claim } = this.init;
     const { clock, database, statements } = context;
@@ -182,12 +187,12 @@ export class TransactionGrant implements Grant {
     const done = (): void => (this.#pinging = undefined);
     pinging.then(done, done);
     return new Promise((resolve, reject) => {
-      const timer = clock.setTimeout(() => resolve(undefined), claim.ttl * PING_PART);
+      const timer = clock.setTimeout(() => resolve(undefined), claim.ttl * PING_FRACTION);
       pinging.then(resolve, reject).finally(() => clock.clearTimeout(timer));
     });
   }
 
-  /** The first call ends the transaction, for all of its keys. */
+  /** Commits or rolls back. All keys of a multi-key lock share the transaction, so only the first call has an effect. */
   release(outcome: Outcome): Promise<ReleaseAnswer> {
     this.#deadline.stop();
     return (this.#released ??= 'ok' in outcome ? this.#commit() : this.#fail(outcome.error));
@@ -220,7 +225,7 @@ export class TransactionGrant implements Grant {
     throw answer === 'aborted' ? hiddenFailure(this.databaseName) : endedBySection(this.databaseName);
   }
 
-  /** Ends the lock of a section that has failed, perhaps because of a conflict. */
+  /** Rolls back after the critical section has failed, and reports whether a conflict was the cause. */
   async #fail(error: unknown): Promise<ReleaseAnswer> {
     const wasLost = this.connection.failure !== undefined;
     await this.#rollBack(!(error instanceof LockLostError));
@@ -229,8 +234,8 @@ export class TransactionGrant implements Grant {
   }
 
   /**
-   * Rolls back, whatever state the transaction is in. After a lost lock, closes the connection instead: the section may still be
-   * running, and its next statements would be executed after the ROLLBACK.
+   * Rolls back, whatever state the transaction is in. If the lock was lost, closes the connection instead: the critical section may still
+   * be running, and its next statements would be executed after the ROLLBACK.
    */
   async #rollBack(canReuse = true): Promise<void> {
     const { context, id } = this.init;
@@ -261,7 +266,7 @@ export class TransactionGrant implements Grant {
     if (application) this.connection.announce(event, application);
   }
 
-  /** Whether the section must run again. Only with the strategy `'optimistic'`. */
+  /** Checks whether the error calls for a retry of the critical section. Only the strategy `'optimistic'` retries. */
   #isConflict(error: unknown): boolean {
     if (this.fences > 0) return false;
     const fault = this.init.context.dialect.diagnose(error);
@@ -270,8 +275,8 @@ export class TransactionGrant implements Grant {
 }
 sameInAllCopies('TransactionGrant', TransactionGrant);
 
-/** The lock of a further key of the same call, in the transaction of the first one. */
-export class FurtherGrant implements Grant {
+/** The grant for the second or a later key of a multi-key call. It shares the first key's transaction. */
+export class AdditionalKeyGrant implements Grant {
   readonly fences = 1;
 
   constructor(
@@ -291,7 +296,7 @@ export class FurtherGrant implements Grant {
 
 /** Pings each transaction on its own connection. */
 export function renewTransactions(grants: readonly Grant[]): ReturnType<LockBackend['renew']> {
-  const renewals = (grants as readonly (TransactionGrant | FurtherGrant)[]).map(({ transaction }) =>
+  const renewals = (grants as readonly (TransactionGrant | AdditionalKeyGrant)[]).map(({ transaction }) =>
     transaction.renew().catch(() => (transaction.isHeld ? undefined : null)),
   );
   return Promise.all(renewals);

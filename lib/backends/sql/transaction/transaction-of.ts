@@ -3,7 +3,7 @@ import { grantOf, HoldSet } from '../../../core/holding/hold-set';
 import type { Lock } from '../../../core/lock';
 import { TransactionGrant } from './transaction-grant';
 
-/** The driver's connection of the lock's transaction. @throws LockConfigError, LockLostError */
+/** Returns the driver connection that runs the lock's transaction. @throws LockConfigError, LockLostError */
 export function clientOf(lock: Lock, databaseName: string): unknown {
   return transactionGrantOf(lock, 'transactionOf()', databaseName).givenClient;
 }
@@ -14,7 +14,7 @@ export function transactionGrantOf(lock: Lock, caller: string, databaseName?: st
   const { transaction: grant = given } = given as Partial<TransactionGrant>; // absent in locks of an older copy of nestlock
   const isTransaction = grant instanceof TransactionGrant;
   if (isTransaction && (databaseName ?? grant.databaseName) === grant.databaseName) {
-    grant.lock = lock instanceof HoldSet ? lock.last : lock; // a set may end before the transaction
+    grant.lock = lock instanceof HoldSet ? lock.last : lock; // a HoldSet may end before the transaction does
     return grant;
   }
   const got = isTransaction ? `a lock of ${grant.databaseName}` : 'a lock without a transaction';
