@@ -9,14 +9,14 @@ type Client = Readonly<Record<string, (...given: unknown[]) => PromiseLike<unkno
 type Run = (sql: string, values?: readonly unknown[]) => PromiseLike<unknown>;
 type RunOn = (client: Client, ...statement: Parameters<Run>) => PromiseLike<unknown>;
 
-/** Whatever the options of the pool. */
+/** Runs a statement on mysql2, overriding the pool options that change the shape of rows. */
 const onMysql2: RunOn = (client, sql, ...values) =>
   client['query']!({ sql, rowsAsArray: false, nestTables: false }, ...values);
 
-/** How each client runs a statement, by a method that the clients below do not have. The order matters. */
+/** How to run a statement on each kind of client. A client is recognised by a method that later entries lack, so the order matters. */
 const CLIENTS: readonly (readonly [method: string, run: RunOn])[] = [
   ['$queryRawUnsafe', (prisma, sql, values = []) => prisma['$queryRawUnsafe']!(sql, ...values)],
-  ['promise', (mysql2, ...statement) => onMysql2((mysql2 as unknown as { promise(): Client }).promise(), ...statement)], // with callbacks
+  ['promise', (mysql2, ...statement) => onMysql2((mysql2 as unknown as { promise(): Client }).promise(), ...statement)], // callback API
   ['changeUser', onMysql2],
   ['unsafe', (postgresJs, ...statement) => postgresJs['unsafe']!(...statement)],
   ['raw', (knex, sql, ...values) => knex['raw']!(withQuestionMarks(sql), ...values)],
@@ -26,15 +26,17 @@ const CLIENTS: readonly (readonly [method: string, run: RunOn])[] = [
   ['execute', (drizzle, sql, params) => drizzle['execute']!(params ? { getSQL: () => queryOf(sql, params) } : sql)],
 ];
 
-/** `$queryRawUnsafe` does not return how many rows were changed. */
+/** The clients for statements that change rows. Prisma's `$queryRawUnsafe` does not return the number of changed rows. */
 const CHANGING: typeof CLIENTS = [
   ['$executeRawUnsafe', (prisma, sql, values = []) => prisma['$executeRawUnsafe']!(sql, ...values)],
   ...CLIENTS,
 ];
 
 /**
- * @param transaction - the handle of any client or mapper, or a function that runs a statement
- * @param caller - the public function, for messages
+ * Returns a function that runs a statement in the application's transaction and resolves with the rows.
+ *
+ * @param transaction - the transaction object of a driver or ORM, or a function that runs a statement
+ * @param caller - the name of the public function, for error messages
  * @throws LockConfigError
  */
 export function statementsIn(
@@ -84,25 +86,25 @@ function numbered(sql: string): string {
   return sql.replaceAll('?', () => `$${++position}`);
 }
 
-/** The part of Drizzle's `sql` result that `execute` uses. */
+/** Imitates the result of Drizzle's `sql` tag, as far as `execute` uses it. */
 function queryOf(sql: string, params: readonly unknown[]): object {
   return { toQuery: () => ({ sql, params }) };
 }
 
-/** The same as the result of Kysely's `CompiledQuery.raw`. */
+/** Builds the same object as Kysely's `CompiledQuery.raw`. */
 function compiled(sql: string, parameters: readonly unknown[] = []): object {
   const query = { kind: 'RawNode', sqlFragments: [sql], parameters: [] };
   return { sql, query, parameters, queryId: { queryId: 'nestlock' } };
 }
 
-/** Clients return the rows, `{ rows }`, or a list whose first item is the rows. */
+/** Extracts the rows from a result. Clients return the rows, `{ rows }`, or an array whose first item is the rows. */
 function rowsOf(answer: unknown): Result['rows'] {
   const { rows = answer } = (answer ?? {}) as { rows?: unknown };
   if (!Array.isArray(rows)) return [];
   return (Array.isArray(rows[0]) ? rows[0] : rows) as Result['rows'];
 }
 
-/** The number of changed rows in a result of Kysely or of a driver. Some drivers return a list that begins with it. */
+/** Extracts the number of changed rows from a result of Kysely or a driver. Some drivers put it in the first item of an array. */
 function countIn(answer: unknown): unknown {
   const [first] = [answer].flat();
   const { numAffectedRows, affectedRows = numAffectedRows } = (first ?? {}) as Record<string, unknown>;

@@ -6,13 +6,13 @@ import { literal } from '../database/names';
 import type { Statements } from './application-transaction';
 import type { WithinAnswer, WithinRow, WithinStatements, WithinWait } from './statements';
 
-/** Exists as long as the transaction. Without a transaction, each statement would release its lock at once. */
+/** A savepoint that proves that a transaction is open. Without a transaction, each statement would release its lock at once. */
 const SAVEPOINT = 'nestlock_within';
 const RELEASE = `RELEASE SAVEPOINT ${SAVEPOINT}`;
 
 /** Locks row by row. After a failure, locked rows stay locked until the transaction ends, since InnoDB keeps all locks. */
 export class MysqlWithin implements WithinStatements {
-  /** Not with a client that prepares every statement, as Prisma does: MySQL cannot prepare SAVEPOINT. */
+  /** `false` once a client has prepared the statement, as Prisma always does: MySQL cannot prepare SAVEPOINT. */
   #canUseSavepoints = true;
 
   constructor(
@@ -60,7 +60,7 @@ export class MysqlWithin implements WithinStatements {
     return false;
   }
 
-  /** Checks whether another connection sees the token. In that case, no transaction holds the lock. */
+  /** Checks whether another connection sees the fencing token. If so, the update was committed, and no transaction holds the lock. */
   async #isCommitted(runOutside: Statements, { name }: WithinRow, fence: bigint): Promise<boolean> {
     const sql = `SELECT 1 FROM ${this.names.table} WHERE \`key\` = ${literal(name)} AND fence >= ${fence}`;
     return (await runOutside(sql)).length > 0;
@@ -68,7 +68,7 @@ export class MysqlWithin implements WithinStatements {
 
   async #lockRows(run: Statements, rows: readonly WithinRow[], { id, wait }: WithinWait): Promise<WithinAnswer> {
     const { table } = this.names;
-    // Not SKIP LOCKED, which locks the gap after the row, so that nobody could add a row there.
+    // SKIP LOCKED would lock the gap after the row, which blocks inserts there, so use NOWAIT.
     const how = wait === 0 ? 'FOR UPDATE NOWAIT' : 'FOR UPDATE';
     const locked: Result['rows'][number][] = [];
     for (const { name, version } of rows) {
@@ -77,16 +77,16 @@ export class MysqlWithin implements WithinStatements {
       if (!row || textOf(row['version']) !== version) return 'missing';
       locked.push(row);
     }
-    // Without the index, it would also lock other rows.
+    // Without the index hint, the UPDATE could scan and lock other rows too.
     const indexed = `${table} FORCE INDEX (PRIMARY)`;
     const where = `WHERE \`key\` IN (${rows.map(({ name }) => inHex(name)).join(', ')})`;
-    // The lock reads the latest row, but this statement reads what the transaction sees: in REPEATABLE READ, data as old as its
-    // first read. That does not include a row that was added later, whose first token was its version.
+    // Detect a stale snapshot. FOR UPDATE has read the latest rows, but in REPEATABLE READ this plain SELECT reads the snapshot of the
+    // transaction's first read. A row that was added later is missing from the snapshot: its first token equals its version.
     const answer = await run(`SELECT \`key\` AS name, fence FROM ${indexed} ${where} UNION ALL SELECT '', ${NOW}`);
     const seen = new Map(answer.map((row) => [row['name'], textOf(row['fence'])]));
     if (locked.some(({ name, fence, version }) => (seen.get(name) ?? textOf(version)) !== textOf(fence)))
       return 'conflict';
-    // The clock was read under the lock, so after all earlier holders, including those that rolled back their tokens.
+    // The clock was read under the lock, so it is later than the tokens of all earlier holders, even tokens that were rolled back.
     const least = [BigInt(seen.get('')!), ...locked.map(({ fence }) => BigInt(textOf(fence)) + 2n)];
     const fence = least.reduce((a, b) => (a > b ? a : b));
     await run(`UPDATE ${indexed} SET fence = ${fence}, used_at = ${NOW} ${where}`);
@@ -94,7 +94,7 @@ export class MysqlWithin implements WithinStatements {
   }
 }
 
-/** Like `hasEnded`, without a savepoint. */
+/** Checks, without a savepoint, whether a lock wait timeout has rolled back the whole transaction. */
 async function hasRolledBack(run: Statements, error: unknown): Promise<boolean> {
   return (
     hasCode(error, Code.lockWaitTimeout) &&
@@ -102,7 +102,7 @@ async function hasRolledBack(run: Statements, error: unknown): Promise<boolean> 
   );
 }
 
-/** Whether there is no transaction, as after a lock timeout with `innodb_rollback_on_timeout`. Releases the savepoint. */
+/** Releases the savepoint. Resolves with `true` if no transaction is open, as after a timeout with `innodb_rollback_on_timeout`. */
 async function hasEnded(run: Statements): Promise<boolean> {
   try {
     await run(RELEASE);

@@ -8,10 +8,10 @@ import type { PostgresNames } from '../database/postgres/table';
 import type { Statements } from './application-transaction';
 import type { WithinAnswer, WithinRow, WithinStatements, WithinWait } from './statements';
 
-/** A setting that lasts as long as the transaction. The block stores its answer there, since it cannot return one. */
+/** A transaction-local setting in which the DO block stores its result, since a DO block cannot return a value. */
 const ANSWER = 'nestlock.answer';
 
-/** One block locks all rows or none. It catches errors itself, since they would make the whole transaction unusable. */
+/** Locks all rows or none in one DO block. The block catches errors, since they would abort the application's whole transaction. */
 export class PostgresWithin implements WithinStatements {
   constructor(
     private readonly names: PostgresNames,
@@ -32,7 +32,7 @@ export class PostgresWithin implements WithinStatements {
     if (!found) return 'missing'; // the application's function returned no rows
     const [of, answer = ''] = textOf(found['answer']).split(' ');
     if (of !== id) return 'outside';
-    if (answer === 'isolation') throw new LockConfigError(OLD_DATA);
+    if (answer === 'isolation') throw new LockConfigError(WRONG_ISOLATION_LEVEL);
     return /^\d/.test(answer) ? BigInt(answer) : (answer as WithinAnswer);
   }
 
@@ -51,7 +51,7 @@ export class PostgresWithin implements WithinStatements {
     return (
       `DO $nestlock$ DECLARE id text := '${id}'; before text := current_setting('lock_timeout'); BEGIN ` +
       `IF current_setting('transaction_isolation') <> 'read committed' THEN ${answer(`'isolation'`)} RETURN; END IF; ` +
-      // A timeout too, since `cancel` may not see the session of another user.
+      // Also set lock_timeout, since `cancel` may not see the session of another database user.
       `${timeout(`'${wait === Infinity ? 0 : Math.ceil(wait)}'`)} ${rows.map(lock).join(' ')} ${timeout('before')} ` +
       `${answer(`nextval(${this.names.sequenceText})::text`)} ` +
       `EXCEPTION WHEN lock_not_available OR query_canceled THEN ${answer(`'held'`)} ` +
@@ -60,6 +60,6 @@ export class PostgresWithin implements WithinStatements {
   }
 }
 
-const OLD_DATA =
+const WRONG_ISOLATION_LEVEL =
   'acquireWithin() needs the isolation level READ COMMITTED. With other levels, the transaction may read data from before it had ' +
   'the lock.';

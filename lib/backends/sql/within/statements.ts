@@ -2,25 +2,24 @@ import type { Database } from '../database/database';
 import type { StrategyContext } from '../database/strategy';
 import type { Statements } from './application-transaction';
 
-/** The context of strategies with these statements. */
 export type WithinContext = StrategyContext<WithinStatements>;
 
-/** Locks that end with a transaction of the application, whose client runs one statement at a time. */
+/** The SQL for locks that are held until the application's transaction ends. The application's client runs one statement at a time. */
 export interface WithinStatements {
-  /** Like `TableStatements.addRow`, on one of nestlock's connections. */
+  /** Runs `TableStatements.addRow` on one of nestlock's own connections. */
   addRow(database: Database, row: string): Promise<string>;
   /**
-   * Locks the rows in order, and draws one fencing token for all. The statement that waits contains `id`.
+   * Locks the rows in order, and generates one fencing token for all. The waiting statement contains `id`, so `cancel` can find it.
    *
    * @param runOutside - runs a statement on one of nestlock's connections
-   * @throws LockConfigError if the isolation level shows old data under the lock, or the error of the application's client
+   * @throws LockConfigError if the isolation level allows stale reads under the lock; errors of the application's client
    */
   lock(run: Statements, rows: readonly WithinRow[], options: WithinWait, runOutside: Statements): Promise<WithinAnswer>;
-  /** Ends the statement with this id if it waits for a lock. */
+  /** Cancels the statement that contains `id`, if it is waiting for a lock. */
   cancel(database: Database, id: string): Promise<void>;
 }
 
-/** The version distinguishes the row from one with the same name in another database. */
+/** A row to lock. The version distinguishes it from a row with the same name in another database. */
 export interface WithinRow {
   readonly name: string;
   readonly version: string;
@@ -28,7 +27,7 @@ export interface WithinRow {
 
 export interface WithinWait {
   readonly id: string;
-  /** The longest wait in ms; 0: none. */
+  /** The longest wait, in ms. 0 means that the statement does not wait. */
   readonly wait: number;
 }
 

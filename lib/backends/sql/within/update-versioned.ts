@@ -23,7 +23,7 @@ export interface Notation {
   parameter(position: number): string;
 }
 
-/** The row has another version. In a lock of the strategy `'optimistic'`, this makes the section run again. */
+/** Thrown if the row's version has changed. With the strategy `'optimistic'`, it causes a retry of the critical section. */
 export class StaleVersionError extends LockConflictError {
   constructor(table: string, id: unknown) {
     const row = `${table} ${typeof id === 'object' ? Object.values(id as object).join(', ') : String(id)}`;
@@ -35,7 +35,7 @@ sameInAllCopies('StaleVersionError', StaleVersionError);
 
 const NAMES: Record<keyof VersionedUpdate, true> = { table: true, id: true, version: true, set: true };
 
-/** The statement and its values. @throws LockConfigError */
+/** Validates the update, and builds the UPDATE statement and its parameter values. @throws LockConfigError */
 export function versionedUpdate(
   update: VersionedUpdate,
   { quote, parameter }: Notation,
@@ -86,7 +86,7 @@ function columnsOf(name: string, given: unknown): [string, unknown][] {
   throw expected(name, 'a value (string, number, bigint, Buffer, Date), or values by column', given);
 }
 
-/** Objects are refused, since mysql2 would turn them into SQL conditions on other columns. */
+/** Checks for a single SQL value. Other objects are rejected, since mysql2 would turn them into conditions on other columns. */
 function isScalar(value: unknown): boolean {
   return ['string', 'number', 'bigint'].includes(typeof value) || value instanceof Buffer || value instanceof Date;
 }
