@@ -127,8 +127,7 @@ describe('a process without the right to write', () => {
   const nobody = insteadOfRoot('nobody');
   /** Root may write everything, unless it has lost this. */
   const before = nobody ? ['setpriv', '--bounding-set=-dac_override,-dac_read_search', '--'] : [];
-  const CURE =
-    'It must be a file that all processes can write, as its "-wal" and "-shm", in a folder where they can write, too';
+  const CURE = 'All processes need write access to the file, to its "-wal" and "-shm" files, and to its folder';
 
   it.each([
     ['the file', 0o444, 0o755],

@@ -4,7 +4,7 @@ import { LockConfigError } from '../../core/errors';
 import { loadFailure } from '../kit/driver';
 import { checkLocation } from './location';
 
-/** What node:sqlite and better-sqlite3 have in common. */
+/** The API that node:sqlite and better-sqlite3 have in common. */
 export interface Database {
   exec(sql: string): unknown;
   prepare(sql: string): Statement;
@@ -17,12 +17,12 @@ export interface Statement {
   run(...values: (string | number)[]): { readonly changes: number | bigint };
 }
 
-/** Identifies the file as one of nestlock. */
+/** SQLite's `application_id`, which marks the file as nestlock's. */
 const APPLICATION = 0x6e6c_6f63;
-/** What is in the file. A release that knows only a smaller number refuses it. */
+/** The version of the file format. A release rejects files with a higher version. */
 const VERSION = 1;
 
-/** The entry of the key '' is the last fencing token: on the same page as the locks, it costs nothing. */
+/** The row with the key '' stores the last fencing token. It shares a page with the locks, so updating it costs no extra write. */
 const TABLES = `
   CREATE TABLE lock (key TEXT PRIMARY KEY, entry NOT NULL) WITHOUT ROWID;
   INSERT INTO lock VALUES ('', 0);
@@ -38,7 +38,7 @@ export function openDatabase(path: string): Database {
       'The SQLite backend does not support Bun or Deno, whose processes share no monotonic clock. Use Node.js, or another backend.',
     );
   }
-  if (existsSync(path)) accessSync(path, constants.R_OK | constants.W_OK); // or SQLite would leave files that others cannot write
+  if (existsSync(path)) accessSync(path, constants.R_OK | constants.W_OK); // or SQLite leaves files that other users cannot write
   checkLocation(path);
   const database = new (loadSqlite())(path);
   try {
@@ -56,22 +56,22 @@ function prepare(database: Database, file: string): void {
   database.exec('PRAGMA busy_timeout = 0');
   if (isNew()) database.exec('PRAGMA page_size = 2048; PRAGMA journal_mode = WAL');
   database.exec('BEGIN IMMEDIATE');
-  if (isNew()) database.exec(TABLES); // else another process was faster
+  if (isNew()) database.exec(TABLES); // checked again, since another process may have created the tables meanwhile
   if (read('PRAGMA application_id') !== APPLICATION)
     throw new LockConfigError(`The file ${file} is another database. Give the locks a file of their own.`);
   if ((read('PRAGMA user_version') as number) > VERSION)
     throw new LockConfigError(`A newer release of nestlock uses the file ${file}. Update this one.`);
-  // When the machine has restarted, its time begins again, and nobody has a lock.
+  // A reboot resets the monotonic clock, so entries with a time in the future predate it. Delete them.
   const times = ['holders[0].since', 'open'].map((name) => `coalesce(entry ->> '$.${name}', 0)`);
   database.prepare(`DELETE FROM lock WHERE key <> '' AND max(${times.join()}) > ?`).run(machineNow());
-  // Locks need not survive a power failure, so they do not wait for the disk. The file does survive it.
+  // Locks need not survive a power failure, so commits do not wait for the disk. The file itself stays consistent.
   database.exec('COMMIT; PRAGMA synchronous = NORMAL; PRAGMA wal_autocheckpoint = 2000');
 }
 
 type Driver = new (path: string) => Database;
 
 export function loadSqlite(): Driver {
-  // Not by `require`: some bundlers and versions of Jest do not know this module.
+  // Avoid `require`: some bundlers and versions of Jest do not know this module.
   const builtIn = process.getBuiltinModule('node:sqlite') as { readonly DatabaseSync: Driver } | undefined;
   if (builtIn) return builtIn.DatabaseSync;
   try {

@@ -2,52 +2,52 @@ import { readFileSync, readlinkSync } from 'node:fs';
 import type { Claim, LockMode, LockState } from '../../core/backend';
 import { machineNow, systemClock } from '../../core/runtime/clock';
 
-/** How long the first waiter may take to react when the lock is free, in ms. Then it loses its position. */
-const PATIENCE = 1_000;
+/** How long the first waiter may take to acquire a free lock before it loses its queue position, in ms. */
+const WAITER_TIMEOUT = 1_000;
 
-/** As the file keeps it. */
+/** A waiter, as stored in the file. */
 interface Waiter {
   readonly id: string;
   readonly mode: LockMode;
-  /** `null`: no limit. */
+  /** The maximum number of shared holders, or `null` for no limit. */
   readonly permits: number | null;
-  /** When it has ended, the lock is free. Without it, the lock outlives its process. */
+  /** The owning process: the lock is released when it exits. If unset, the lock outlives the process that acquired it. */
   readonly process?: string | undefined;
   /** The ID of the waiter's `WakeFile`. Earlier releases have none. */
   readonly wake?: number;
 }
 
-/** As the file keeps it. Times in ms on the clock of the machine. */
+/** A holder, as stored in the file. Times are in ms on the machine's monotonic clock. */
 interface Holder extends Waiter {
   readonly label?: string | undefined;
-  /** The last fencing token that it may use. */
+  /** The last fencing token of the holder's range. */
   readonly token: number;
-  /** Until when it has the lock even if its process ends. */
+  /** Until this time, the holder keeps the lock even if its process exits. */
   readonly atLeast: number;
-  /** When the lock was granted or renewed. If that is still to come, the machine was restarted. */
+  /** When the lock was granted or renewed. A time in the future means that the machine has restarted since. */
   since: number;
   until: number;
 }
 
 type Stored = Pick<Entry, 'open'> & { holders: Holder[]; queue: Waiter[] };
 
-/** The state of one key: its holders, and the claims that wait, first come, first served. */
+/** The state of one key: its holders and a FIFO queue of waiters. */
 export class Entry {
-  /** By ID. Changed only by `hold` and `leave`. */
+  /** The holders, by ID. Changed only by `hold` and `leave`. */
   readonly holders = new Map<string, Holder>();
-  /** By ID, in the order of arrival. */
+  /** The waiters, by ID, in order of arrival. */
   readonly queue = new Map<string, Waiter>();
-  /** How many holders have each `capacityOf`, so that `next` need not visit every holder. */
+  /** The number of holders for each value of `capacityOf`, so that `next` need not visit every holder. */
   readonly #capacities = new Map<number, number>();
-  /** Since when the first waiter could have had the lock. */
+  /** When the lock became available to the first waiter. */
   open?: number | undefined;
-  /** What a later release has added. */
-  readonly #others: object = {};
-  /** When it was read, on the clock of holders: no later than `now`, from which the file counts. */
+  /** Fields that a newer release of nestlock has stored. They are written back unchanged. */
+  readonly #unknownFields: object = {};
+  /** When the entry was read, on the holders' clock. Taken before `now`, so that a holder's deadline is never later than the stored one. */
   readonly readAt = systemClock.now();
   readonly now = machineNow();
 
-  /** @param text - as `toText` returned it. Holders and first waiters who are gone are left out */
+  /** @param text - the JSON from `toText`. Expired or dead holders, and dead or unresponsive waiters at the queue's head, are dropped */
   constructor(
     readonly key: string,
     readonly text: string | undefined,
@@ -55,8 +55,8 @@ export class Entry {
     if (text === undefined) return;
     const { holders, queue, open, ...others } = JSON.parse(text) as Stored;
     const { now } = this;
-    const gone = goneOf(holders);
-    this.#others = others;
+    const gone = exitedProcessesOf(holders);
+    this.#unknownFields = others;
     for (const holder of holders) {
       const { since, until, atLeast, process } = holder;
       if (since <= now && now < until && (now < atLeast || !gone.has(process))) this.#add(holder);
@@ -64,21 +64,22 @@ export class Entry {
     for (const waiter of queue) this.queue.set(waiter.id, waiter);
     if (open !== undefined && open <= now) this.open = open;
     for (const { id, process } of this.queue.values()) {
-      const isSilent = this.open !== undefined && now > this.open + PATIENCE;
-      if (!isSilent && !hasEnded(process)) break;
-      // With all others who may be gone with it: those of its process or, as far as we cannot tell, of its container.
+      const isUnresponsive = this.open !== undefined && now > this.open + WAITER_TIMEOUT;
+      if (!isUnresponsive && !hasExited(process)) break;
+      // Also drop the waiters of the same process. In another container, where PIDs cannot be checked, drop all of its waiters.
       const isGone = (each: Waiter): boolean =>
-        each.id === id || (process !== undefined && (each.process === process || isAbroad(each.process, process)));
+        each.id === id ||
+        (process !== undefined && (each.process === process || shareForeignNamespace(each.process, process)));
       for (const each of this.queue.values()) if (isGone(each)) this.queue.delete(each.id);
       this.open = undefined;
     }
   }
 
-  /** `undefined` if nobody holds the lock or waits for it. */
+  /** Serialises the entry as JSON. Returns `undefined` if there are no holders or waiters. */
   toText(): string | undefined {
     if (this.holders.size + this.queue.size === 0) return undefined;
     const [holders, queue] = [[...this.holders.values()], [...this.queue.values()]];
-    return JSON.stringify({ ...this.#others, holders, queue, open: this.next && (this.open ?? this.now) });
+    return JSON.stringify({ ...this.#unknownFields, holders, queue, open: this.next && (this.open ?? this.now) });
   }
 
   get first(): Waiter | undefined {
@@ -96,25 +97,25 @@ export class Entry {
       ...{ label, mode, fencingToken: BigInt(token) },
       remainingTime: until - this.now,
     }));
-    const gone = goneOf([...this.queue.values()]);
+    const gone = exitedProcessesOf([...this.queue.values()]);
     return { holders, waiters: [...this.queue.values()].filter(({ process }) => !gone.has(process)).length };
   }
 
-  /** @param process - whose end frees the lock, but not before `minHold` ms. Default: none */
+  /** Adds a holder. @param process - the process whose exit releases the lock, though not before `minHold` ms. Default: none */
   hold(claim: Claim, token: number, minHold: number, process?: string): void {
     const { holder: id, mode, label, ttl } = claim;
     this.leave(id);
     const [since, atLeast, until] = [this.now, this.now + minHold, this.now + ttl];
-    // Written out, since spreading is slow.
+    // The properties are listed one by one, since object spread is slow.
     this.#add({ id, mode, permits: limitOf(claim), process, label, token, atLeast, since, until });
   }
 
   join(claim: Claim, wake: number): void {
     const { holder: id, mode } = claim;
-    if (!this.queue.has(id)) this.queue.set(id, { id, mode, permits: limitOf(claim), process: ME, wake });
+    if (!this.queue.has(id)) this.queue.set(id, { id, mode, permits: limitOf(claim), process: THIS_PROCESS, wake });
   }
 
-  /** Returns whether it held the lock. */
+  /** Removes a holder or waiter. Returns whether it held the lock. */
   leave(id: string): boolean {
     if (this.holders.has(id)) this.#count(capacityOf(this.holders.get(id)!), -1);
     if (this.first?.id === id) this.open = undefined;
@@ -139,7 +140,7 @@ function capacityOf({ mode, permits }: Waiter): number {
   return mode === 'shared' ? (permits ?? Infinity) : 1;
 }
 
-/** What the file calls a key: without characters that some versions of SQLite or of its drivers change. */
+/** Returns the key as stored in the file: JSON-escaped, since some versions of SQLite or its drivers alter certain characters. */
 export function nameOf(key: string): string {
   return JSON.stringify(key).slice(1, -1);
 }
@@ -152,13 +153,13 @@ function limitOf({ permits }: Claim): number | null {
   return permits === Infinity ? null : permits;
 }
 
-/** Where process ids count: each container has its own. */
-const IDS = idsOf(process.platform);
+/** The PID namespace of this process. Each container has its own. */
+const PID_NAMESPACE = pidNamespaceOf(process.platform);
 
-/** This process, for the others of its machine. */
-export const ME = IDS && `${IDS}/${process.pid}`;
+/** Identifies this process to the other processes on the machine. */
+export const THIS_PROCESS = PID_NAMESPACE && `${PID_NAMESPACE}/${process.pid}`;
 
-function idsOf(platform: string): string | undefined {
+function pidNamespaceOf(platform: string): string | undefined {
   try {
     return platform === 'linux' ? readlinkSync('/proc/self/ns/pid') : platform;
   } catch {
@@ -166,24 +167,24 @@ function idsOf(platform: string): string | undefined {
   }
 }
 
-/** Whether both processes are in the same other container. */
-function isAbroad(a = '', b = ''): boolean {
+/** Checks whether both processes are in the same PID namespace (container), and this process is in a different one. */
+function shareForeignNamespace(a = '', b = ''): boolean {
   const [ids, others] = [a, b].map((owner) => owner.slice(0, owner.lastIndexOf('/')));
-  return ids === others && ids !== IDS;
+  return ids === others && ids !== PID_NAMESPACE;
 }
 
-/** Their processes that have ended. */
-function goneOf(all: readonly Waiter[]): ReadonlySet<string | undefined> {
-  return new Set([...new Set(all.map(({ process }) => process))].filter(hasEnded));
+/** Returns the processes of these holders or waiters that have exited. */
+function exitedProcessesOf(all: readonly Waiter[]): ReadonlySet<string | undefined> {
+  return new Set([...new Set(all.map(({ process }) => process))].filter(hasExited));
 }
 
-/** Whether the process has certainly ended. */
-function hasEnded(owner: string | undefined): boolean {
-  if (owner === undefined || owner === ME || !owner.startsWith(`${IDS}/`)) return false;
+/** Checks whether the process has certainly exited. Returns `false` for a process in another PID namespace. */
+function hasExited(owner: string | undefined): boolean {
+  if (owner === undefined || owner === THIS_PROCESS || !owner.startsWith(`${PID_NAMESPACE}/`)) return false;
   const pid = owner.slice(owner.lastIndexOf('/') + 1);
   try {
     process.kill(Number(pid), 0);
-    return process.platform === 'linux' && /\) [ZX] \d/.test(readFileSync(`/proc/${pid}/stat`, 'latin1')); // nobody has waited for it
+    return process.platform === 'linux' && /\) [ZX] \d/.test(readFileSync(`/proc/${pid}/stat`, 'latin1')); // a zombie process
   } catch (error) {
     return (error as NodeJS.ErrnoException).code === 'ESRCH';
   }

@@ -46,7 +46,7 @@ export function checkLocation(file: string): void {
   }
   if (fileSystemOf(file) !== fileSystemOf(dirname(file)) || (stat?.nlink ?? 1) > 1) {
     throw new LockConfigError(
-      `The file ${file} cannot keep locks under two names, since others belong to it by name. ` +
+      `The file ${file} cannot keep locks under two names, since SQLite finds its "-wal" and "-shm" files by name. ` +
         'Use one name and, in containers, mount the folder, not only the file.',
     );
   }
@@ -55,7 +55,7 @@ export function checkLocation(file: string): void {
 /**
  * Returns a warning if other instances of the application probably use another file, or if the file system may not support locking.
  *
- * @param path - as the user has configured it
+ * @param path - the path that the user has configured
  * @param file - its real path
  */
 export function locationWarning(path: string, file: string): string | undefined {

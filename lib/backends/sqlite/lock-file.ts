@@ -7,29 +7,29 @@ import { type Database, openDatabase, type Statement } from './database';
 import { Entry, nameOf } from './entry';
 import { touch, tryTo, watchFile } from './wake-file';
 
-/** How often a transaction begins again at once while another process writes, which takes some microseconds. */
-const TRIES = 6;
-/** The pause after that, and after another error, in ms. */
+/** How many attempts a transaction makes without a pause while another process is writing. A write takes only microseconds. */
+const MAX_ATTEMPTS = 6;
+/** The pause before the next attempt, in ms: when the file is still busy, and after any other error. */
 const PAUSE = { busy: 1, fault: 50 };
-/** After this many ms without a turn of the event loop, the next transaction waits for one, so that timers and sockets are served. */
+/** After writing for this many ms in one event loop iteration, yield before the next transaction, so that timers and sockets are served. */
 const YIELD_AFTER = 5;
-/** The most steps in a transaction. Further steps on the same key do not count, because each transaction rewrites the whole entry. */
+/** The maximum number of steps per transaction. Repeated steps on a key do not count: a transaction writes each entry only once. */
 const BATCH = 200;
-/** How often to look whether the file was replaced, in ms, should the system not tell. */
+/** How often to check whether the file was replaced, in ms, in case the file watcher does not report it. */
 const CHECK_EVERY = 100;
 
-/** Errors of SQLite, with advice. The first ones last until somebody follows it, the others may pass. */
-const LASTING: readonly (readonly [RegExp, string])[] = [
+/** SQLite's error messages, each with advice. Permanent errors persist until the user follows the advice; transient errors may clear up. */
+const PERMANENT_ERRORS: readonly (readonly [RegExp, string])[] = [
   [/not a database/, 'Give the locks a file of their own'],
   [/malformed|JSON/, 'It is damaged. End all processes that use it, and delete it together with its "-wal" and "-shm"'],
   [
     /EACCES|EROFS|readonly|unable to open/,
-    'It must be a file that all processes can write, as its "-wal" and "-shm", in a folder where they can write, too',
+    'All processes need write access to the file, to its "-wal" and "-shm" files, and to its folder',
   ],
 ];
-const PASSING: typeof LASTING = [
+const TRANSIENT_ERRORS: typeof PERMANENT_ERRORS = [
   [/is locked/, 'A process may have been stopped while it wrote'],
-  [/disk I\/O/, 'If it was deleted, or its "-wal" or "-shm", end the processes that still use them'],
+  [/disk I\/O/, 'If the file or its "-wal" or "-shm" file was deleted, stop the processes that still use them'],
 ];
 
 interface Step {
@@ -39,50 +39,50 @@ interface Step {
   readonly ms: number;
 }
 
-export interface LockFileUser {
+export interface LockFileListener {
   /** Called before an entry is written back. */
   onWrite(entry: Entry): void;
-  /** Called after `touch` in any process, and whenever else the file may have changed. */
+  /** Called after any process has called `touch` on the file, and whenever else the file may have changed. */
   onSignal(): void;
-  /** Called when the file was deleted or replaced: then nobody else sees the locks that were in it. */
+  /** Called when the file was deleted or replaced, so that other processes no longer see this process's locks. */
   onReplaced(): void;
 }
 
-/** The file with the locks of all processes of this machine. */
+/** The SQLite file that stores the locks of all processes on this machine. Batches concurrent operations (steps) into transactions. */
 export class LockFile {
   #database: Database | undefined;
   #statements = new Map<string, Statement>();
   #watcher: FSWatcher | undefined;
-  /** Of the file that is open. */
+  /** The inode numbers of the open file, as `idOf` returns them. */
   #id = '';
   #checkAt = 0;
   #steps: Step[] = [];
-  /** Those that the current transaction has read, by key. */
+  /** The entries that the current transaction has read, by key. */
   #entries = new Map<string, Entry>();
-  /** What to do when it is committed. */
-  #commitments: (() => void)[] = [];
+  /** The callbacks to run after the current transaction has committed. */
+  #commitCallbacks: (() => void)[] = [];
   #writing: Promise<void> | undefined;
   /** How many steps of the current transaction have found their entry in `#entries`. */
   #reuses = 0;
   #committedAt = -Infinity;
-  /** When this turn of the event loop first wrote. */
+  /** When the first write of the current event loop iteration began. */
   #turnStart: number | undefined;
   #lastSync = Promise.resolve();
-  /** The sync that has not begun yet, and so includes everything committed until now. */
+  /** The queued sync. It has not started yet, so it will cover everything committed so far. */
   #nextSync: Promise<void> | undefined;
   #isClosed = false;
 
   constructor(
     private readonly file: string,
     private readonly commandTimeout: number,
-    private readonly user: LockFileUser,
+    private readonly listener: LockFileListener,
   ) {}
 
   /**
-   * Runs the step in one transaction with all others of the same moment. It may run again, so what it does outside of the file belongs
-   * into `afterCommit`.
+   * Runs the step in one transaction with all other pending steps. The transaction may be retried, so put side effects outside the
+   * file into `afterCommit`.
    *
-   * @param ms - for how long to try, though the caller is told after `commandTimeout`
+   * @param ms - how long to keep retrying in the background. The promise still rejects after `commandTimeout`
    * @throws LockUnavailableError, LockConfigError, and the step's LockLostError
    */
   write<T>(step: () => T, ms = 0): Promise<T> {
@@ -93,7 +93,7 @@ export class LockFile {
           this.afterCommit(() => resolve(result));
         } catch (error) {
           if (!(error instanceof LockLostError || (error as Error).name === 'SyntaxError')) throw error;
-          reject(this.#faultOf(error)); // others of the same moment are not concerned
+          reject(this.#faultOf(error)); // fails only this step, not the rest of the batch
         }
       };
       this.#steps.push({ run, reject, since: systemClock.now(), ms });
@@ -101,18 +101,18 @@ export class LockFile {
     });
   }
 
-  afterCommit(commitment: () => void): void {
-    this.#commitments.push(commitment);
+  afterCommit(callback: () => void): void {
+    this.#commitCallbacks.push(callback);
   }
 
-  /** For a step, which may change it: it is written back at the end of the transaction. */
+  /** Returns the key's entry for a step to read or change. The entry is written back at the end of the transaction. */
   entry(key: string): Entry {
     if (this.#entries.has(key)) this.#reuses++;
     else this.#entries.set(key, this.read(key));
     return this.#entries.get(key)!;
   }
 
-  /** As the file has it now. */
+  /** Reads the key's entry from the file, bypassing the entries that the current transaction has cached. */
   read(key: string): Entry {
     const row = this.sql('SELECT entry FROM lock WHERE key = ?').get(nameOf(key)) as { entry: string } | undefined;
     return new Entry(key, row?.entry);
@@ -132,7 +132,7 @@ export class LockFile {
     return (this.#nextSync ??= this.#lastSync = this.#lastSync.then(flush).catch(checkpoint));
   }
 
-  /** A statement for a step. */
+  /** Returns a cached prepared statement, for use in a step. */
   sql(text: string): Statement {
     const statement = this.#statements.get(text) ?? this.#database!.prepare(text);
     this.#statements.set(text, statement);
@@ -150,28 +150,29 @@ export class LockFile {
     while (this.#steps.length > 0) {
       if (this.#turnStart === undefined) setImmediate(() => (this.#turnStart = undefined));
       const mustYield = machineNow() - (this.#turnStart ??= machineNow()) >= YIELD_AFTER;
-      await new Promise<void>((resolve) => (mustYield ? setImmediate(resolve) : resolve())); // other steps may join
+      await new Promise<void>((resolve) => (mustYield ? setImmediate(resolve) : resolve())); // lets more steps join the batch
       let error = this.#commit();
-      for (let tries = 1; error !== undefined && this.#database && tries < TRIES; tries++) error = this.#commit();
+      for (let attempts = 1; error !== undefined && this.#database && attempts < MAX_ATTEMPTS; attempts++)
+        error = this.#commit();
       if (error === undefined) continue;
       const fault = this.#faultOf(error);
       const isFinal = fault instanceof LockConfigError;
       this.#steps = this.#steps.filter(({ reject, since, ms }) => {
-        const tried = systemClock.now() - Math.max(since, this.#committedAt); // waiting for earlier batches is no fault
-        if (isFinal || tried >= this.commandTimeout) reject(fault);
-        return !isFinal && tried < Math.max(this.#isClosed ? 0 : ms, this.commandTimeout);
+        const elapsed = systemClock.now() - Math.max(since, this.#committedAt); // time behind earlier batches does not count
+        if (isFinal || elapsed >= this.commandTimeout) reject(fault);
+        return !isFinal && elapsed < Math.max(this.#isClosed ? 0 : ms, this.commandTimeout);
       });
       if (this.#steps.length > 0) await sleep(systemClock, this.#database ? PAUSE.busy : PAUSE.fault);
     }
     this.#writing = undefined;
   }
 
-  /** Returns the error if nothing was written. */
+  /** Runs a batch of steps in one transaction. Returns the error if the transaction failed. */
   #commit(): unknown {
     let count = 0;
     this.#reuses = 0;
     this.#entries = new Map();
-    this.#commitments = [];
+    this.#commitCallbacks = [];
     try {
       this.#check();
       if (!this.#database) this.#open();
@@ -185,12 +186,12 @@ export class LockFile {
     }
     this.#steps.splice(0, count);
     this.#committedAt = systemClock.now();
-    for (const commitment of this.#commitments) commitment();
+    for (const callback of this.#commitCallbacks) callback();
     return undefined;
   }
 
   #writeBack(entry: Entry): void {
-    this.user.onWrite(entry);
+    this.listener.onWrite(entry);
     const text = entry.toText();
     if (text === entry.text) return;
     if (text === undefined) this.sql('DELETE FROM lock WHERE key = ?').run(nameOf(entry.key));
@@ -203,43 +204,44 @@ export class LockFile {
     touch(this.file); // lets processes that still use a deleted file detect its replacement
     this.#watcher = watchFile(this.file, () => {
       this.#check(0);
-      this.user.onSignal();
+      this.listener.onSignal();
     });
   }
 
-  /** Looks whether the file is still the one that is open. */
+  /** Checks whether the path still refers to the open file. If not, closes the database and reports the replacement. */
   #check(at = this.#checkAt): void {
     const now = machineNow();
     if (!this.#database || now < at) return;
     this.#checkAt = now + CHECK_EVERY;
     if (this.#id === idOf(this.file)) return;
     this.#close();
-    this.user.onReplaced();
+    this.listener.onReplaced();
   }
 
   #close(): void {
     this.#statements = new Map();
     this.#database?.close();
     this.#database = undefined;
-    this.#watcher?.close(); // at last: on macOS, this would end the locks of an open database
+    this.#watcher?.close(); // must come last: on macOS, closing the watcher drops the file locks of an open database
   }
 
   #faultOf(error: unknown): Error {
     if (error instanceof LockConfigError || error instanceof LockLostError) return error;
-    const adviceOf = (faults: typeof LASTING) => faults.find(([words]) => words.test(messageOf(error)))?.[1];
+    const adviceOf = (faults: typeof PERMANENT_ERRORS) =>
+      faults.find(([pattern]) => pattern.test(messageOf(error)))?.[1];
     const what = `The file ${this.file} cannot keep locks`;
-    const lasting = adviceOf(LASTING);
-    if (lasting) return new LockConfigError(`${what}: ${messageOf(error)}. ${lasting}.`, { cause: error });
-    return unavailable(`${what} at the moment`, error, adviceOf(PASSING));
+    const advice = adviceOf(PERMANENT_ERRORS);
+    if (advice) return new LockConfigError(`${what}: ${messageOf(error)}. ${advice}.`, { cause: error });
+    return unavailable(`${what} at the moment`, error, adviceOf(TRANSIENT_ERRORS));
   }
 }
 
-/** Whether another process writes. */
+/** Checks whether the error means that another process is writing. */
 function isBusy(error: unknown): boolean {
   return messageOf(error).includes('is locked');
 }
 
-/** Differs if the file was replaced, or the memory that its users share. */
+/** Returns the inode numbers of the file and of its shared-memory file, which change when either file is replaced. */
 function idOf(file: string): string {
   return [file, `${file}-shm`].map((part) => statSync(part, { throwIfNoEntry: false })?.ino).join();
 }

@@ -6,7 +6,7 @@ import { type Check, expected, flag, option, resolveOptions, unwrapped, warnOfSe
 import { duration } from '../../core/input/duration';
 import type { Duration, OrUndefined } from '../../core/options';
 import { ConnectingBackend, EVERY_FEATURE } from '../kit/connecting-backend';
-import { ME } from './entry';
+import { THIS_PROCESS } from './entry';
 import { locationWarning, realPathOf } from './location';
 import { SqliteStore } from './store';
 
@@ -30,7 +30,7 @@ export interface SqliteBackendOptions {
 export const fileOf: Check<string> = (name, value) => {
   const text = typeof value === 'string' || value instanceof URL ? unwrapped(String(value)) : '';
   if (/^file:\/(?:\/\/)?(?!\/)/i.test(text)) return fileURLToPath(text);
-  const plain = text.replace(/^(?:jdbc:)?(?:sqlite3?|file):(?:\/\/)?/i, '').replace(/^~(?=\/)/, homedir); // shells leave it in a URL
+  const plain = text.replace(/^(?:jdbc:)?(?:sqlite3?|file):(?:\/\/)?/i, '').replace(/^~(?=\/)/, homedir); // shells do not expand ~ in a URL
   if (!/^$|^(undefined|null)$|^:memory:|^\w+:\/\/|[?&]mode=/i.test(plain)) return plain;
   const orMemory = plain.startsWith(':memory') ? ', or use memoryBackend()' : '';
   throw expected(name, `the path of a file such as "locks.db"${orMemory}`, value);
@@ -58,7 +58,7 @@ export function sqliteBackend(target: string | URL | OrUndefined<SqliteBackendOp
   const connect = (): SqliteStore => {
     const file = realPathOf(absolute);
     const warning = given.locationWarning ? () => locationWarning(path, file) : undefined;
-    return new SqliteStore(file, given.commandTimeout, ME, warning);
+    return new SqliteStore(file, given.commandTimeout, THIS_PROCESS, warning);
   };
   return new ConnectingBackend('sqlite', connect, EVERY_FEATURE);
 }

@@ -11,16 +11,16 @@ import { LockFile } from './lock-file';
 import { Sweeper } from './sweeper';
 import { WakeFile } from './wake-file';
 
-/** How often the first waiter looks whether the process of a holder has ended, in ms, and the others whether the first one has gone. */
-const LOOK_EVERY = { first: 50, others: 400 };
-/** Whoever waits for more keys than this ignores signals: each would cost a millisecond. */
-const MANY = 100;
+/** Poll intervals, in ms. The first waiter checks whether a holder's process has exited; later waiters check whether the first is gone. */
+const POLL_INTERVAL = { first: 50, others: 400 };
+/** A process that waits for more keys than this ignores wake-ups and only polls, since each wake-up would cost a millisecond. */
+const MAX_KEYS_FOR_WAKEUPS = 100;
 /** How many locks `list` reads at once. */
 const PAGE = 100;
-/** How many records of done work that are over each new one removes. */
+/** How many expired records of `once` are deleted with each new record. */
 const PURGE = 10;
 
-/** A claim that has no lock yet. */
+/** A claim that has not been granted yet. */
 interface Attempt {
   readonly claim: Claim;
   readonly pending: PendingClaim;
@@ -30,24 +30,24 @@ interface SqliteGrant extends Grant {
   readonly claim: Claim;
 }
 
-/** Whoever changes an entry gives the free lock to the next waiter, or wakes it if it is in another process. */
+/** Keeps locks in a SQLite file. Any change to an entry grants a free lock to the next waiter, or wakes that waiter's process. */
 export class SqliteStore implements LockStore {
   readonly place: string;
   readonly #file: LockFile;
   readonly #wakeFile: WakeFile;
   readonly #sweeper = new Sweeper(() => this.list(''));
-  /** Those of this process that wait in the file's queues, by key and holder. */
+  /** This process's claims that are queued in the file, by key and holder ID. */
   readonly #waiting = new Map<string, Map<string, Attempt>>();
-  /** What to call if the file is replaced, by holder. */
+  /** The loss listeners to call if the file is replaced, by holder ID. */
   readonly #listeners = new Map<string, (loss: Loss) => void>();
   readonly #alarm = new Alarm(systemClock);
-  /** The keys for which `#look` has a write pending. */
-  readonly #looking = new Set<string>();
-  readonly #onSignal = (): void => void (this.#waiting.size > MANY || this.#look());
+  /** The keys for which `#poll` has a write pending. */
+  readonly #polling = new Set<string>();
+  readonly #onSignal = (): void => void (this.#waiting.size > MAX_KEYS_FOR_WAKEUPS || this.#poll());
 
   /**
    * @param file - a real path
-   * @param owner - the process whose end frees the locks. Default: none, so they last for their `ttl`
+   * @param owner - the process whose exit releases the locks. Default: none, so they last for their `ttl`
    * @param warning - returns the warning for a successful `check`
    */
   constructor(
@@ -70,7 +70,7 @@ export class SqliteStore implements LockStore {
 
   async check(): Promise<string | undefined> {
     try {
-      await this.#file.write(() => this.#draw(0)); // it must be able to write
+      await this.#file.write(() => this.#reserveTokens(0)); // verifies that the file is writable
       this.#sweeper.sweep();
       this.#wakeFile.sweep();
       return this.warning?.();
@@ -91,7 +91,7 @@ export class SqliteStore implements LockStore {
       if (!isHeld) entry.join(claim, this.#wakeFile.id);
       if (isHeld || entry.next?.id === holder) return this.#grantTo(attempt, entry);
       if (!wait) return void entry.leave(holder);
-      if (this.#waiting.size === 0) this.#alarm.stop(); // the poll was due for an earlier wait
+      if (this.#waiting.size === 0) this.#alarm.stop(); // the scheduled poll belongs to an earlier wait
       this.#schedulePoll(entry.first?.id === holder);
       this.#waiting.set(key, (this.#waiting.get(key) ?? new Map<string, Attempt>()).set(holder, attempt));
     };
@@ -109,9 +109,9 @@ export class SqliteStore implements LockStore {
     const renewals = (grants as readonly SqliteGrant[]).map(({ claim: { key, holder, ttl } }) =>
       this.#file.write(() => {
         const entry = this.#file.entry(key);
-        const mine = entry.holders.get(holder);
-        if (mine) Object.assign(mine, { since: entry.now, until: entry.now + ttl });
-        return mine ? provableUntil(entry.readAt, ttl) : null;
+        const held = entry.holders.get(holder);
+        if (held) Object.assign(held, { since: entry.now, until: entry.now + ttl });
+        return held ? provableUntil(entry.readAt, ttl) : null;
       }),
     );
     return renewalAnswers(renewals);
@@ -119,16 +119,16 @@ export class SqliteStore implements LockStore {
 
   resume(claim: Claim): Promise<Grant | null> {
     const { key, holder, from, fence } = claim;
-    const isBefore = (id: string): boolean =>
+    const isPrevious = (id: string): boolean =>
       from === undefined ? holderPrefixOf(id) === holderPrefixOf(holder) : id === from;
     return this.#file.write(() => {
       const entry = this.#file.entry(key);
-      const before = [...entry.holders.values()].find(({ id }) => isBefore(id));
-      const isSame = before?.id === holder;
-      if (!before || (!isSame && fence !== undefined && fence <= before.token)) return null;
-      entry.leave(before.id);
-      const next = this.#draw(1, fence === undefined ? undefined : Number(fence)); // no later one is smaller
-      return this.#hold(claim, entry, isSame ? before.token : Number(fence ?? next));
+      const previous = [...entry.holders.values()].find(({ id }) => isPrevious(id));
+      const isSame = previous?.id === holder;
+      if (!previous || (!isSame && fence !== undefined && fence <= previous.token)) return null;
+      entry.leave(previous.id);
+      const next = this.#reserveTokens(1, fence === undefined ? undefined : Number(fence)); // keeps later tokens above `fence`
+      return this.#hold(claim, entry, isSame ? previous.token : Number(fence ?? next));
     });
   }
 
@@ -141,7 +141,7 @@ export class SqliteStore implements LockStore {
     return this.#file.write(() => this.#file.entry(key).state);
   }
 
-  /** Also deletes the rows of locks that have ended, as every operation on a key does. */
+  /** Lists the locks in use. Also deletes the rows of expired locks, as every operation on a key does. */
   async *list(prefix: string): ReturnType<NonNullable<LockBackend['list']>> {
     const sql = `SELECT key FROM lock WHERE key >= ? AND key <> ? ORDER BY key LIMIT ${PAGE}`;
     const start = nameOf(prefix);
@@ -166,13 +166,13 @@ export class SqliteStore implements LockStore {
   }
 
   async remember(key: string, { began, ms }: { began: number; ms: number }, holding: Holding): Promise<void> {
-    const { claim } = ('grant' in holding ? holding.grant : {}) as Partial<SqliteGrant>; // unknown if another backend wraps this one
+    const { claim } = ('grant' in holding ? holding.grant : {}) as Partial<SqliteGrant>; // undefined if another backend wraps this one
     await this.#file.write(() => {
       if (claim && !this.#file.entry(claim.key).holders.has(claim.holder))
         throw new LockLostError(key, { reason: 'stolen' });
       const now = epochMicros() / 1_000;
-      const over = `SELECT key FROM done WHERE until < ? LIMIT ${PURGE}`;
-      this.#file.sql(`DELETE FROM done WHERE key IN (${over})`).run(now);
+      const expired = `SELECT key FROM done WHERE until < ? LIMIT ${PURGE}`;
+      this.#file.sql(`DELETE FROM done WHERE key IN (${expired})`).run(now);
       const latest = 'DO UPDATE SET began = max(began, excluded.began), until = excluded.until';
       this.#file.sql(`INSERT INTO done VALUES (?, ?, ?) ON CONFLICT ${latest}`).run(nameOf(key), began, now + ms);
     });
@@ -195,10 +195,10 @@ export class SqliteStore implements LockStore {
     this.#wakeFile.close();
   }
 
-  /** Gives a free lock to the waiters of this process who are next, or wakes the next one in another process. */
+  /** Grants a free lock to the next waiters if they are in this process. Otherwise wakes the next waiter's process. */
   #advance(entry: Entry): void {
     const waiting = this.#waiting.get(entry.key);
-    waiting?.forEach(({ claim }, id) => entry.holders.has(id) || entry.join(claim, this.#wakeFile.id)); // one that was silent has lost its position
+    waiting?.forEach(({ claim }, id) => entry.holders.has(id) || entry.join(claim, this.#wakeFile.id)); // requeues unresponsive waiters
     for (let { next } = entry; next; next = entry.next) {
       const attempt = waiting?.get(next.id);
       if (!attempt && entry.open === undefined) this.#file.afterCommit(() => this.#wakeFile.wake(next.wake));
@@ -208,7 +208,7 @@ export class SqliteStore implements LockStore {
   }
 
   #grantTo({ claim, pending }: Attempt, entry: Entry): void {
-    const grant = this.#hold(claim, entry, this.#draw(claim.fences), this.owner);
+    const grant = this.#hold(claim, entry, this.#reserveTokens(claim.fences), this.owner);
     this.#file.afterCommit(() => {
       this.#forget(claim);
       if (!pending.resolve(grant)) void this.#leave(claim);
@@ -216,8 +216,8 @@ export class SqliteStore implements LockStore {
   }
 
   /**
-   * @param token - the last one
-   * @param owner - the process whose end frees the lock, if any
+   * @param token - the last fencing token of the grant's range
+   * @param owner - the process whose exit releases the lock, if any
    */
   #hold(claim: Claim, entry: Entry, token: number, owner?: string): SqliteGrant {
     const { holder, ttl, fences, minHold = 0 } = claim;
@@ -240,8 +240,10 @@ export class SqliteStore implements LockStore {
     return (await this.#file.write(() => this.#file.entry(key).leave(holder), ttl)) ? 'released' : 'lost';
   }
 
-  /** Returns the last one of so many new tokens. They grow even if the file was deleted, since they begin with the time. */
-  #draw(count: number, atLeast = epochMicros()): number {
+  /**
+   * Reserves `count` fencing tokens and returns the last. Tokens start at the current time, so they increase even if the file is deleted.
+   */
+  #reserveTokens(count: number, atLeast = epochMicros()): number {
     const sql = "UPDATE lock SET entry = max(entry, ?) + ? WHERE key = '' RETURNING entry";
     return (this.#file.sql(sql).get(atLeast, count) as { entry: number }).entry;
   }
@@ -265,35 +267,35 @@ export class SqliteStore implements LockStore {
   /** Opens the wake file, which another process may have swept, and schedules a poll in case no wake-up arrives. */
   #schedulePoll(isFirst: boolean): void {
     this.#wakeFile.open(this.#onSignal);
-    this.#alarm.setBy(systemClock.now() + (isFirst ? LOOK_EVERY.first : LOOK_EVERY.others), this.#onAlarm);
+    this.#alarm.setBy(systemClock.now() + (isFirst ? POLL_INTERVAL.first : POLL_INTERVAL.others), this.#onAlarm);
   }
 
   readonly #onAlarm = (): void => {
     if (this.#waiting.size === 0) return this.#wakeFile.close();
     this.#schedulePoll(false);
-    this.#look();
+    this.#poll();
   };
 
-  /** Tries again to get the locks that are waited for. Only reads as long as there is nothing to get. */
-  #look(): void {
+  /** Retries the waiting claims. Only reads the file, unless a lock can be granted or a claim has lost its queue position. */
+  #poll(): void {
     for (const [key, attempts] of this.#waiting) {
-      if (this.#looking.has(key) || this.#mustWait(key, attempts)) continue;
-      this.#looking.add(key);
+      if (this.#polling.has(key) || this.#mustWait(key, attempts)) continue;
+      this.#polling.add(key);
       void this.#file
         .write(() => this.#file.entry(key))
         .catch((error: unknown) => [...attempts.values()].forEach((attempt) => this.#refuse(attempt, error)))
-        .then(() => this.#looking.delete(key));
+        .then(() => this.#polling.delete(key));
     }
   }
 
-  /** Whether nobody can have the lock now, and all claims are still in the queue. */
+  /** Checks that no waiter can take the lock now, and that all of this process's claims are still queued. */
   #mustWait(key: string, attempts: ReadonlyMap<string, Attempt>): boolean {
     try {
       const { first, next, queue } = this.#file.read(key);
       if (first && attempts.has(first.id)) this.#schedulePoll(true);
       return next === undefined && [...attempts.keys()].every((id) => queue.has(id));
     } catch {
-      return false; // the next try says why
+      return false; // the write that follows reports the error
     }
   }
 }

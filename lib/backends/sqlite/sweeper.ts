@@ -1,6 +1,6 @@
 import type { Entry } from './entry';
 
-/** The least number of new rows between two sweeps. */
+/** The minimum number of new rows between two sweeps. */
 const MIN_GROWTH = 100;
 
 /**
@@ -12,7 +12,7 @@ export class Sweeper {
   #allowance = 0;
   #sweeping: Promise<void> | undefined;
 
-  /** @param list - iterates over the locks in use, and deletes the rows of all others */
+  /** @param list - iterates over the locks in use and, as a side effect, deletes the rows of expired locks */
   constructor(private readonly list: () => AsyncIterable<unknown>) {}
 
   /** Counts an entry that is about to be written, and starts a sweep if one is due. */
@@ -36,7 +36,7 @@ export class Sweeper {
     try {
       for await (const _ of this.list()) rows++;
     } catch {
-      // Lock calls report the fault.
+      // Ignored: the next lock operation reports the error.
     }
     this.#allowance = Math.max(MIN_GROWTH, rows);
     this.#sweeping = undefined;

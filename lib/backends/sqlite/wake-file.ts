@@ -38,7 +38,7 @@ export class WakeFile {
   }
 }
 
-/** Returns `undefined` if the system has reached its limit of watchers. */
+/** Watches a file without keeping the process alive. Returns `undefined` if the system has reached its limit of watchers. */
 export function watchFile(path: string, listener: (event: string) => void): FSWatcher | undefined {
   return tryTo(() => apart(() => watch(path, { persistent: false }, listener)).on('error', () => undefined));
 }
@@ -48,7 +48,7 @@ export function touch(path: string): boolean {
   return tryTo(() => utimesSync(path, epochMicros() / 1e6, epochMicros() / 1e6) ?? true) ?? false;
 }
 
-/** Returns `undefined` instead of throwing. */
+/** Runs the action, and returns `undefined` if it throws. */
 export function tryTo<T>(action: () => T): T | undefined {
   try {
     return action();

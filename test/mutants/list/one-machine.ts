@@ -13,7 +13,7 @@ export const oneMachine: readonly Mutant[] = [
     name: 'sqlite-other-container-is-dead',
     breaks: 'A holder in another container keeps its lock, though its process cannot be seen.',
     file: 'backends/sqlite/entry.ts',
-    from: ' || !owner.startsWith(`${IDS}/`)',
+    from: ' || !owner.startsWith(`${PID_NAMESPACE}/`)',
     to: '',
     suspects: ['sqlite/processes.test.ts'],
   },
