@@ -6,10 +6,10 @@ interface DoneRecord {
   readonly until: number;
 }
 
-/** Old records are removed only when there are this many, or twice as many as were left the last time. */
+/** Expired records are removed once the map has this many entries, or twice as many as the last sweep left, whichever is more. */
 const SWEEP_AT = 512;
 
-/** Which work was done, by key. */
+/** Records the successful runs of `once`, by key. */
 export class DoneWork {
   #records = new Map<string, DoneRecord>();
   #sweepAt = SWEEP_AT;

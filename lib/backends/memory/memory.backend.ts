@@ -41,15 +41,15 @@ interface Waiter {
 
 /** The state of one key. */
 interface Entry {
-  /** By the `holder` of their claims. */
+  /** The current holders, by holder ID. */
   readonly holders: Map<string, Holder>;
   readonly queue: Set<Waiter>;
   /** Lower bounds of the holders' expiry times and permits, so that an operation rarely iterates over all holders. */
   firstExpiry: number;
   fewestPermits: number;
-  /** Whether its holder may be gone for good: the lock was detached. */
+  /** Whether the lock was detached, so that its holder may never release it. */
   isDetached?: boolean;
-  /** Rings when the first holder expires. Set only while claims are queued, or if the lock was detached. */
+  /** Fires when the earliest holder expires. Set only while claims are queued, or if the lock was detached. */
   alarm?: Alarm;
 }
 
@@ -78,7 +78,7 @@ class MemoryBackend implements LockBackend {
     if (isHolder || (entry.queue.size === 0 && canHold(claim, entry))) {
       this.#entries.set(claim.key, entry);
       const grant = this.#grant(claim, entry);
-      if (isHolder) this.#advance(claim.key, entry); // the lock may end earlier than before
+      if (isHolder) this.#advance(claim.key, entry); // the new ttl may expire earlier than the old one
       return grant;
     }
     if (claim.wait) return this.#enqueue(claim, entry);
@@ -90,27 +90,27 @@ class MemoryBackend implements LockBackend {
     return grants.map((grant) => (grant as MemoryGrant).renew());
   }
 
-  /** Holders of the same family: see `LockBackend.resume`. */
+  /** Takes over the lock from the previous holder: `claim.from`, or a holder with the same ID prefix. See `LockBackend.resume`. */
   async resume(claim: Claim): Promise<Grant | null> {
     const entry = this.#entries.get(claim.key);
     if (!entry) return null;
     this.#removeExpired(entry);
     const { from } = claim;
-    const isBefore = (id: string): boolean =>
+    const isPrevious = (id: string): boolean =>
       from === undefined ? holderPrefixOf(id) === holderPrefixOf(claim.holder) : id === from;
-    const [id, before] = [...entry.holders].find(([holder]) => isBefore(holder)) ?? [];
-    if (!before) return null;
+    const [id, previous] = [...entry.holders].find(([holder]) => isPrevious(holder)) ?? [];
+    if (!previous) return null;
     entry.isDetached = true;
     let grant: Grant;
     if (id === claim.holder) {
-      before.expiresAt = this.clock.now() + claim.ttl;
-      grant = this.#grantOf(before, BigInt(before.lastFence), entry);
+      previous.expiresAt = this.clock.now() + claim.ttl;
+      grant = this.#grantOf(previous, BigInt(previous.lastFence), entry);
     } else {
-      if (claim.fence !== undefined && claim.fence <= before.lastFence) return null;
+      if (claim.fence !== undefined && claim.fence <= previous.lastFence) return null;
       entry.holders.delete(id!);
       grant = this.#grant(claim, entry);
     }
-    this.#advance(claim.key, entry); // the lock may end earlier than before
+    this.#advance(claim.key, entry); // the new ttl may expire earlier than the old one
     return grant;
   }
 
@@ -137,7 +137,7 @@ class MemoryBackend implements LockBackend {
   }
 
   async remember(key: string, work: Parameters<DoneWork['remember']>[1], holding: Holding): Promise<void> {
-    const { isHeld } = 'grant' in holding ? (holding.grant as Partial<MemoryGrant>) : {}; // unknown if another backend wraps this one
+    const { isHeld } = 'grant' in holding ? (holding.grant as Partial<MemoryGrant>) : {}; // undefined if another backend wraps this one
     if (isHeld === false) throw new LockLostError(key, { reason: 'stolen' });
     this.#done.remember(key, work);
   }
@@ -273,7 +273,7 @@ function permitsOf({ mode, permits }: Claim): number {
   return mode === 'exclusive' ? 1 : permits;
 }
 
-/** Whether the current holders allow the claim to hold the lock too. */
+/** Checks whether the claim can hold the lock alongside the current holders. */
 function canHold(claim: Claim, entry: Entry): boolean {
   const { holders } = entry;
   if (holders.size >= permitsOf(claim)) return false;
