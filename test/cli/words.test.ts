@@ -1,7 +1,7 @@
 import { homedir } from 'node:os';
 import { adviseForCommand } from '../../lib/backends/kit/advice';
 import { tooSlow, unavailable as databaseUnavailable } from '../../lib/backends/kit/unavailable';
-import { refusalOf, unavailable } from '../../lib/backends/redis/connection/failures';
+import { configAdviceFor, unavailable } from '../../lib/backends/redis/connection/failures';
 import {
   notConnected,
   unavailable as zooKeeperUnavailable,
@@ -31,7 +31,7 @@ test.each(ANSWERS)('after %p, the command says what its users can do', (text, ad
     expect(said).not.toMatch(OPTIONS_OF_CODE);
     if (describe === unavailable) expect(said).toMatch(advice);
   }
-  expect(refusalOf(error) ?? '').not.toMatch(OPTIONS_OF_CODE);
+  expect(configAdviceFor(error) ?? '').not.toMatch(OPTIONS_OF_CODE);
 });
 
 test('after silence too, and for a path that ZooKeeper does not have', () => {

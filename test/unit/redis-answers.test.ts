@@ -1,6 +1,6 @@
 import { checkServer } from '../../lib/backends/redis/check-server';
 import type { OwnRedisClient } from '../../lib/backends/redis/connection/client';
-import { isPermanent, isReadOnly, refusalOf, unavailable } from '../../lib/backends/redis/connection/failures';
+import { isPermanent, isReadOnly, configAdviceFor, unavailable } from '../../lib/backends/redis/connection/failures';
 import { resolveRedisOptions } from '../../lib/backends/redis/connection/options';
 
 /** What servers, proxies and clients say word for word, whether a retry helps, and what a person reads. */
@@ -77,7 +77,7 @@ test.each(ANSWERS)('%s: %s', (_, text, mayRetry, advice) => {
 });
 
 test('only what lasts until the options are changed fails the boot', () => {
-  const refused = ANSWERS.filter(([, text]) => refusalOf(new Error(text)) !== undefined);
+  const refused = ANSWERS.filter(([, text]) => configAdviceFor(new Error(text)) !== undefined);
   expect(refused.map(([, text]) => text.split(' ', 2).join(' '))).toEqual([
     'NOAUTH Authentication',
     'WRONGPASS invalid',

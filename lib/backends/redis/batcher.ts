@@ -10,7 +10,7 @@ import {
   isCrossSlot,
   isPermanent,
   isTemporary,
-  silenceOf,
+  describeTimeout,
   unavailable,
 } from './connection/failures';
 import type { Membership } from './failover/membership';
@@ -24,17 +24,17 @@ const SHA = createHash('sha1').update(SCRIPT).digest('hex');
 /** The maximum number of operations in one command. They block Redis for less than a millisecond. */
 const MAX_BATCH = 128;
 
-/** Into how many commands many operations are split, so that the server runs one while the next is prepared. */
+/** A large queue is split into this many commands, so that the server runs one command while the client prepares the next. */
 const BATCHES = 4;
 const MIN_BATCH = 32;
 
 /** A Cluster client may send a command again without reporting it, but not earlier than this, in ms. */
 const RESEND_DELAY = 100;
 
-/** While an operation has no reply, the connection is checked after each of this many parts of `commandTimeout`. */
+/** While an operation has no reply, the connection is probed every `commandTimeout / PARTS` ms. */
 const PARTS = 4;
 
-/** One of them is called once, unless the operation is cancelled. Promises would be measurably slower. */
+/** Exactly one callback is called, once, unless the operation is cancelled. Promises would be measurably slower. */
 export interface OperationCallbacks {
   onReply(operation: Operation): void;
   /** Called with a LockUnavailableError, within `commandTimeout`. */
@@ -44,21 +44,21 @@ export interface OperationCallbacks {
 /** One operation of the script on one lock. Idempotent, so it is retried until `commandTimeout` is over. */
 export class Operation implements Timeout {
   readonly isRelease: boolean;
-  /** The last request that contained it, or an earlier operation of the same claim. */
+  /** The last request that contained this operation, or an earlier operation of the same claim. */
   request: Promise<unknown> | undefined;
-  /** The local time just before that request was sent. */
+  /** The local time just before `request` was sent. */
   sentAt = 0;
   /** The reply, once there is one. */
   value: unknown;
-  /** Whether the server may have run it twice, since it was sent again after a failure. */
+  /** Whether the server may have run the operation twice, because it was resent after a failure. */
   mayBeRepeated = false;
-  /** Why a lock that it has acquired or renewed does not count. */
+  /** Set if too few replicas confirmed the request. An acquisition or renewal then fails with this error. */
   unconfirmed: Error | undefined;
-  /** Whether it has succeeded, failed or been cancelled. */
+  /** Whether the operation has succeeded, failed or been cancelled. */
   isDone = false;
-  /** Whether it waits until it may be sent. */
+  /** Whether the operation is held back until the client is connected and `Membership` admits it. */
   isWaiting = false;
-  // See `Timeout`.
+  // The fields that `Timeouts` manages: see the `Timeout` interface.
   setIndex = -1;
   ms = 0;
   due = 0;
@@ -69,7 +69,7 @@ export class Operation implements Timeout {
   constructor(
     private readonly batcher: Batcher,
     readonly keys: readonly string[],
-    /** Its name and arguments: see `ARGV` in script.ts. */
+    /** The operation's name and arguments: see `ARGV` in script.ts. */
     readonly args: readonly string[],
     private readonly callbacks: OperationCallbacks,
   ) {
@@ -86,11 +86,11 @@ export class Operation implements Timeout {
     if (++this.#partsOver < PARTS) return this.batcher.onDelay(this);
     const { settings, connectionError, membership } = this.batcher;
     const error = this.#lastError ?? connectionError ?? membership?.error;
-    const cause = /\bETIMEDOUT/.test(messageOf(error)) ? undefined : error; // a silent server, of which there is more to say
+    const cause = /\bETIMEDOUT/.test(messageOf(error)) ? undefined : error; // `timeoutReason` describes a timeout better
     const ms = settings.commandTimeout;
     const why = cause
       ? `${this.#lastError ? 'could not be used' : 'did not answer'} within ${ms} ms`
-      : this.batcher.silence;
+      : this.batcher.timeoutReason;
     this.fail(unavailable(`Redis ${why}`, cause));
   }
 
@@ -122,18 +122,18 @@ export class Operation implements Timeout {
  */
 export class Batcher {
   readonly #isCluster: boolean;
-  /** Sent at the end of this turn. */
+  /** The operations to send at the end of this turn of the event loop. */
   #queue: Operation[] = [];
-  /** Of all operations that are pending. */
+  /** The timeouts of all pending operations. */
   readonly #timeouts = new Timeouts<Operation>(systemClock);
   readonly #probe: ConnectionProbe;
-  /** The releases that have let nobody have the lock, since the server did not know all locks. */
+  /** The releases that were sent as `drop`, which grants nothing to waiters, because the locks were not all restored yet. */
   readonly #dropped: Operation[] = [];
   #onIdle: (() => void) | undefined;
   /** The number of lost connections. After each, the client may send the requests in flight again. */
   #disconnects = 0;
   #isClosed = false;
-  /** The last one, until the client is connected. */
+  /** The last connection error. Cleared when the client connects. */
   connectionError: unknown;
   /** Whether locks may be on different shards: on a Cluster, or behind one address that has replied with CROSSSLOT. */
   hasSeveralSlots: boolean;
@@ -141,7 +141,7 @@ export class Batcher {
   constructor(
     private readonly client: OwnRedisClient,
     readonly settings: Pick<RedisSettings, 'commandTimeout' | 'replicas' | 'options'>,
-    /** Knows what may be sent after a failover. Default: everything. */
+    /** Decides which operations may be sent after a failover. Without it, all may be sent. */
     readonly membership?: Membership,
   ) {
     this.hasSeveralSlots = this.#isCluster = isCluster(client);
@@ -157,7 +157,7 @@ export class Batcher {
     });
   }
 
-  /** Sends the operations that have waited until they may be sent. */
+  /** Sends the operations that were held back. */
   resume(): void {
     for (const operation of this.#timeouts.pending) if (operation.isWaiting) this.enqueue(operation);
     this.#grantDropped();
@@ -168,15 +168,15 @@ export class Batcher {
     return this.#timeouts.pending.size === 0 ? undefined : new Promise((resolve) => (this.#onIdle = resolve));
   }
 
-  /** What the server has done if there was neither an answer nor an error. */
-  get silence(): string {
-    return this.membership?.obstacle ?? silenceOf(this.client, this.settings.commandTimeout);
+  /** Describes, for an error message, why an operation got neither a reply nor an error. */
+  get timeoutReason(): string {
+    return this.membership?.blockReason ?? describeTimeout(this.client, this.settings.commandTimeout);
   }
 
-  /** Why the server gives no new locks, although it answers. */
+  /** The error that explains why the server grants no new locks although it is reachable, if that is the case. */
   get refusal(): Error | undefined {
-    const obstacle = this.membership?.obstacle;
-    return obstacle === undefined ? undefined : unavailable(`Redis ${obstacle}`);
+    const blockReason = this.membership?.blockReason;
+    return blockReason === undefined ? undefined : unavailable(`Redis ${blockReason}`);
   }
 
   send(keys: readonly string[], args: readonly string[], callbacks: OperationCallbacks): Operation {
@@ -186,7 +186,7 @@ export class Batcher {
     return operation;
   }
 
-  /** Like `send`, but returns a promise. @throws LockUnavailableError */
+  /** Sends an operation like `send`, but returns a promise. @throws LockUnavailableError */
   request(keys: readonly string[], args: readonly string[]): Promise<Operation> {
     return new Promise((onReply, onError) => void this.send(keys, args, { onReply, onError }));
   }
@@ -202,14 +202,14 @@ export class Batcher {
     for (const operation of this.#timeouts.pending) operation.fail(backendClosed());
   }
 
-  /** Sends the operation at the end of this turn, or when it may be sent. */
+  /** Queues an operation for the end of this turn of the event loop, or holds it back while the client is disconnected. */
   enqueue(operation: Operation): void {
     if (this.#isClosed) return nextTick(() => operation.fail(backendClosed()));
     const status = statusOf(this.client);
     const isConnected = status === 'ready' || status === 'wait';
     operation.isWaiting = !isConnected;
     if (operation.isWaiting) return;
-    // Each HTTP request has its own tick. While other operations are pending, one command collects those of all requests in this turn.
+    // Each HTTP request runs in its own tick. While other operations are pending, `setImmediate` batches operations across these ticks.
     if (this.#queue.push(operation) === 1) (this.#timeouts.pending.size > 1 ? setImmediate : nextTick)(this.#flush);
   }
 
@@ -220,7 +220,7 @@ export class Batcher {
     if (this.#onIdle && this.#timeouts.pending.size === 0) this.#onIdle();
   }
 
-  /** Called repeatedly while an operation has no reply. */
+  /** Probes the connection, and restarts the operation's timer. Called repeatedly while the operation has no reply. */
   onDelay(operation: Operation): void {
     this.#timeouts.start(operation, this.settings.commandTimeout / PARTS);
     this.#probe.check();
@@ -237,7 +237,7 @@ export class Batcher {
     }
     operations.push(...others);
     this.#queue = [];
-    // With `replicas`, each command waits for them.
+    // With `replicas`, every command waits for the replicas, so use as few commands as possible.
     const spread = this.settings.replicas ? Infinity : Math.max(MIN_BATCH, Math.ceil(operations.length / BATCHES));
     const size = this.hasSeveralSlots ? 1 : Math.min(MAX_BATCH, spread);
     for (let i = 0; i < operations.length; i += size) this.#send(operations.slice(i, i + size), 'evalsha', now);
@@ -251,8 +251,8 @@ export class Batcher {
     const dropped: Operation[] = [];
     for (const operation of batch) {
       keys.push(...operation.keys);
-      // Before all locks are known again, a release must not grant the lock to a waiter: another process may hold it.
-      const isDropped = operation.isRelease && this.membership?.obstacle !== undefined;
+      // Until all locks are restored, a release must not grant the lock to a waiter: another process may hold the lock.
+      const isDropped = operation.isRelease && this.membership?.blockReason !== undefined;
       args.push(...(isDropped ? ['drop', operation.args[1]!] : operation.args));
       if (isDropped) dropped.push(operation);
     }
@@ -289,9 +289,9 @@ export class Batcher {
     for (const operation of batch) this.enqueue(operation);
   }
 
-  /** Repeats the releases that have granted nothing, as soon as the server gives new locks. */
+  /** Resends the dropped releases once the server grants new locks again, so that waiters get the released locks. */
   #grantDropped(): void {
-    if (this.#dropped.length === 0 || this.membership?.obstacle) return;
+    if (this.#dropped.length === 0 || this.membership?.blockReason) return;
     for (const { keys, args } of this.#dropped.splice(0)) this.request(keys, args).catch(() => undefined);
   }
 

@@ -4,19 +4,23 @@ import { worded } from '../kit/advice';
 import { Timeouts } from '../kit/timeouts';
 import { isCluster, type OwnRedisClient, type RedisClient, statusOf } from './connection/client';
 import { messageOf, notAvailableYet } from '../kit/unavailable';
-import { adviceFor, isUnknownCommand, refusalOf, silenceOf, withoutPassword } from './connection/failures';
+import { adviceFor, isUnknownCommand, configAdviceFor, describeTimeout, withoutPassword } from './connection/failures';
 import type { RedisSettings } from './connection/options';
 import { majorityOf } from './failover/replicas';
 
 /** Checks the server at boot. Resolves with warnings, if any. @throws LockConfigError if it cannot be used with these options */
 export async function checkServer(client: OwnRedisClient, settings: RedisSettings): Promise<string | undefined> {
-  const timeouts = new Timeouts(systemClock); // they allow for a blocked event loop, which is common at boot
+  const timeouts = new Timeouts(systemClock); // tolerates a blocked event loop, which is common at boot
   try {
     const { commandTimeout } = settings;
     await untilReady(client, commandTimeout, timeouts);
     const nodes = isCluster(client) ? client.nodes('master') : [client];
     const answers = Promise.all(nodes.map(infoOf)); // the client itself has no timeout
-    const infos = await timeouts.limit(commandTimeout, answers, () => new Error(silenceOf(client, commandTimeout)));
+    const infos = await timeouts.limit(
+      commandTimeout,
+      answers,
+      () => new Error(describeTimeout(client, commandTimeout)),
+    );
     const warnings = infos.flatMap((info) => [...warningsFor(info, client, settings)]);
     if (settings.grace !== undefined && isCluster(client))
       warnings.push('"grace" has no effect with a Cluster: a failover can give a held lock to another process.');
@@ -24,7 +28,7 @@ export async function checkServer(client: OwnRedisClient, settings: RedisSetting
   } catch (error) {
     if (error instanceof LockConfigError) throw error;
     const message = messageOf(withoutPassword(error));
-    const refusal = refusalOf(error);
+    const refusal = configAdviceFor(error);
     if (refusal) throw new LockConfigError(`Redis cannot be used (${message}): ${refusal}.`, { cause: error });
     if (/NOPERM/.test(message))
       return `Redis could not be checked at boot (${message}). Allow the user to run this command.`;
@@ -33,7 +37,7 @@ export async function checkServer(client: OwnRedisClient, settings: RedisSetting
   }
 }
 
-/** Some managed servers and proxies have no INFO. Their locks work, but cannot be checked. */
+/** Sends INFO. Returns `''` if the command is unknown, as on some managed servers and proxies: locks work there, but unchecked. */
 async function infoOf(node: RedisClient): Promise<string> {
   try {
     return await node.info();
@@ -43,7 +47,7 @@ async function infoOf(node: RedisClient): Promise<string> {
   }
 }
 
-/** @param info - of one server. @throws LockConfigError if it cannot be used */
+/** Yields warnings about one server, based on its INFO reply. @throws LockConfigError if the server cannot be used */
 function* warningsFor(info: string, client: RedisClient, { replicas, grace }: RedisSettings): Generator<string> {
   if (info === '') return;
   const field = (name: string): string | undefined => new RegExp(`^${name}:(.*?)\\r?$`, 'm').exec(info)?.[1];
@@ -80,7 +84,7 @@ function* warningsFor(info: string, client: RedisClient, { replicas, grace }: Re
   const connected = Number(field('connected_slaves') ?? 0);
   if (connected >= (grace === undefined ? 2 : 1) && field('min_slaves_good_slaves') === undefined) {
     yield (
-      'A primary that is cut off from its replicas goes on granting locks while another one replaces it. Set "min-replicas-to-write ' +
+      'A primary that is cut off from its replicas keeps granting locks while a new primary replaces it. Set "min-replicas-to-write ' +
       `${majorityOf(connected)}" in redis.conf: then it stops, but it also refuses all writes while fewer replicas are connected.`
     );
   }
@@ -92,7 +96,7 @@ function* warningsFor(info: string, client: RedisClient, { replicas, grace }: Re
   }
 }
 
-/** Rejects with the client's last error after `timeout` ms, or at once if the configuration must be changed. */
+/** Waits for the connection. Rejects with the client's last error after `timeout` ms, or at once for a configuration error. */
 function untilReady(client: OwnRedisClient, timeout: number, timeouts: Timeouts): Promise<void> {
   return new Promise((resolve, reject) => {
     let last: unknown;
@@ -103,10 +107,10 @@ function untilReady(client: OwnRedisClient, timeout: number, timeouts: Timeouts)
       settle();
     };
     const ready = finish(resolve);
-    const failed = finish(() => reject((last as Error | undefined) ?? new Error(silenceOf(client, timeout))));
+    const failed = finish(() => reject((last as Error | undefined) ?? new Error(describeTimeout(client, timeout))));
     const onError = (error: unknown): void => {
       last = error;
-      if (refusalOf(error)) failed();
+      if (configAdviceFor(error)) failed();
     };
     const stop = timeouts.after(timeout, failed);
     client.on('ready', ready);

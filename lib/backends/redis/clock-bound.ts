@@ -12,7 +12,7 @@ export class ClockBound {
 
   constructor(private readonly clock: Clock) {}
 
-  /** Reduced by 1 % of its age, since the clocks may run at different rates. `undefined` if it is not known. */
+  /** The bound, reduced by 1 % of its age since the clocks may run at different rates. `undefined` if no bound is known. */
   get value(): number | undefined {
     return this.#best && this.#best.bound - (this.clock.now() - this.#best.at) * 0.01;
   }
@@ -25,7 +25,7 @@ export class ClockBound {
     if (known === undefined || bound > known) this.#best = { bound, at: this.clock.now() };
   }
 
-  /** Resets the bound if a new time contradicts it: a clock was set, or it is another server's. */
+  /** Resets the bound if a server time contradicts it: a clock was adjusted, or the time comes from another server. */
   check(serverTime: number): void {
     const known = this.value;
     if (known !== undefined && this.clock.now() - serverTime < known) this.reset();

@@ -1,72 +1,73 @@
 import type { Claim } from '../../core/backend';
 
 /**
- * The keys of one lock, in the order that the script expects. The braces put them into one slot of a Cluster, since Redis only
- * hashes the text between the first `{` and the next `}`, unless it is empty.
+ * Returns the Redis keys of one lock, in the order that the script expects. The braces put them into one Cluster slot, since Redis only
+ * hashes the substring between the first `{` and the next `}`, unless it is empty.
  */
 export function keysOf(key: string): readonly string[] {
   const lock = nameOf(key);
   return [lock, `${lock}:shared`, `${lock}:queue`, `${lock}:claims`, `${lock}:fence`, `${lock}:permits`];
 }
 
-/** Where it is kept when work was done. */
+/** Returns the Redis key that stores the record of a successful `once` call. */
 export function doneKeyOf(key: string): string {
   return `${nameOf(key)}:done`;
 }
 
-const UNUSUAL = '}{lock}';
+/** Precedes a lock key that begins with `}`, whose own hash tag would be empty. */
+const FALLBACK_TAG = '}{lock}';
 
 function nameOf(key: string): string {
-  return key.startsWith('}') ? `${UNUSUAL}${key}}` : `{${key}}`;
+  return key.startsWith('}') ? `${FALLBACK_TAG}${key}}` : `{${key}}`;
 }
 
-/** The key of a lock that one of its keys belongs to while it is held or waited for; `undefined` for all others. */
-export function lockIn(name: string): string | undefined {
+/** Extracts the lock key from the name of a holder, `:shared` or `:queue` key. Returns `undefined` for any other Redis key. */
+export function lockKeyIn(name: string): string | undefined {
   const [, lock] = /^(.*\})(?::shared|:queue)?$/s.exec(name) ?? [];
-  if (lock?.startsWith(UNUSUAL)) return lock.slice(UNUSUAL.length, -1);
+  if (lock?.startsWith(FALLBACK_TAG)) return lock.slice(FALLBACK_TAG.length, -1);
   return lock?.startsWith('{') ? lock.slice(1, -1) : undefined;
 }
 
 /**
- * What SCAN has to match, for all locks whose keys begin with the prefix.
+ * Returns the SCAN patterns that match all locks whose keys begin with `prefix`.
  *
- * @param before - what the client puts before every key
+ * @param before - the client's `keyPrefix`
  */
 export function patternsFor(prefix: string, before: string): readonly string[] {
-  const starts = [...(prefix.startsWith('}') ? [] : ['{']), ...(/^(?!\})./s.test(prefix) ? [] : [UNUSUAL])];
+  const starts = [...(prefix.startsWith('}') ? [] : ['{']), ...(/^(?!\})./s.test(prefix) ? [] : [FALLBACK_TAG])];
   return starts.map((start) => `${(before + start + prefix).replace(/[*?[\]\\^-]/g, '\\$&')}*`);
 }
 
-/** How nestlock names a holder: a UUID, and its label if it has one. */
+/** The format of nestlock's holder ids: a UUID, and an optional label. */
 const OWN_ID = /^[\da-f-]{36}(?::(.*))?$/s;
 
-/** The label of a holder, if it has one. The id of another lock library may be a secret. */
+/** Returns the label in a holder id, if any. Never returns another lock library's id, which may be a secret. */
 export function labelOf(id: string): string | undefined {
   const [, label] = OWN_ID.exec(id) ?? [];
   try {
     return label && decodeURIComponent(label);
   } catch {
-    return label; // of an older version, which wrote a space as "_", and "%" as it is
+    return label; // from an older release, which wrote a space as "_" and did not escape "%"
   }
 }
 
-/** The id of a claim in Redis. Spaces separate the parts of a message, so those of the label are written as in a URL. */
+/** Returns a claim's id in Redis. Whitespace in the label is percent-encoded, because spaces separate the fields of a notification. */
 export function idOf({ holder, label }: Claim): string {
   if (label === undefined) return holder;
   return `${holder}:${label.replace(/\p{Cs}/gu, '\uFFFD').replace(/[\s%]/g, encodeURIComponent)}`;
 }
 
-/** Whether a holder in Redis may be of nestlock. Other lock libraries may use the same id again. */
-export function isOwn(id: string): boolean {
+/** Checks whether a holder id has nestlock's format. Other lock libraries may reuse their ids. */
+export function isOwnId(id: string): boolean {
   return OWN_ID.test(id);
 }
 
-/** The limit of shared holders. 0 for none, since there are never that many. */
+/** Returns the limit of shared holders for the script. 0 means unlimited, and replaces limits too high ever to be reached. */
 export function limitOf({ permits }: Claim): number {
   return permits < 1e9 ? permits : 0;
 }
 
-/** Rounds up, since Redis needs whole ms, and a lease must not end earlier there than here. */
+/** Rounds a TTL up, since Redis needs whole ms, and a lease must not expire earlier on the server than in this process. */
 export function wholeMs(ttl: number): string {
   return String(Math.ceil(ttl));
 }

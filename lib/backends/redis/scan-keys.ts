@@ -2,37 +2,37 @@ import { sleep, systemClock } from '../../core/runtime/clock';
 import { LockUnavailableError } from '../../core/errors';
 import { Timeouts } from '../kit/timeouts';
 import { isCluster, type OwnRedisClient, type RedisClient } from './connection/client';
-import { isPermanent, silenceOf, unavailable } from './connection/failures';
-import { keysOf, lockIn, patternsFor } from './keys';
+import { isPermanent, describeTimeout, unavailable } from './connection/failures';
+import { keysOf, lockKeyIn, patternsFor } from './keys';
 
-/** How many keys one SCAN looks at, so that no other command waits for long. */
+/** The COUNT of each SCAN: small enough not to block other commands for long. */
 const COUNT = 1_000;
 
-/** Shows what the client puts before every key. */
+/** A script that returns its key as the server receives it, which reveals the client's `keyPrefix`. */
 const ECHO = 'return KEYS[1]';
 
-/** The pause after a failure that may pass, in ms. */
+/** The delay before a retry after a transient error, in ms. */
 const RETRY_AFTER = 50;
 
-/** The keys of all locks that are held or waited for, and perhaps a few others, in batches. @throws LockUnavailableError */
+/** Yields the keys of all locks with holders or waiters, in batches. May include a few other keys. @throws LockUnavailableError */
 export async function* lockKeys(
   client: OwnRedisClient,
   prefix: string,
   commandTimeout: number,
 ): AsyncGenerator<readonly string[]> {
-  const ask = asker(client, commandTimeout);
-  const [known] = keysOf(prefix) as [string]; // one that users with few rights may access
+  const send = createSender(client, commandTimeout);
+  const [known] = keysOf(prefix) as [string]; // a key under the prefix, which a restricted Redis user may access
   let echo: unknown;
-  while (echo === undefined) echo = await ask(() => client.eval(ECHO, 1, known));
+  while (echo === undefined) echo = await send(() => client.eval(ECHO, 1, known));
   const before = String(echo).slice(0, -known.length);
   const seen = new Set<string>();
   for (const node of isCluster(client) ? client.nodes('master') : [client]) {
     for (const pattern of patternsFor(prefix, before)) {
       for (let cursor = ''; cursor !== '0';) {
-        const page = (await ask(() => scan(node, cursor || '0', pattern))) as
+        const page = (await send(() => scan(node, cursor || '0', pattern))) as
           [next: unknown, names: string[]] | undefined;
-        const [next, names] = page ?? ['', []]; // from the start, since another server may answer now
-        const keys = names.map((name) => lockIn(name.slice(before.length))).filter((key) => key !== undefined);
+        const [next, names] = page ?? ['', []]; // after an error, restart the scan: another server may reply now
+        const keys = names.map((name) => lockKeyIn(name.slice(before.length))).filter((key) => key !== undefined);
         const found = [...new Set(keys)].filter((key) => !seen.has(key));
         for (const key of found) seen.add(key);
         if (found.length > 0) yield found;
@@ -42,17 +42,20 @@ export async function* lockKeys(
   }
 }
 
-/** Sends SCAN as a command. Behind one address with several shards, a script would see the keys of only one shard. */
+/** Sends SCAN directly, not from a script: behind a proxy with several shards, a script would see the keys of only one shard. */
 async function scan(node: RedisClient, cursor: string, pattern: string): Promise<unknown> {
   const [[error, page] = []] = (await node.pipeline([['scan', cursor, 'MATCH', pattern, 'COUNT', COUNT]]).exec()) ?? [];
   if (error) throw error as Error;
   return page;
 }
 
-/** Returns a function that sends a request. It resolves with `undefined` after a failure that may pass, for up to `commandTimeout`. */
-function asker(client: OwnRedisClient, commandTimeout: number) {
+/**
+ * Returns a function that sends a request, and resolves with `undefined` after a transient error so that the caller can retry. The function
+ * rejects once errors have persisted for `commandTimeout`.
+ */
+function createSender(client: OwnRedisClient, commandTimeout: number) {
   const timeouts = new Timeouts(systemClock);
-  const late = (): Error => unavailable(`Redis ${silenceOf(client, commandTimeout)}`);
+  const late = (): Error => unavailable(`Redis ${describeTimeout(client, commandTimeout)}`);
   let failingSince: number | undefined;
   return async (request: () => Promise<unknown>): Promise<unknown> => {
     try {
@@ -62,8 +65,8 @@ function asker(client: OwnRedisClient, commandTimeout: number) {
     } catch (error) {
       if (error instanceof LockUnavailableError) throw error;
       failingSince ??= systemClock.now();
-      const mayPass = !isPermanent(error) && systemClock.now() - failingSince < commandTimeout;
-      if (!mayPass) throw unavailable('Redis did not list its keys', error);
+      const canRetry = !isPermanent(error) && systemClock.now() - failingSince < commandTimeout;
+      if (!canRetry) throw unavailable('Redis did not list its keys', error);
       await sleep(systemClock, RETRY_AFTER);
       return undefined;
     }

@@ -1,5 +1,5 @@
 /*
- * The algorithm of the locks: one Lua script, which Redis runs atomically.
+ * The lock algorithm: one Lua script, which Redis runs atomically.
  *
  * 1. `acquire` grants a free lock that has no queue. Otherwise, the claim joins the queue if it may wait.
  * 2. `release` removes a holder or a cancelled waiter.
@@ -17,19 +17,22 @@
  * - `:claims`: waiter -> its claim
  * - `:fence`: the last fencing token
  * - `:permits`: shared holder -> its limit, if any
- * A renewal has only the first, second or last key: while a Cluster moves a slot, it refuses commands if one of several keys is
- * missing. `recall` and `forget` only have `:done`: when the work began that was done, in µs. `remember` has the holder too.
+ * A renewal gets only the first, second or last key: while a Cluster migrates a slot, it rejects a multi-key command if a key is missing.
+ * `recall` and `forget` get only `:done`, the start time of the last successful `once` call in µs. `remember` also gets the holder key.
  *
- * Limits are in two keys since processes of older releases may use the same locks, and know only one of them. The oldest release
- * takes the limits in `:shared` for holders that have expired, and removes them.
+ * Limits are stored in two keys, because processes of older releases may use the same locks and know only one of the keys. The oldest
+ * release mistakes the limits in `:shared` for expired holders, and removes them.
  *
- * ARGV of each operation: `release id`, `drop id` for a release without the grant step, `inspect -`, `free id`, `forget -`, `renew id ttl`,
- * `renewShared id ttl`, `renewLimit - ttl`, `recall - -`, `remember began ms id`, `outdate id last`, `reclaim id ttl last permits`, with `-`
- * for an exclusive lock; or `resume`, `acquire` or `acquireShared`, each with `id ttl fences rest`. `rest` is one string: `token from` to
- * resume, with a token below 0 for the next one; otherwise `permits wait countable channel`, with 0 permits for no limit and the channel `-`
- * for a waiter without notifications.
+ * ARGV of each operation:
+ * - `release id`, or `drop id` for a release without the grant step
+ * - `inspect -`, `free id`, `outdate id last`, `forget -`, `recall - -`, `remember began ms id`
+ * - `renew id ttl`, `renewShared id ttl`, `renewLimit - ttl`
+ * - `reclaim id ttl last permits`, where `permits` is `-` for an exclusive lock
+ * - `resume id ttl fences rest`, where `rest` is the string `token from`. A negative token requests the next fencing token
+ * - `acquire` or `acquireShared id ttl fences rest`, where `rest` is the string `permits wait countable channel`. 0 permits means
+ *   no limit, and the channel `-` means no notifications
  *
- * Users need a right for each command: see docs/backends/redis.md.
+ * The Redis user needs an ACL permission for each command in the script: see docs/backends/redis.md.
  *
  * The functions of the slow path are only created when needed, since that takes longer than the fast path itself.
  *

@@ -10,14 +10,14 @@ import { ConnectionProbe } from './connection/probe';
 const WITHOUT = { inCode: 'pass { notifications: false }', inCommand: 'this is expected' };
 
 interface SubscriberSettings extends Pick<Line, 'hasWaiters' | 'onChange'> {
-  /** Publishes the test notifications. The connection that receives them is made like it. */
+  /** The main client. It publishes the test notifications, and the subscriber connection copies its settings. */
   readonly client: RedisClient;
   /** How long a subscription or a test notification may take, in ms. */
   readonly timeout: number;
   readonly onMessage: (text: string) => void;
 }
 
-/** Receives the notifications of this process, on one connection and one channel. Connects for the first waiter. */
+/** Receives this process's notifications, on one connection and one channel. Connects only when the first claim has to wait. */
 export class Subscriber {
   readonly channel = `nestlock:wake:${randomUUID()}`;
   readonly notifications: Notifications;
@@ -33,7 +33,7 @@ export class Subscriber {
       onFailure: (error, isRepeated) => this.#onFailure(error, isRepeated),
     };
     this.notifications = new Notifications(line, systemClock, new Timeouts(systemClock));
-    this.#follow(client); // there may be a new primary, but messages of the old one
+    this.#follow(client); // after a failover, the subscription may still be on the old primary
   }
 
   close(): void {
@@ -62,19 +62,19 @@ export class Subscriber {
     if (isRetry) this.#probe!.check();
     if (statusOf(client) !== 'ready') return false;
     await client.subscribe(this.channel);
-    return statusOf(this.settings.client) === 'ready'; // or it would queue the message
+    return statusOf(this.settings.client) === 'ready'; // otherwise the main client would queue the test notification
   }
 
   async #publish(text: string): Promise<void> {
     const { client } = this.settings;
     const subscribers = await client.publish(this.channel, text);
-    // Connected to a replica, this client would receive messages, but the script would not count it as a subscriber.
+    // A subscriber that is connected to a replica would receive messages, but the script on the primary would not count it.
     if (Number(subscribers) === 0 && !isCluster(client)) throw new NoEcho('a test notification did not arrive');
   }
 
   #onFailure(error: unknown, isRepeated: boolean): string | undefined {
     const isSilent = error instanceof Silence;
-    if (isSilent) this.#client!.disconnect(true); // after a failover, it may be connected to another server
+    if (isSilent) this.#client!.disconnect(true); // after a failover, the subscriber may be on the wrong server
     if ((isSilent && !isRepeated) || statusOf(this.settings.client) !== 'ready') return undefined;
     return `Allow the user to SUBSCRIBE and PUBLISH to "nestlock:wake:*". Behind a proxy without pub/sub, ${worded(WITHOUT)}`;
   }

@@ -5,23 +5,23 @@ import { ConnectingBackend, type LockStore } from '../kit/connecting-backend';
 import { Timeouts } from '../kit/timeouts';
 import type { OwnRedisClient } from './connection/client';
 import { createClient, createClusterClient } from './connection/connect';
-import { isPermanent, silenceOf, unavailable } from './connection/failures';
+import { isPermanent, describeTimeout, unavailable } from './connection/failures';
 import { type RedisSettings, resolveRedisOptions } from './connection/options';
 import { RedisStore } from './store';
 
-/** Like `redisBackend`, but the server may be a node of a Cluster. For the command, which has only a URL. @throws LockConfigError */
+/** Creates the CLI's backend from a URL. Unlike in `redisBackend`, the URL may name a Cluster node. @throws LockConfigError */
 export function redisAt(url: string): LockBackend {
   const settings = resolveRedisOptions(url);
-  const [, misspelt = 'keyPrefix'] = /[?&]((?:key[-_]?)?prefix)=/i.exec(url) ?? []; // ioredis would ignore it, and the locks would be others
+  const [, misspelt = 'keyPrefix'] = /[?&]((?:key[-_]?)?prefix)=/i.exec(url) ?? []; // ioredis would ignore it, and use other keys
   if (misspelt !== 'keyPrefix') throw new LockConfigError(`Expected "keyPrefix" in the URL, got "${misspelt}".`);
   const features = ['inspect', 'list', 'free', 'recall', 'remember', 'forget'] as const;
   return new ConnectingBackend('redis', () => new UrlStore(settings), features);
 }
 
-/** The locks at a URL. Whether it names a node of a Cluster is known when the server answers, so the first call asks for that. */
+/** Delegates to a `RedisStore` for a single server or a Cluster. The first call queries the server to find out which is needed. */
 class UrlStore implements LockStore {
   readonly #client: OwnRedisClient;
-  /** That of a single server, until it turns out to be a node. */
+  /** The store for a single server. Replaced if the server turns out to be a Cluster node. */
   #store: RedisStore;
   #found: Promise<RedisStore> | undefined;
 
@@ -82,20 +82,24 @@ class UrlStore implements LockStore {
   }
 
   #find(key: string): Promise<RedisStore> {
-    return (this.#found ??= this.#recognize(key).catch((error: unknown) => {
-      this.#found = undefined; // the next call asks again
+    return (this.#found ??= this.#detectCluster(key).catch((error: unknown) => {
+      this.#found = undefined; // the next call repeats the detection
       throw error;
     }));
   }
 
-  /** @param key - users may have no access to others. @throws LockUnavailableError */
-  async #recognize(key: string): Promise<RedisStore> {
+  /**
+   * Detects a Cluster.
+   * @param key - the caller's key, since the Redis user may have no access to other keys.
+   * @throws LockUnavailableError
+   */
+  async #detectCluster(key: string): Promise<RedisStore> {
     const single = this.#store;
     try {
-      // One command for both, and never in the same slot: a Cluster refuses that.
+      // Both operations are batched into one command, and their keys never share a slot. A Cluster rejects that with CROSSSLOT.
       await Promise.all([single.recall(`${key}1`), single.recall(`${key}2`)]);
     } catch (error) {
-      // After a permanent error, the call itself reports what is wrong.
+      // After a permanent error, continue: the caller's own operation will report the problem.
       if (!single.batcher.hasSeveralSlots && !isPermanent((error as Error).cause)) throw error;
     }
     if (!single.batcher.hasSeveralSlots || (await this.#hidesShards())) return single;
@@ -104,10 +108,10 @@ class UrlStore implements LockStore {
     return this.#store;
   }
 
-  /** Asks whether a server with several slots is a proxy for all of them. Without INFO, it counts as a Cluster node. */
+  /** Checks whether a server with several slots is a proxy for all shards. A server without INFO counts as a Cluster node. */
   async #hidesShards(): Promise<boolean> {
     const { commandTimeout } = this.settings;
-    const late = (): Error => unavailable(`Redis ${silenceOf(this.#client, commandTimeout)}`);
+    const late = (): Error => unavailable(`Redis ${describeTimeout(this.#client, commandTimeout)}`);
     const info = await new Timeouts(systemClock).limit(
       commandTimeout,
       this.#client.info().catch(() => ''),

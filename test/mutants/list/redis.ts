@@ -61,7 +61,7 @@ export const redis: readonly Mutant[] = [
     name: 'redis-release-grants-during-grace',
     breaks: 'After a failover, a release grants nothing until all processes have recorded their locks.',
     file: 'backends/redis/batcher.ts',
-    from: 'operation.isRelease && this.membership?.obstacle !== undefined',
+    from: 'operation.isRelease && this.membership?.blockReason !== undefined',
     to: 'false',
     suspects: ['redis/grace.test.ts'],
   },

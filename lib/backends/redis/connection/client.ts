@@ -50,15 +50,15 @@ export function isCluster(client: RedisClient): client is RedisClusterClient {
   return (client as Partial<RedisClusterClient>).isCluster === true;
 }
 
-/** The state of the connection, in the words of ioredis. Its mocks have none, and are always ready. */
+/** Returns the connection state as ioredis names it. Mocks of ioredis have no state, and count as ready. */
 export function statusOf(client: { readonly status?: string }): string {
   return client.status ?? 'ready';
 }
 
-/** The delay before the next attempt to connect, in ms. Random, so that processes do not all reconnect at once. */
-export const retryStrategy = (tries: number): number => Math.min(50 * tries, 1_000) + randomInt(50);
+/** Returns the delay before the next connection attempt, in ms. The jitter keeps processes from all reconnecting at once. */
+export const retryStrategy = (attempts: number): number => Math.min(50 * attempts, 1_000) + randomInt(50);
 
-/** Returns options for a copy of a client. Those whose names match are `undefined`, so that the copy uses its defaults. */
+/** Copies client options, and sets the options that match `names` to `undefined`, so that a duplicated client uses its defaults. */
 export function without(names: RegExp, options: object = {}): object {
   return Object.fromEntries(
     Object.entries(options).map(([name, value]) => [name, names.test(name) ? undefined : (value as unknown)]),
@@ -74,10 +74,10 @@ export function unsupportedDriver(driver: string, setting: string): LockConfigEr
 }
 
 /**
- * Lets the process exit although the client is connected. While there are requests, the timer of `Batcher` keeps it alive.
- * And lets nothing crash it: a socket that ioredis closes while TLS begins can report a second error, to which nobody listens.
+ * Lets the process exit while the client is connected. The timer of `Batcher` keeps the process alive while requests are pending. Also
+ * prevents a crash: a socket that ioredis closes during the TLS handshake can emit a second error, which has no listener.
  */
-export function letExit(client: OwnRedisClient): void {
+export function allowProcessExit(client: OwnRedisClient): void {
   const disconnect = client.disconnect.bind(client);
   client.disconnect = (reconnect) => {
     client.stream?.on?.('error', () => undefined);

@@ -1,32 +1,32 @@
 import { messageOf } from '../../kit/unavailable';
 import type { OwnRedisClient } from './client';
 
-/** How long a silent host is waited for at most, in ms, unless the application wants more. */
-const LONGEST = 10_000;
+/** The upper limit of the growing connect timeout, in ms, unless the configured timeout is longer. */
+const MAX_CONNECT_TIMEOUT = 10_000;
 
-/** After so many attempts to connect, the next ones get more time. */
-const ATTEMPTS = 4;
+/** The connect timeout grows each time this many more connection attempts have failed. */
+const FAILURES_PER_STEP = 4;
 
 /**
- * How long the next attempt to connect may take, in ms. A silent host must not cost much time, but a slow one must be reached at last:
- * a name server may need longer, and so may the TLS handshakes of many clients at once.
+ * Returns the timeout for the next connection attempt, in ms. It starts short, so that an unresponsive host costs little time. It grows so
+ * that a slow host is reached eventually: a DNS lookup may need longer, and so may the TLS handshakes of many clients at once.
  */
-export function patienceAfter(failures: number, timeout: number): number {
-  return Math.max(timeout, Math.min(timeout * (1 + Math.floor(failures / ATTEMPTS)), LONGEST));
+export function connectTimeoutAfter(failures: number, timeout: number): number {
+  return Math.max(timeout, Math.min(timeout * (1 + Math.floor(failures / FAILURES_PER_STEP)), MAX_CONNECT_TIMEOUT));
 }
 
 type Timeouts = Partial<Record<'connectTimeout' | 'sentinelCommandTimeout', number>>;
 
-/** Returns a function that lets clients of ioredis wait longer the more often they have waited in vain. */
-export function patience(): (client: OwnRedisClient) => void {
+/** Returns a function that makes an ioredis client's connect timeouts grow with repeated timeouts, and reset once it connects. */
+export function connectTimeoutAdjuster(): (client: OwnRedisClient) => void {
   let failures = 0;
   return (client) => {
     const options = (client.options ?? {}) as Timeouts;
     const { connectTimeout, sentinelCommandTimeout } = options;
     const count = (sum: number): void => {
       failures = sum;
-      if (connectTimeout) options.connectTimeout = patienceAfter(sum, connectTimeout);
-      if (sentinelCommandTimeout) options.sentinelCommandTimeout = patienceAfter(sum, sentinelCommandTimeout);
+      if (connectTimeout) options.connectTimeout = connectTimeoutAfter(sum, connectTimeout);
+      if (sentinelCommandTimeout) options.sentinelCommandTimeout = connectTimeoutAfter(sum, sentinelCommandTimeout);
     };
     count(failures);
     client.on('error', (error) => /timed ?out/i.test(messageOf(error)) && count(failures + 1));

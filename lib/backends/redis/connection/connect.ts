@@ -5,7 +5,7 @@ import { takeParameters } from '../../kit/connection-url';
 import { loadDriver } from '../../kit/driver';
 import {
   isCluster,
-  letExit,
+  allowProcessExit,
   type OwnRedisClient,
   type RedisClient,
   retryStrategy,
@@ -18,8 +18,8 @@ import { NodeRedisCluster } from './node-redis/cluster';
 import { connectLike } from './node-redis/connect';
 import { NodeRedisConnection } from './node-redis/connection';
 import type { RedisAddress, RedisSettings } from './options';
-import { patience } from './connect-timeout';
-import { followingNewest } from './sentinel-connector';
+import { connectTimeoutAdjuster } from './connect-timeout';
+import { followNewestPrimary } from './sentinel-connector';
 
 /** The part of ioredis that nestlock uses. */
 interface Driver {
@@ -46,10 +46,10 @@ const NOT_COPIED = new RegExp(
   ].join('|'),
 );
 
-/** Options of the backend's own clients, unless the application sets others for them. */
+/** The default options of the backend's own clients. */
 const DEFAULTS = {
   retryStrategy,
-  enableReadyCheck: false, // it needs INFO, which some managed servers do not have. Commands are repeated while a server loads its data
+  enableReadyCheck: false, // the check needs INFO, which some managed servers lack. Commands are retried while a server loads its data
   maxRetriesPerRequest: null, // each operation has its own timeout
   keepAlive: 10_000, // in ms, so that firewalls drop fewer connections; ioredis ignores it for nodes of a Cluster
   disconnectTimeout: 200, // in ms; `close` has already waited for replies
@@ -71,10 +71,10 @@ export function createClient({
   commandTimeout,
   grace,
 }: RedisSettings): OwnRedisClient {
-  // With `grace`, a request must not be sent again before the process has joined the server. If one about the client is lost, ioredis 5 takes
-  // a closed connection for a good one.
+  // With `grace`, ioredis must not resend a request before the process has joined the server. Client info is disabled because ioredis 5
+  // mistakes a closed connection for a ready connection if that request is lost.
   const retries = grace === undefined ? {} : { maxRetriesPerRequest: 0, disableClientInfo: true };
-  const timeout = Math.max(commandTimeout, 1_000); // connecting takes several answers
+  const timeout = Math.max(commandTimeout, 1_000); // connecting takes several round trips
   const timeouts = { connectTimeout: timeout, sentinelCommandTimeout: timeout };
   if (client) {
     if (isNodeRedis(client)) return connectLike(client, timeout);
@@ -101,7 +101,7 @@ export function createClient({
   const lazyConnect = true;
   if (cluster) {
     const redisOptions = { ...timeouts, ...(options as { redisOptions?: object }).redisOptions };
-    return ofCluster(
+    return configureCluster(
       new Cluster(cluster, { clusterRetryStrategy: retryStrategy, ...options, redisOptions, lazyConnect }),
     );
   }
@@ -109,28 +109,28 @@ export function createClient({
   const tls = sentinels && url?.startsWith('rediss:') && tlsOfSentinels(options);
   const all = { ...DEFAULTS, ...timeouts, failoverDetector: true, ...tls, ...options, lazyConnect, ...retries };
   const create = (rest: object): OwnRedisClient => (url === undefined ? new Redis(rest) : new Redis(url, rest));
-  return lasting(followingNewest(create, sentinels ? { ...all, sentinels, name } : all));
+  return keepReconnecting(followNewestPrimary(create, sentinels ? { ...all, sentinels, name } : all));
 }
 
 /** Options of ioredis that have no default value. */
 const WITHOUT_DEFAULT = /^(path|tls|Connector|scripts|monitor|preferredSlaves|himport.*|.*Queue|sentinel.*|.*Timeout)$/;
 
-/** ioredis says nothing about a misspelt option. Without it, the locks may be in another place, or have other keys. */
+/** Warns of unknown options, which ioredis silently ignores. A misspelt option may put the locks on another server or under other keys. */
 function warnOfUnknown(names: readonly string[], { defaultOptions: known }: Partial<Driver['default']>): void {
   for (const name of known ? names : [])
     if (!Object.hasOwn(known!, name) && !WITHOUT_DEFAULT.test(name))
       warnOfMistake('ARGUMENT', `ioredis has no option "${name}", and ignores it. ${adviceOn(name, known!)}`.trimEnd());
 }
 
-/** Connects to the Cluster of a node, as the client of that node does. */
+/** Creates a client for the Cluster that a node belongs to, with the connection settings of that node's client. */
 export function createClusterClient(node: OwnRedisClient, settings: RedisSettings): OwnRedisClient {
   const { host, port, tls } = node.options as RedisAddress & { readonly tls?: unknown };
-  const keepName = (name: string, done: (error: null, name: string) => void): void => done(null, name); // it is in the certificate
+  const keepName = (name: string, done: (error: null, name: string) => void): void => done(null, name); // TLS needs the host name
   const options = { redisOptions: without(NOT_COPIED, node.options), ...(tls ? { dnsLookup: keepName } : {}) };
   return createClient({ ...settings, url: undefined, cluster: [{ host, port }], options });
 }
 
-/** ioredis would connect to the sentinels without TLS, and then also to the servers. */
+/** Returns the options that enable TLS with Sentinel. Without them, ioredis would use TLS for neither the sentinels nor the servers. */
 function tlsOfSentinels({ tls = true }: { readonly tls?: unknown }): object {
   return { enableTLSForSentinelMode: true, sentinelTLS: tls };
 }
@@ -142,16 +142,16 @@ export function createSubscriber(client: RedisClient): OwnRedisClient {
   return duplicate(client, { keyPrefix: '' }, { lazyConnect: false, autoResubscribe: false });
 }
 
-/** @param nodeOptions - also apply to the nodes of a Cluster */
+/** Copies an ioredis client with the backend's options. @param nodeOptions - options that also apply to the nodes of a Cluster */
 function duplicate(client: RedisClient, nodeOptions: object, rest: object = {}): OwnRedisClient {
   const create = client.duplicate.bind(client) as (...args: unknown[]) => OwnRedisClient;
   const options = { lazyConnect: true, ...nodeOptions, ...rest };
   if (!('status' in client)) return create(); // ioredis-mock, which has no defaults for options that are undefined
   if (!isCluster(client)) {
     const all = { ...without(NOT_COPIED, client.options), ...DEFAULTS, ...options, ...databaseOf(client) };
-    const copy = lasting(followingNewest(create, all));
+    const copy = keepReconnecting(followNewestPrimary(create, all));
     copy.on('close', () => {
-      const { username, password } = (client.options ?? {}) as Credentials; // they may have been rotated
+      const { username, password } = (client.options ?? {}) as Credentials; // the credentials may have been rotated
       Object.assign(copy.options ?? {}, { username, password });
     });
     return copy;
@@ -163,7 +163,7 @@ function duplicate(client: RedisClient, nodeOptions: object, rest: object = {}):
     clusterRetryStrategy: retryStrategy,
     redisOptions,
   };
-  return ofCluster(create([], copyOptions));
+  return configureCluster(create([], copyOptions));
 }
 
 interface Selection {
@@ -176,7 +176,7 @@ function databaseOf(client: RedisClient): { readonly db?: number } {
   const db = (prevCondition ?? condition)?.select;
   if (db !== undefined) return { db };
   const hasConnected = ['connecting', 'connect', 'ready'].includes(client.status);
-  if (hasConnected && 'isCluster' in client) throw unsupportedDriver('ioredis or iovalkey', 'the selected database'); // mocks lack it
+  if (hasConnected && 'isCluster' in client) throw unsupportedDriver('ioredis or iovalkey', 'the selected database'); // not for mocks
   return {};
 }
 
@@ -184,31 +184,31 @@ function databaseOf(client: RedisClient): { readonly db?: number } {
  * Makes a client reconnect after its `end` event, unless it was closed on purpose. ioredis stops reconnecting when a custom
  * `Connector` fails or `retryStrategy` gives up. Then no lock would work until the process is restarted.
  */
-function lasting(client: OwnRedisClient): OwnRedisClient {
+function keepReconnecting(client: OwnRedisClient): OwnRedisClient {
   const disconnect = client.disconnect.bind(client);
   let isClosed = false;
-  let tries = 0;
+  let attempts = 0;
   client.disconnect = (reconnect = false) => {
     isClosed ||= !reconnect;
     disconnect(reconnect);
   };
-  letExit(client);
-  patience()(client);
-  client.on('ready', () => (tries = 0));
+  allowProcessExit(client);
+  connectTimeoutAdjuster()(client);
+  client.on('ready', () => (attempts = 0));
   client.on('end', () => {
     if (isClosed) return;
     const connect = (): void => {
-      if (!isClosed) client.connect().catch(() => undefined); // it emits `end` again
+      if (!isClosed) client.connect().catch(() => undefined); // a failure emits `end` again
     };
-    setTimeout(connect, retryStrategy(++tries)).unref();
+    setTimeout(connect, retryStrategy(++attempts)).unref();
   });
   return client;
 }
 
-/** Applies `letExit` and `patience` to the nodes of a Cluster, and lets the process exit despite its subscription. */
-function ofCluster(client: OwnRedisClient): OwnRedisClient {
-  client.on('+node', letExit);
-  client.on('+node', patience());
+/** Applies `allowProcessExit` and growing connect timeouts to a Cluster's nodes, and keeps its subscription from blocking the exit. */
+function configureCluster(client: OwnRedisClient): OwnRedisClient {
+  client.on('+node', allowProcessExit);
+  client.on('+node', connectTimeoutAdjuster());
   const subscribe = client.subscribe.bind(client);
   client.subscribe = async (...channels) => {
     const answer = await subscribe(...channels);

@@ -5,18 +5,18 @@ import { adviceForTls, capitalized, messageOf, tooSlow, unavailable as describe 
 import { type RedisClient, statusOf } from './client';
 import { addressOf } from './location';
 
-/** Of Redis, of its scripts, and of Envoy. */
+/** Matches the "unknown command" errors of Redis, of a Redis script and of the Envoy proxy. */
 const UNKNOWN_COMMAND = /(unknown|unsupported) (redis )?command/i;
 
-/** What to do after an error: fail the boot, since it lasts until the options are changed; fail at once; or try again. */
+/** How to react to an error. `refuse`: fail at boot, since the options must change. `fail`: fail the operation. `retry`: retry it. */
 type Reaction = 'refuse' | 'fail' | 'retry';
 
 /**
- * The answers that nestlock recognises, with advice. The first match counts. From `src/server.c`, `src/script.c` and `src/cluster.c` of
- * Redis 6.2 to 8, and from ioredis and node-redis. Redis 6.2 and KeyDB put `@user_script: 22: -` before the error of a command in a
- * script, so a pattern must not begin with `^` if the script can cause the error.
+ * The errors that nestlock recognises, with advice. The first match wins. The messages come from `src/server.c`, `src/script.c` and
+ * `src/cluster.c` of Redis 6.2 to 8, and from ioredis and node-redis. Redis 6.2 and KeyDB put `@user_script: 22: -` before the error of a
+ * command in a script, so a pattern must not begin with `^` if the script can cause the error.
  */
-const ANSWERS: readonly (readonly [text: RegExp, reaction: Reaction, advice: Advice])[] = [
+const KNOWN_ERRORS: readonly (readonly [text: RegExp, reaction: Reaction, advice: Advice])[] = [
   [/\bWRONGTYPE/, 'fail', 'a key of this lock contains other data: delete it, or choose another "prefix"'],
   [/\bREADONLY/, 'retry', 'this is a replica: connect to the primary, or through Sentinel'],
   [
@@ -78,60 +78,60 @@ const FAKE_TIMERS =
   'A test has faked process.nextTick or setImmediate, which Redis clients need: call ' +
   'jest.useFakeTimers({ doNotFake: ["nextTick", "setImmediate"] })';
 
-function answerOf(error: unknown): (typeof ANSWERS)[number] | undefined {
+function knownErrorOf(error: unknown): (typeof KNOWN_ERRORS)[number] | undefined {
   const message = messageOf(error);
-  return ANSWERS.find(([text]) => text.test(message));
+  return KNOWN_ERRORS.find(([text]) => text.test(message));
 }
 
-/** Whether a retry would fail as well. */
+/** Checks whether a retry would fail as well. */
 export function isPermanent(error: unknown): boolean {
-  return (answerOf(error)?.[1] ?? 'retry') !== 'retry';
+  return (knownErrorOf(error)?.[1] ?? 'retry') !== 'retry';
 }
 
-/** Whether a server answers like that for a while, to any command that writes. */
+/** Checks for an error that a server returns temporarily to every write command. */
 export function isTemporary(error: unknown): boolean {
-  return answerOf(error)?.[1] === 'retry' || /\b(LOADING|BUSY|MASTERDOWN)\b/.test(messageOf(error));
+  return knownErrorOf(error)?.[1] === 'retry' || /\b(LOADING|BUSY|MASTERDOWN)\b/.test(messageOf(error));
 }
 
-/** Whether the primary has become a replica. A new connection may lead to the new primary. */
+/** Checks whether the primary has become a replica. Reconnecting may reach the new primary. */
 export function isReadOnly(error: unknown): boolean {
   return /\bREADONLY/.test(messageOf(error));
 }
 
-/** Whether the primary has lost its replicas. They may follow another one by now. */
-export function isDeserted(error: unknown): boolean {
+/** Checks whether the primary has lost its replicas. They may be following a new primary by now. */
+export function lacksReplicas(error: unknown): boolean {
   return /\bNOREPLICAS/.test(messageOf(error));
 }
 
-/** Whether the server has refused a command because its keys are in several slots. */
+/** Checks whether the server has rejected a command because its keys are in several slots. */
 export function isCrossSlot(error: unknown): boolean {
   return /\bCROSSSLOT/.test(messageOf(error));
 }
 
-/** Whether ioredis has given up the request since its connection was lost. The error of the connection says more. */
+/** Checks whether ioredis gave up on a request because the connection was lost. The connection's own error is more informative. */
 export function isAbandoned(error: unknown): boolean {
   return (error as Error | undefined)?.name === 'MaxRetriesPerRequestError';
 }
 
-/** Whether the server or a proxy does not have the command, as with a renamed INFO. */
+/** Checks whether the server or proxy lacks a command, for example because INFO was renamed. */
 export function isUnknownCommand(error: unknown): boolean {
   return UNKNOWN_COMMAND.test(messageOf(error));
 }
 
-/** Advice for a person, if the error is known. */
+/** Returns advice for the user, if the error is known. */
 export function adviceFor(error: unknown): string | undefined {
-  const advice = answerOf(error)?.[2];
+  const advice = knownErrorOf(error)?.[2];
   return advice === undefined ? adviceForTls(error) : capitalized(worded(advice));
 }
 
-/** What to change in the options; `undefined` for errors that may be temporary. */
-export function refusalOf(error: unknown): string | undefined {
-  const [, reaction, advice] = answerOf(error) ?? [];
+/** Returns advice for an error that only a change of the options can fix, and `undefined` for any other error. */
+export function configAdviceFor(error: unknown): string | undefined {
+  const [, reaction, advice] = knownErrorOf(error) ?? [];
   return advice !== undefined && reaction === 'refuse' ? worded(advice) : undefined;
 }
 
-/** What a server did that has not answered for `ms`. One without TLS never answers a client that begins with it. */
-export function silenceOf(client: RedisClient, ms: number): string {
+/** Describes a timeout of `ms` for an error message. Hints at TLS, since a server without TLS never replies to a TLS handshake. */
+export function describeTimeout(client: RedisClient, ms: number): string {
   const { tls, socket } = (client.options ?? {}) as {
     readonly tls?: unknown;
     readonly socket?: { readonly tls?: unknown };
@@ -146,10 +146,10 @@ export function backendClosed(): LockUnavailableError {
   return new LockUnavailableError('The backend was closed before Redis answered.');
 }
 
-/** Removes the arguments of the command from an error of ioredis if they contain the password: errors are logged. */
+/** Removes the arguments of AUTH and HELLO from an ioredis error, because they contain the password and errors are logged. */
 export function withoutPassword<T>(error: T): T {
   const { command, lastNodeError } = (error ?? {}) as Failed;
-  if (lastNodeError) withoutPassword(lastNodeError); // of a Cluster
+  if (lastNodeError) withoutPassword(lastNodeError); // a Cluster error wraps a node's error
   if (/^(auth|hello)$/i.test(command?.name ?? '')) delete command!.args;
   return error;
 }
@@ -159,7 +159,7 @@ interface Failed {
   readonly lastNodeError?: unknown;
 }
 
-/** Like `unavailable` of the kit, with advice for errors of Redis. */
+/** Creates a `LockUnavailableError`, with advice for known Redis errors. */
 export function unavailable(what: string, cause?: unknown): LockUnavailableError {
   const hasFakes = isFake(process.nextTick) || isFake(setImmediate);
   return describe(what, withoutPassword(cause), adviceFor(cause) ?? (hasFakes ? FAKE_TIMERS : undefined));

@@ -1,7 +1,7 @@
 import { isCluster, type RedisClient } from './client';
 import type { RedisAddress, RedisSettings } from './options';
 
-/** What the options of ioredis and of node-redis say of the server. */
+/** The ioredis and node-redis options that identify the server. */
 interface Address extends Partial<RedisAddress> {
   readonly path?: string;
   readonly db?: number | string;
@@ -11,15 +11,15 @@ interface Address extends Partial<RedisAddress> {
   readonly name?: string;
 }
 
-/** Where a client connects to, for messages; `''` if it does not say so. */
+/** Formats a client's address for messages. Returns `''` if its options contain no address. */
 export function addressOf(client: Pick<RedisClient, 'options'>): string {
   const { sentinels, host, path, port } = (client.options ?? {}) as Address;
   if (Array.isArray(sentinels)) return sentinels.map(hostOf).join(', ');
   return path ?? (host === undefined ? '' : hostOf({ host, port }));
 }
 
-/** Where the locks are kept, for the log. Without credentials. */
-export function placeOf(client: RedisClient, { client: application }: Pick<RedisSettings, 'client'>): string {
+/** Describes where the locks are stored, for the log. Omits credentials. */
+export function locationOf(client: RedisClient, { client: application }: Pick<RedisSettings, 'client'>): string {
   const options = { ...(application as RedisClient | undefined)?.options, ...client.options } as Address;
   const { sentinels, name = 'mymaster', db, database = db ?? 0, socket = options } = options;
   if (isCluster(client)) {

@@ -86,7 +86,7 @@ const client: Check<RedisClient | NodeRedisClient> = (name, value) => {
 
 const TOO_OLD = 'nestlock needs node-redis 5 or newer. Run: npm install redis@6';
 
-/** Properties of unsupported clients, with advice. */
+/** Properties that identify unsupported clients, each with advice for the user. The empty name matches any object. */
 const OTHER_CLIENTS: readonly (readonly [property: string, advice: string])[] = [
   ['then', 'Await it.'],
   ['getMasterNode', 'For Sentinel, nestlock needs node-redis 6. Run: npm install redis@6'],
@@ -138,7 +138,7 @@ export interface Replicas {
   readonly timeout: number;
 }
 
-/** The options, with their defaults. Times in ms. */
+/** The validated options, with defaults applied. Durations are in ms. */
 export interface RedisSettings extends Pick<RedisBackendOptions, 'client' | 'url' | 'cluster' | 'sentinels' | 'name'> {
   readonly options: object;
   readonly replicas: Replicas | undefined;
@@ -147,7 +147,7 @@ export interface RedisSettings extends Pick<RedisBackendOptions, 'client' | 'url
   readonly notifications: boolean;
 }
 
-/** @throws LockConfigError */
+/** Validates the argument of `redisBackend()`, and applies the defaults. @throws LockConfigError */
 export function resolveRedisOptions(
   target: string | RedisClient | NodeRedisClient | OrUndefined<RedisBackendOptions>,
 ): RedisSettings {
@@ -164,9 +164,9 @@ export function resolveRedisOptions(
   checkSources('redisBackend', target, ['client', 'url', 'cluster', 'sentinels']);
   if (name !== undefined && !given.sentinels) throw new LockConfigError('"name" can only be used with "sentinels".');
   for (const { db } of [takeParameters(given.url?.url ?? '').taken, (options ?? {}) as { db?: unknown }])
-    if (Number.isNaN(Number.parseInt(String(db ?? 0), 10))) throw expected('db', 'the number of a database', db); // it would crash ioredis
+    if (Number.isNaN(Number.parseInt(String(db ?? 0), 10))) throw expected('db', 'the number of a database', db); // NaN would crash ioredis
   const { grace = given.url?.grace } = given;
-  const wholeGrace = grace === undefined ? undefined : Math.ceil(grace); // Redis takes no fractions
+  const wholeGrace = grace === undefined ? undefined : Math.ceil(grace); // Redis only accepts whole ms
   return {
     ...given,
     url: undefined,

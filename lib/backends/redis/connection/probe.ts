@@ -7,7 +7,7 @@ export class ConnectionProbe {
 
   constructor(
     private readonly client: OwnRedisClient,
-    /** How long an answer may take, in ms. */
+    /** How long a reply may take, in ms. */
     private readonly timeout: number,
   ) {}
 
@@ -22,7 +22,7 @@ export class ConnectionProbe {
       this.#isChecking = false;
       for (const reconnectIfDead of reconnects) reconnectIfDead();
     };
-    // setImmediate, so that answers which arrived while the process was blocked are read first.
+    // `setImmediate` lets the client first read the replies that arrived while the event loop was blocked.
     systemClock.setTimeout(() => setImmediate(finish), this.timeout).unref?.();
   }
 }

@@ -4,7 +4,7 @@ import { LockConfigError } from '../../../core/errors';
 import { warnOfMistake } from '../../../core/input/checks';
 import { systemClock } from '../../../core/runtime/clock';
 import { messageOf } from '../../kit/unavailable';
-import { letExit, type OwnRedisClient, without } from './client';
+import { allowProcessExit, type OwnRedisClient, without } from './client';
 import type { RedisAddress } from './options';
 import { type AddressMap, mayBeReplaced, type SentinelConnection, Sentinels } from './sentinels';
 
@@ -24,7 +24,7 @@ interface SentinelClient extends OwnRedisClient {
 }
 
 /** Creates an ioredis client. If the options list sentinels, the client connects to the newest primary that any of them reports. */
-export function followingNewest(create: (options: object) => OwnRedisClient, options: Options): OwnRedisClient {
+export function followNewestPrimary(create: (options: object) => OwnRedisClient, options: Options): OwnRedisClient {
   if (!options.sentinels || options['Connector'] === SentinelConnector) return create(options);
   if (options['Connector'])
     warnOfMistake(
@@ -63,7 +63,7 @@ class SentinelConnector {
     });
   }
 
-  /** Reports a failure through a closed socket, so that ioredis retries. After a rejection, it would fail all queued commands. */
+  /** Connects to the primary. On failure, returns a closed socket so that ioredis retries: a rejection would fail all queued commands. */
   async connect(): Promise<Socket> {
     const { tls, enableTLSForSentinelMode } = this.options;
     try {
@@ -101,7 +101,7 @@ class SentinelConnector {
     let reason: Error | undefined; // the commands only report that the connection is closed
     client.on('error', (error: Error) => (reason ??= error));
     client.on('end', onClose);
-    letExit(client);
+    allowProcessExit(client);
     return {
       ask: (...words) => client.call('sentinel', ...words).catch((error: Error) => Promise.reject(reason ?? error)),
       subscribe(channel, listener) {

@@ -1,32 +1,33 @@
 import { sleepUnref, systemClock } from '../../../core/runtime/clock';
-import { isDeserted } from './failures';
+import { lacksReplicas } from './failures';
 import type { RedisAddress } from './options';
 
-/** What a sentinel says of the primary. In a partition, the greatest `epoch` belongs to the newest one. */
+/** The primary as one sentinel reports it. During a network partition, the report with the highest `epoch` names the newest primary. */
 export interface PrimaryAddress extends RedisAddress {
-  /** -1 if the user may not ask for it. */
+  /** The configuration epoch, or -1 if the Redis user lacks the permission to read it. */
   readonly epoch: number;
-  /** Whether the sentinel itself does not reach it. */
+  /** Whether the sentinel considers this primary down. */
   readonly isDown?: boolean;
 }
 
-/** How long the other sentinels are waited for after the first answer, besides the time that this one took, in ms. */
-const MOMENT = 200;
+/** How long to wait for the other sentinels after the first reply, in addition to that reply's latency, in ms. */
+const EXTRA_REPLY_WAIT = 200;
 
-/** How long a client stays with a primary that has lost its replicas, in ms. */
-const DESERTED = 5_000;
+/** How long a client must have been connected before a NOREPLICAS error makes it query the sentinels again, in ms. */
+const MIN_CONNECTION_AGE = 5_000;
 
 /** The delay before a lost connection to a sentinel is reopened, in ms. */
 const RECONNECT_DELAY = 60_000;
 
-/** Whether a client should ask the sentinels again after this error, since it may not have heard that the primary was replaced. */
+/** Checks whether an error suggests that the client has missed a failover, and should query the sentinels again. */
 export function mayBeReplaced(error: unknown, connectedAt: number): boolean {
-  return isDeserted(error) && systemClock.now() > connectedAt + DESERTED;
+  return lacksReplicas(error) && systemClock.now() > connectedAt + MIN_CONNECTION_AGE;
 }
 
 /**
- * Resolves to the newest answer of sentinels that were all asked at once, or as the last one does if there is none. A sentinel that was left
- * behind by an old set-up may have the greatest epoch: it does not count if its primary is down and most of the others name another.
+ * Picks the newest primary from the replies of sentinels that were queried in parallel. If none replies in time, settles like the last
+ * query. A stale sentinel from an old deployment may have the highest epoch, so a reply is ignored if its primary is down and a majority of
+ * the sentinels names another primary.
  */
 export async function newestOf<T extends PrimaryAddress>(asked: readonly Promise<T>[]): Promise<T> {
   const since = systemClock.now();
@@ -38,7 +39,7 @@ export async function newestOf<T extends PrimaryAddress>(asked: readonly Promise
     };
     for (const each of asked) each.then(onAnswer, () => undefined);
   });
-  const pause = (): Promise<void> => sleepUnref(systemClock, MOMENT + systemClock.now() - since);
+  const pause = (): Promise<void> => sleepUnref(systemClock, EXTRA_REPLY_WAIT + systemClock.now() - since);
   await Promise.race([Promise.allSettled(asked), first.then(pause)]);
   const votes = ({ host, port }: T): number =>
     answers.filter((each) => each.host === host && each.port === port).length;
@@ -63,10 +64,10 @@ interface SentinelSettings {
   readonly addresses: readonly RedisAddress[];
   /** Translates an address that a sentinel reports. */
   readonly addressMap: AddressMap | undefined;
-  /** Whether to add the sentinels that the known ones report. */
+  /** Whether to also query the sentinels that the known sentinels report. */
   readonly discovers: boolean;
   readonly connect: (address: RedisAddress, onClose: () => void) => SentinelConnection;
-  /** Called when a sentinel reports a new primary. Without it, no connection stays open. */
+  /** Called when a sentinel reports a new primary. If undefined, sentinel connections are closed after each query. */
   readonly onSwitch: (() => void) | undefined;
 }
 
@@ -78,10 +79,10 @@ export function mapAddress({ host, port }: RedisAddress, map: AddressMap | undef
 
 const isSame = (a: RedisAddress, b?: RedisAddress): boolean => a.host === b?.host && Number(a.port) === Number(b.port);
 
-/** Reads one value of a reply that is a list of names and values. */
+/** Reads a field from a reply that is a flat list of names and values. */
 const fieldOf = (reply: unknown, name: string): string => (reply as string[])[(reply as string[]).indexOf(name) + 1]!;
 
-/** The state of one search, which lasts until the next one or until `close`. */
+/** The state of one search for the primary. It is kept until the next search or `close`. */
 interface Search {
   readonly connections: Set<SentinelConnection>;
   primary?: RedisAddress;
@@ -102,7 +103,7 @@ export class Sentinels {
     this.close();
     const search: Search = (this.#search = { connections: new Set() });
     try {
-      const { host, port } = await newestOf(this.#addresses.map((address) => this.#ask(address, search)));
+      const { host, port } = await newestOf(this.#addresses.map((address) => this.#query(address, search)));
       if (search.isOutdated || search !== this.#search) throw new Error('The search for the primary was interrupted');
       return (search.primary = { host, port });
     } catch (error) {
@@ -117,7 +118,7 @@ export class Sentinels {
     for (const connection of connections) connection.close();
   }
 
-  async #ask(address: RedisAddress, search: Search): Promise<PrimaryAddress> {
+  async #query(address: RedisAddress, search: Search): Promise<PrimaryAddress> {
     const { name, discovers, connect, onSwitch } = this.settings;
     const close = (): void => {
       if (!search.connections.delete(connection)) return;
@@ -140,7 +141,7 @@ export class Sentinels {
       else close();
       const epoch = state ? Number(fieldOf(state, 'config-epoch')) : -1;
       const isDown = Boolean(state) && /\b[so]_down\b/.test(fieldOf(state, 'flags'));
-      return { ...this.#reach(...primary), epoch, isDown };
+      return { ...this.#mapAddress(...primary), epoch, isDown };
     } catch (error) {
       close();
       throw error;
@@ -148,7 +149,7 @@ export class Sentinels {
   }
 
   #add(sentinel: unknown, search: Search): void {
-    const address = this.#reach(fieldOf(sentinel, 'ip'), fieldOf(sentinel, 'port'));
+    const address = this.#mapAddress(fieldOf(sentinel, 'ip'), fieldOf(sentinel, 'port'));
     const isKnown = this.#addresses.some((each) => isSame(each, address));
     if (isKnown || fieldOf(sentinel, 'flags').includes('disconnected')) return;
     this.#addresses.push(address);
@@ -156,19 +157,19 @@ export class Sentinels {
   }
 
   #watch(address: RedisAddress, search: Search): void {
-    if (search === this.#search) this.#ask(address, search).catch(() => undefined);
+    if (search === this.#search) this.#query(address, search).catch(() => undefined);
   }
 
-  /** @param text - the name, the old host and port, and the new host and port */
+  /** Handles a `+switch-master` message: the primary's name, its old host and port, and its new host and port. */
   #onSwitch(text: string, search: Search): void {
     const [, name, host = '', port = ''] = /^(.*) \S+ \S+ (\S+) (\S+)$/.exec(text) ?? [];
-    if (name !== this.settings.name || search !== this.#search || isSame(this.#reach(host, port), search.primary))
+    if (name !== this.settings.name || search !== this.#search || isSame(this.#mapAddress(host, port), search.primary))
       return;
     search.isOutdated = true;
     this.settings.onSwitch!();
   }
 
-  #reach(host: string, port: string): RedisAddress {
+  #mapAddress(host: string, port: string): RedisAddress {
     return mapAddress({ host, port: Number(port) }, this.settings.addressMap);
   }
 }

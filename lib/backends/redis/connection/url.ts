@@ -4,14 +4,14 @@ import { LockConfigError } from '../../../core/errors';
 import { connectionUrl, takeParameters } from '../../kit/connection-url';
 import { takeTls } from '../../kit/url-tls';
 
-/** What a URL says. */
+/** The settings parsed from a Redis URL. */
 export interface RedisUrl {
-  /** For ioredis. With sentinels, its host is the first of them. */
+  /** The URL to pass to ioredis. With Sentinel, its host is the first sentinel. */
   readonly url: string;
   readonly sentinels?: readonly { readonly host: string; readonly port: number }[];
-  /** The name of the primary in the sentinels. */
+  /** The name of the primary in the Sentinel configuration. */
   readonly name?: string;
-  /** In ms. */
+  /** The `grace` parameter, in ms. */
   readonly grace?: number | undefined;
 }
 
@@ -26,10 +26,10 @@ const networkUrl = connectionUrl({
   },
 });
 
-/** What other clients write before the path of a socket: `unix://`, `redis+socket://`. */
+/** The schemes that other clients put before a socket path, such as `unix://` and `redis+socket://`. */
 const SOCKET_SCHEME = /^(?:\w+[+-])?(?:unix|socket):\/\/(?=\/)/i;
 
-/** A URL or the path of a socket, as ioredis reads it. */
+/** Validates a single-host URL or a socket path, and converts it to the form that ioredis expects. */
 export const plainUrl: Check<string> = (name, value) => {
   const path = typeof value === 'string' ? unwrapped(value).replace(SOCKET_SCHEME, '') : '';
   if (path.startsWith('/')) return path;
@@ -43,18 +43,18 @@ export const plainUrl: Check<string> = (name, value) => {
   throw new LockConfigError(`The URL in "${name}" must end with the number of a database, got ${show(pathname)}.`); // ioredis would use 0
 };
 
-/** Our own parameters. ioredis reads the others, such as `keyPrefix` and `sentinelPassword`. */
+/** The query parameters that nestlock reads. ioredis reads all others, such as `keyPrefix` and `sentinelPassword`. */
 const PARAMETERS = { sentinel: option(nonEmptyText), grace: option(duration(1_000)) };
 
-/** Also finds what somebody may write for them. */
-const OURS = /^(?:sentinel(?![A-Z])|master|grace)/;
+/** Matches nestlock's parameters, and likely mistakes for them such as `masterName`, so that the mistakes are reported. */
+const OWN_PARAMETER = /^(?:sentinel(?![A-Z])|master|grace)/;
 
 const DEFAULT_SENTINEL_PORT = 26_379;
 
-/** A URL that may name several sentinels: `redis://s1,s2:26380/0?sentinel=mymaster&grace=30s`. */
+/** Parses a URL that may list several sentinels: `redis://s1,s2:26380/0?sentinel=mymaster&grace=30s`. */
 export const redisUrl: Check<RedisUrl> = (name, value) => {
   if (typeof value !== 'string' && !(value instanceof URL)) return { url: plainUrl(name, value) };
-  const { url, taken } = takeParameters(unwrapped(String(value)), (parameter) => OURS.test(parameter));
+  const { url, taken } = takeParameters(unwrapped(String(value)), (parameter) => OWN_PARAMETER.test(parameter));
   const { sentinel, grace } = resolveOptions(`the URL in "${name}"`, taken, PARAMETERS);
   if (sentinel === undefined) return { url: plainUrl(name, url), grace };
   const [, before = '', hosts = '', after = ''] = /^([^/?]*\/\/(?:[^/?]*@)?)([^/?]*)(.*)$/s.exec(url) ?? [];

@@ -6,16 +6,16 @@ import type { Batcher } from '../batcher';
 import { isPermanent } from '../connection/failures';
 import { limitOf, wholeMs } from '../keys';
 
-/** How many locks of tickets are looked at together: as many as one command can do. */
-const MAX_LOOKS = 128;
+/** How many resumed locks are inspected per heartbeat: as many as fit in one batch. */
+const MAX_INSPECTIONS = 128;
 
-/** The locks that a process holds, to record them again in a server that has lost them. */
+/** Tracks the locks that this process holds, so that they can be restored on a server that has lost them. */
 export class HeldLocks {
   readonly #grants = new IndexedSet<HeldGrant>();
   #added = 0;
-  #looked = 0;
+  #nextToInspect = 0;
 
-  /** Whether none may still be held. One may outlast the process: for the rest of a `minHold`, or detached. */
+  /** Whether no lock can still be held. A lock may outlast the process: for the rest of its `minHold`, or because it is detached. */
   get isEmpty(): boolean {
     return this.#valid().length === 0;
   }
@@ -32,26 +32,29 @@ export class HeldLocks {
     (grant as HeldGrant).heldUntil = validUntil;
   }
 
-  /** A lock that a newer holder has is lost. @throws LockUnavailableError if Redis does not answer */
-  async record(batcher: Batcher): Promise<void> {
-    await Promise.all(this.#valid().map((grant) => grant.record(batcher)));
+  /** Restores all locks on the server. Reports a lock as lost if it has a newer holder. @throws LockUnavailableError */
+  async restore(batcher: Batcher): Promise<void> {
+    await Promise.all(this.#valid().map((grant) => grant.restore(batcher)));
   }
 
-  /** Forgets locks of tickets that have ended, or that another process has resumed: it records them itself. Looks at some each time. */
+  /**
+   * Stops tracking resumed or detached locks that have ended, or that another process has resumed and now restores itself. Each call
+   * inspects only the next batch of these locks.
+   */
   async forgetResumed(
-    look: (key: string) => Promise<{ readonly isHeld: boolean; readonly last: bigint }>,
+    inspect: (key: string) => Promise<{ readonly isHeld: boolean; readonly last: bigint }>,
   ): Promise<void> {
     const all = this.#valid().filter(({ attempt }) => attempt.resumes);
-    const from = this.#looked < all.length ? this.#looked : 0;
-    this.#looked = from + MAX_LOOKS;
+    const from = this.#nextToInspect < all.length ? this.#nextToInspect : 0;
+    this.#nextToInspect = from + MAX_INSPECTIONS;
     const forget = async (grant: HeldGrant): Promise<void> => {
-      const { isHeld, last } = await look(grant.attempt.key);
+      const { isHeld, last } = await inspect(grant.attempt.key);
       if (!isHeld || last > grant.last) this.#grants.delete(grant);
     };
-    await Promise.all(all.slice(from, this.#looked).map(forget));
+    await Promise.all(all.slice(from, this.#nextToInspect).map(forget));
   }
 
-  /** Forgets those whose time has passed. */
+  /** Removes the expired grants, and returns the remaining grants. */
   #valid(): HeldGrant[] {
     const now = systemClock.now();
     for (const grant of this.#grants) if (grant.heldUntil <= now) this.#grants.delete(grant);
@@ -74,7 +77,7 @@ class HeldGrant extends RedisGrant implements Indexed {
     this.heldUntil = validUntil;
   }
 
-  /** Its last token. */
+  /** The last fencing token that this grant has reserved. */
   get last(): bigint {
     return this.fence + BigInt(this.fences) - 1n;
   }
@@ -83,7 +86,7 @@ class HeldGrant extends RedisGrant implements Indexed {
     this.#onLoss = listener;
   }
 
-  /** Until the release is answered, the lock is still held. */
+  /** Releases the lock. The grant stays tracked until the release settles, since the lock is held until then. */
   override release(): Promise<ReleaseAnswer> {
     const answer = super.release();
     const forget = (): void => this.all.delete(this);
@@ -92,7 +95,7 @@ class HeldGrant extends RedisGrant implements Indexed {
     return answer;
   }
 
-  async record(batcher: Batcher): Promise<void> {
+  async restore(batcher: Batcher): Promise<void> {
     const { id, keys, claim } = this.attempt;
     const left = (this.heldUntil - systemClock.now()) * 1.02 + 5; // the server's clock may be faster
     const permits = claim.mode === 'exclusive' ? '-' : String(limitOf(claim));

@@ -10,69 +10,69 @@ import { isPermanent, isTemporary } from '../connection/failures';
 import { JOIN, type JoinReply, KEYS, LEAVE } from './registry';
 import { Confirmations } from './replicas';
 
-/** How often a process says that it is there, and how long it may be silent until the others forget it, in ms. */
-const HEARTBEAT = 2_000;
-const SILENCE = 15_000;
+/** How often a process sends a heartbeat, and how long it may send none before it counts as gone, in ms. */
+const HEARTBEAT_INTERVAL = 2_000;
+const MEMBER_TIMEOUT = 15_000;
 
-/** A usual failover loses only writes that are younger, in ms. */
-const LATEST = 5_000;
+/** A typical failover loses only the writes of this most recent period, in ms. */
+const DATA_LOSS_WINDOW = 5_000;
 
-/** For how long a primary is used after a heartbeat that its replicas know, in ms. One that is cut off from them may have been replaced. */
-const CONFIRMED = 6_000;
+/** How long a primary is trusted after a heartbeat that its replicas confirmed, in ms. A partitioned primary may have been replaced. */
+const CONFIRMATION_TTL = 6_000;
 
-/** How long a primary that was replaced may still answer, or have a replica, in ms. */
-const OLD_PRIMARY = 2_000;
+/** How long a replaced primary may still reply, or still have a replica, in ms. */
+const OLD_PRIMARY_OVERLAP = 2_000;
 
-/** Claims, and what hands a lock to a waiter. For these, the server must know all locks. */
+/** The operations that acquire a lock or grant it to a waiter. They must wait until all locks are restored. */
 const NEEDS_ALL_LOCKS = new Set(['acquire', 'acquireShared', 'resume', 'free']);
 
-/** What does no harm on a primary that was replaced. */
+/** The operations that are safe to send to a primary that was replaced. */
 const HARMLESS = new Set(['release', 'outdate', 'inspect', 'recall', 'forget']);
 
-/** After so many errors that no other command would get, a process does without joining. */
-const MAX_TRIES = 5;
+/** After this many attempts, a process stops trying to join if the error is permanent or affects only joining. */
+const MAX_ATTEMPTS = 5;
 
-/** The longest delay before a server that is closed for new locks is asked again, in ms. */
+/** The longest delay between join attempts while the server grants no new locks, in ms. */
 const MAX_DELAY = 250;
 
 interface MembershipSettings {
-  /** How long new locks wait for a process that does not come back, in ms. */
+  /** How long new locks wait for a process that does not reconnect, in ms. */
   readonly grace: number;
   /** Whether this process holds no lock. */
   readonly holdsNothing: () => boolean;
-  /** Records all locks of this process again. */
-  readonly recordLocks: () => Promise<unknown>;
-  /** Called with each heartbeat while the server knows all locks. */
+  /** Restores all locks of this process on the server. */
+  readonly restoreLocks: () => Promise<unknown>;
+  /** Called after each heartbeat while the server grants new locks. */
   readonly onHeartbeat: () => void;
-  /** Called when more may be sent than before, or less. */
+  /** Called when the set of operations that may be sent changes. */
   readonly onChange: () => void;
 }
 
 /**
- * Makes sure that a server which has lost its latest writes, by a failover or a restart, gives nobody a lock that another process
- * holds. Before new locks, it waits until all processes have recorded theirs again, or `grace` has passed.
+ * Prevents a server that has lost its latest writes, in a failover or restart, from granting a lock that another process still holds. New
+ * locks wait until all processes (the members) have restored their locks, or `grace` has passed.
  *
- * Each process records its locks and joins on each new connection, before it sends anything else. So locks cost no other commands than
- * without this. The rules, and what they rest on: docs/decisions/0019-failovers-of-redis.md.
+ * On each new connection, a process restores its locks and joins the registry before it sends anything else. Acquiring a lock therefore
+ * needs no extra commands. For the rules and their assumptions, see docs/decisions/0019-failovers-of-redis.md.
  */
 export class Membership {
-  /** `away`: nothing may be sent. `joined`: all but new locks. */
-  #stage: 'away' | 'joined' | 'open' = 'away';
+  /** Which operations may be sent. `unjoined`: only `reclaim`. `joined`: all except those that grant locks. `open`: all. */
+  #stage: 'unjoined' | 'joined' | 'open' = 'unjoined';
   readonly #member = randomUUID();
-  /** The server's time of a heartbeat that a usual failover does not lose, and of the last one. */
-  #heard: readonly [known: number, last: number] | undefined;
+  /** The server times of two heartbeats: a heartbeat that would survive a typical failover, and the candidate to replace it. */
+  #heartbeatTimes: readonly [known: number, last: number] | undefined;
   readonly #confirmations: Confirmations;
-  /** Until when the server surely is the primary, on the local clock. */
+  /** Until when the server is provably the primary, on the local clock. */
   #primaryUntil = 0;
-  /** Until when replicas must know this member before it takes a lock, if the server itself does not need them. */
+  /** Until this local time, a newly joined member needs confirmation by replicas even if the server accepts writes without them. */
   #newUntil = 0;
-  /** Changes with each connection, so that what was begun on an earlier one ends. */
+  /** Incremented for each connection, so that the `#join` loop of an earlier connection stops. */
   #round = 0;
   #hasWarned = false;
   #isChecked = false;
   #onChecked!: (warning?: string) => void;
   #stopWaitingForExit: (() => void) | undefined;
-  /** Why it could not join the last time. */
+  /** The error of the last join attempt, if it failed. */
   error: unknown;
   /** Resolves when the process has joined for the first time, or with a warning if it cannot. */
   readonly checked = new Promise<string | undefined>((resolve) => (this.#onChecked = resolve));
@@ -85,116 +85,120 @@ export class Membership {
     client.on('ready', () => void this.#join());
     client.on('close', () => {
       this.#round++;
-      this.#stage = 'away';
+      this.#stage = 'unjoined';
     });
     const status = statusOf(client);
     if (status === 'ready') void this.#join();
     else if (status === 'wait') client.connect().catch(() => undefined);
   }
 
-  /** Whether the server surely is the primary. */
+  /** Whether the server is provably still the primary. */
   get isPrimary(): boolean {
     return systemClock.now() < this.#primaryUntil;
   }
 
-  /** Why the server gives no new locks, although it answers. */
-  get obstacle(): string | undefined {
+  /** Why the server grants no new locks although it is reachable. `undefined` if it grants them, or if this process has not joined. */
+  get blockReason(): string | undefined {
     if (this.#stage !== 'joined') return undefined;
     return this.isPrimary
-      ? 'gives no new locks since a failover, until all processes have recorded theirs'
+      ? 'gives no new locks since a failover, until all processes have restored their locks'
       : 'gives no locks while most of its replicas are silent, since one of them may have replaced it';
   }
 
-  /** Whether the operation may be sent at that time. */
+  /** Checks whether an operation may be sent at the local time `now`. */
   admits(operation: string, now: number): boolean {
     if (operation === 'reclaim') return true;
-    if (!this.#stopWaitingForExit) void this.#join(); // the process has not ended after all
-    if (this.#stage === 'away') return false;
+    if (!this.#stopWaitingForExit) void this.#join(); // the process has left, but did not exit after all
+    if (this.#stage === 'unjoined') return false;
     if (HARMLESS.has(operation)) return true;
     return now < this.#primaryUntil && (this.#stage === 'open' || !NEEDS_ALL_LOCKS.has(operation));
   }
 
-  /** Warns once if a lock lasts longer than the server waits for its holder. */
+  /** Warns once if a lock's TTL is longer than `grace`, the time for which a new server waits for the holder. */
   checkTtl({ key, ttl }: Claim): void {
     if (ttl <= this.settings.grace || this.#hasWarned) return;
     this.#hasWarned = true;
     emitWarning(
       'GRACE',
       `The lock ${JSON.stringify(key)} has a "ttl" of ${ttl} ms, but "grace" is ${this.settings.grace} ms: after a failover, another ` +
-        'process may get the lock of one that was paused for longer. Set "grace" to the longest "ttl".',
+        'process may get the lock of a process that was paused for longer. Set "grace" to the longest "ttl".',
     );
   }
 
-  /** Warns that the registry is on one shard, and so cannot detect the data loss of another. */
+  /** Warns that `grace` has no effect: the registry is on one shard, so it cannot detect data loss on another shard. */
   warnOfShards(): void {
     emitWarning('GRACE', '"grace" has no effect with a Cluster, or with several shards behind one address.');
   }
 
-  /** To be called after an answer that is not from Redis: a proxy may lead to another server next. */
+  /** Joins again. Call it after an error that may come from a proxy, since the proxy may route the next command to another server. */
   rejoin(): void {
-    if (this.#stage !== 'away') void this.#join();
+    if (this.#stage !== 'unjoined') void this.#join();
   }
 
-  /** To be called when the process ends: the others need not wait for it any more. If it leaves a lock behind, replicas know that soon. */
+  /**
+   * Leaves the registry on close or exit, so that other processes need not wait for this process after a failover. If a lock is still held,
+   * the membership lasts until the replicas should have received that lock.
+   */
   async leave(): Promise<void> {
     this.#round++;
     this.#stopWaitingForExit?.();
     this.#stopWaitingForExit = undefined;
-    if (this.#stage === 'away') return;
-    this.#stage = 'away';
-    const countsFor = this.settings.holdsNothing() ? 0 : LATEST;
+    if (this.#stage === 'unjoined') return;
+    this.#stage = 'unjoined';
+    const countsFor = this.settings.holdsNothing() ? 0 : DATA_LOSS_WINDOW;
     await this.client.eval(LEAVE, 1, KEYS[1]!, this.#member, String(countsFor)).catch(() => undefined);
   }
 
-  /** Records the locks, joins, and then says regularly that the process is there, until the connection is lost. */
+  /** Restores the locks, joins the registry, and then sends heartbeats until the connection is lost. */
   async #join(): Promise<void> {
     const round = ++this.#round;
     const isOver = (): boolean => round !== this.#round;
     this.#stopWaitingForExit ??= atExit(() => void this.leave());
-    this.#stage = 'away';
+    this.#stage = 'unjoined';
     this.#primaryUntil = 0;
     this.#confirmations.reset();
     let server = '';
-    for (let tries = 1; ; tries++) {
-      let delay = Math.min(10 * tries, MAX_DELAY);
+    for (let attempts = 1; ; attempts++) {
+      let delay = Math.min(10 * attempts, MAX_DELAY);
       try {
-        if (server === '') await this.settings.recordLocks();
+        if (server === '') await this.settings.restoreLocks();
         if (isOver()) return;
         const sentAt = systemClock.now();
-        const [current, wait = 0, time = 0, isNew, needsReplicas, written = '', applied = []] = await this.#ask(server);
+        const [current, wait = 0, time = 0, isNew, needsReplicas, written = '', applied = []] =
+          await this.#sendHeartbeat(server);
         if (isOver()) return;
         if (current === undefined) return this.#giveUp('INFO does not name the server');
         if (server !== '' && server !== current) return void this.#join(); // there was a failover behind a proxy
         server = current;
-        if (isNew) [this.#newUntil, this.#primaryUntil] = [sentAt + OLD_PRIMARY, 0];
-        const lasts = needsReplicas ? CONFIRMED : SILENCE; // after that, the others may forget this member
+        if (isNew) [this.#newUntil, this.#primaryUntil] = [sentAt + OLD_PRIMARY_OVERLAP, 0];
+        const lasts = needsReplicas ? CONFIRMATION_TTL : MEMBER_TIMEOUT; // after this period, the registry may drop this member
         this.#primaryUntil = Math.min(this.#primaryUntil, sentAt + lasts);
         const wasPrimary = this.isPrimary;
         const heartbeat = { sentAt, time };
-        const isAlone = !needsReplicas && (applied.length === 0 || sentAt >= this.#newUntil);
+        const needsNoConfirmation = !needsReplicas && (applied.length === 0 || sentAt >= this.#newUntil);
         let confirmed = this.#confirmations.onHeartbeat(heartbeat, written, applied);
-        if (isAlone || (!wasPrimary && (await this.#confirmations.ask(applied)))) confirmed = heartbeat;
+        if (needsNoConfirmation || (!wasPrimary && (await this.#confirmations.ask(applied)))) confirmed = heartbeat;
         if (isOver()) return;
         if (confirmed) {
           this.#primaryUntil = Math.max(this.#primaryUntil, confirmed.sentAt + lasts);
-          this.#remember(confirmed.time, needsReplicas === 1);
+          this.#recordHeartbeat(confirmed.time, needsReplicas === 1);
         }
         this.error = undefined;
-        this.#check();
+        this.#report();
         const isOpen = wait <= 0 && this.isPrimary;
         this.#enter(isOpen ? 'open' : 'joined', !wasPrimary && this.isPrimary);
         if (isOpen) {
-          [tries, delay] = [0, HEARTBEAT];
+          [attempts, delay] = [0, HEARTBEAT_INTERVAL];
           this.settings.onHeartbeat();
         } else if (wait > 0) delay = Math.min(delay, wait);
       } catch (error) {
         if (isOver()) return;
         this.error = error;
         if (!isTemporary(error) && !(error instanceof LockUnavailableError)) {
-          [this.#stage, server] = ['away', '']; // a proxy may lead to another server next
-          const isHopeless = tries >= MAX_TRIES && (isPermanent(error) || (await this.#doesRest()));
+          [this.#stage, server] = ['unjoined', '']; // a proxy may route the next command to another server
+          const isUnrecoverable = attempts >= MAX_ATTEMPTS && (isPermanent(error) || (await this.#otherScriptsWork()));
           if (isOver()) return;
-          if (isHopeless) return this.#giveUp(messageOf(error));
+          if (isUnrecoverable) return this.#giveUp(messageOf(error));
         }
       }
       await sleepUnref(systemClock, delay + randomInt(20));
@@ -202,25 +206,25 @@ export class Membership {
     }
   }
 
-  /** @param isReplicated - whether replicas have it. Otherwise, only an earlier one surely is not lost */
-  #remember(time: number, isReplicated: boolean): void {
-    const [, last] = (this.#heard ??= [time, time]);
-    if (isReplicated) this.#heard = [time, time];
-    else if (time >= last + LATEST) this.#heard = [last, time];
+  /** Records a heartbeat's server time. Unless it is replicated, a heartbeat counts as durable only after `DATA_LOSS_WINDOW`. */
+  #recordHeartbeat(time: number, isReplicated: boolean): void {
+    const [, last] = (this.#heartbeatTimes ??= [time, time]);
+    if (isReplicated) this.#heartbeatTimes = [time, time];
+    else if (time >= last + DATA_LOSS_WINDOW) this.#heartbeatTimes = [last, time];
   }
 
-  #ask(server: string): Promise<JoinReply> {
+  #sendHeartbeat(server: string): Promise<JoinReply> {
     const { grace } = this.settings;
-    const counts = SILENCE + grace;
-    const countedUntil = this.#heard ? this.#heard[0] + counts : 0;
-    const args = [this.#member, server, grace + OLD_PRIMARY, CONFIRMED, counts, countedUntil].map((each) =>
-      String(each),
+    const counts = MEMBER_TIMEOUT + grace;
+    const countedUntil = this.#heartbeatTimes ? this.#heartbeatTimes[0] + counts : 0;
+    const args = [this.#member, server, grace + OLD_PRIMARY_OVERLAP, CONFIRMATION_TTL, counts, countedUntil].map(
+      (each) => String(each),
     );
     return this.client.eval(JOIN, KEYS.length, ...KEYS, ...args) as Promise<JoinReply>;
   }
 
-  /** Whether other scripts work, so that only joining fails. */
-  #doesRest(): Promise<boolean> {
+  /** Checks whether another script succeeds, which shows that only joining fails. */
+  #otherScriptsWork(): Promise<boolean> {
     const exists = this.client.eval(`return redis.call('EXISTS', KEYS[1])`, 1, KEYS[0]!);
     return exists.then(
       () => true,
@@ -228,9 +232,9 @@ export class Membership {
     );
   }
 
-  /** Locks then work as without `grace`, until the next connection. */
+  /** Disables the `grace` protection until the next connection, and warns about it. */
   #giveUp(reason: string): void {
-    this.#check(
+    this.#report(
       `"grace" has no effect, so a failover can give a held lock to another process: ${reason}. Let the user run INFO and WAIT, and ` +
         `access the keys "${KEYS[0]!.replace('server', '*')}".`,
     );
@@ -238,15 +242,15 @@ export class Membership {
     this.#enter('open');
   }
 
-  /** Reports the result to the boot; a later warning to the process. */
-  #check(warning?: string): void {
+  /** Resolves `checked` for the boot check. After that, emits any warning as a process warning. */
+  #report(warning?: string): void {
     if (warning !== undefined && this.#isChecked) emitWarning('GRACE', warning);
     this.#isChecked = true;
     this.#onChecked(warning);
   }
 
-  #enter(stage: 'joined' | 'open', isBack = false): void {
-    if (stage === this.#stage && !isBack) return;
+  #enter(stage: 'joined' | 'open', isReconfirmed = false): void {
+    if (stage === this.#stage && !isReconfirmed) return;
     this.#stage = stage;
     this.settings.onChange();
   }

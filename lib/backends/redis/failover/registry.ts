@@ -1,23 +1,28 @@
 /*
- * The registry of `grace`: which processes a server knows, and whom it has yet to hear from after a failover or a restart. In the
- * database of the locks. The rules: docs/decisions/0019-failovers-of-redis.md.
+ * The registry behind `grace`: the processes (members) that a server knows, and the members that have not rejoined since a failover or
+ * restart. It is stored in the same database as the locks. For the rules, see docs/decisions/0019-failovers-of-redis.md.
  */
 
 /**
- * The server that the members know; until when each member may hold locks if it is not heard again; until when a new server waits
- * for those that it has not heard yet; and how long it has to wait for them. Times are the server's, in ms.
+ * The registry's keys. Times are in ms, on the server's clock.
+ * - `server`: the id of the server that the members have joined
+ * - `members`: member -> until when it may hold locks without another heartbeat
+ * - `missing`: member that has not rejoined -> until when a new server waits for it
+ * - `wait`: how long a new server must wait for missing members
  */
 export const KEYS = ['server', 'members', 'missing', 'wait'].map((name) => `{nestlock:}:${name}`);
 
 /**
- * Returns the server, for how many ms it waits for missing members, its time, whether the member was not counted before, whether the server
- * refuses writes without replicas, how many bytes it had written for them before this, and how many of them each replica has applied.
+ * Joins the registry, or sends a heartbeat. Returns a `JoinReply`: the server id, the remaining wait for missing members in ms, the
+ * server's time, whether the member is new, whether the server rejects writes without replicas, its replication offset before this script,
+ * and the offset of each replica.
  *
- * A server is one history of writes: `run_id` changes with each start, and `master_replid2` with each promotion. The latter is zero before
- * the first promotion, and again after an hour without replicas.
+ * A server id identifies one history of writes: `run_id` changes with each start, and `master_replid2` with each promotion.
+ * `master_replid2` is zero before the first promotion, and again after an hour without replicas.
  *
- * ARGV: the member; the server on which it has recorded its locks, or nothing for this one; how long to wait for the missing, in ms; how
- * much longer if the primary needs replicas; how long a member counts; until when the server must have counted this one, or 0.
+ * ARGV: the member; the id of the server on which it restored its locks, or '' for this server; how long to wait for missing members; the
+ * extra wait if the primary needs replicas; how long a membership lasts; and the earliest expiry that the server should have stored for
+ * this member, or 0. Times are in ms.
  */
 export const JOIN = `
 redis.call('PEXPIRE', KEYS[1], 86400000) -- first: if memory is full, Redis refuses ZADD unless the script has already written
@@ -65,7 +70,7 @@ export type JoinReply =
     ]
   | [];
 
-/** For a process that ends. ARGV: the member; for how many more ms it counts. */
+/** Removes a member that closes or exits. ARGV: the member; how much longer its membership lasts, in ms. */
 export const LEAVE = `
 if ARGV[2] == '0' then return redis.call('ZREM', KEYS[1], ARGV[1]) end
 return redis.call('ZADD', KEYS[1], 'XX', redis.call('TIME')[1] * 1000 + ARGV[2], ARGV[1])`;

@@ -1,39 +1,39 @@
 import type { OwnRedisClient } from '../connection/client';
 
-/** How long replicas are waited for if nothing can be done without them, in ms. Other commands wait meanwhile. */
+/** The timeout of the WAIT command for an unconfirmed primary, in ms. WAIT blocks the other commands on the connection. */
 const WAIT = 200;
 
 export interface Heartbeat {
-  /** On the local clock. */
+  /** When the heartbeat was sent, on the local clock. */
   readonly sentAt: number;
   /** The server's time, in ms. */
   readonly time: number;
 }
 
-/** How many of the replicas make a majority of the servers, together with the primary. */
+/** Returns how many replicas are needed to form a majority of the servers together with the primary. */
 export function majorityOf(replicas: number): number {
   return Math.max(1, Math.ceil(replicas / 2));
 }
 
-/** How many heartbeats may be unconfirmed. Older ones would be of no use. */
+/** How many unconfirmed heartbeats are kept. Older heartbeats would be too old to confirm the primary. */
 const MAX_HEARTBEATS = 32;
 
 /**
- * Knows until when a server was the primary for sure: one that was replaced, or is cut off, has no replicas that confirm its latest writes.
- * A majority must.
+ * Tracks the latest time at which the server was provably the primary. The proof is a heartbeat that a majority of the servers has applied:
+ * a primary that was replaced or partitioned has no such majority for its latest writes.
  */
 export class Confirmations {
-  /** The latest heartbeats, and what the server had written before each. */
+  /** The unconfirmed heartbeats, each with the primary's replication offset just before it. */
   #heartbeats: readonly (Heartbeat & { readonly written: number })[] = [];
 
   constructor(private readonly client: OwnRedisClient) {}
 
-  /** To be called when there may be another server. */
+  /** Discards all heartbeats. Call it when the client may be connected to another server. */
   reset(): void {
     this.#heartbeats = [];
   }
 
-  /** Returns the last heartbeat that they have confirmed since the last call. They confirm their writes once a second. */
+  /** Records a heartbeat. Returns the latest heartbeat that replicas have confirmed since the last call. Replicas report once a second. */
   onHeartbeat(heartbeat: Heartbeat, written: string, applied: readonly string[]): Heartbeat | undefined {
     const byProgress = applied.map(Number).sort((a, b) => b - a);
     const known = byProgress[majorityOf(applied.length) - 1] ?? 0;
@@ -43,7 +43,7 @@ export class Confirmations {
     return confirmed.at(-1);
   }
 
-  /** Asks them whether they know the last heartbeat. */
+  /** Checks with WAIT whether enough replicas have received the last heartbeat. */
   async ask(applied: readonly string[]): Promise<boolean> {
     const needed = majorityOf(applied.length);
     const [answer] = (await this.client.pipeline([['wait', needed, WAIT]]).exec()) ?? [];

@@ -24,7 +24,7 @@ interface Client extends NodeRedisClient {
   removeListener(event: string, listener: (error: unknown) => void): unknown;
 }
 
-/** A client of `createClient()`, with one connection. */
+/** A client from `createClient()`, with one connection. */
 export interface SingleClient extends Client {
   readonly options?: { readonly socket?: object; readonly keyPrefix?: unknown };
   duplicate(overrides: object): SingleClient;
@@ -44,7 +44,7 @@ export interface SentinelClient extends Client {
 export interface ClusterNode {
   readonly host: string;
   readonly port: number;
-  /** As the servers report it. */
+  /** The node's address as the Cluster reports it. */
   readonly address: string;
 }
 
@@ -65,39 +65,41 @@ export function isNodeRedis(value: object): value is NodeRedisClient {
   return [duplicate, destroy, sendCommand].every((method) => typeof method === 'function');
 }
 
-/** How long it may take to find the nodes of a Cluster, in ms. */
+/** The timeout for discovering the nodes of a Cluster, in ms. */
 const SEARCH_TIMEOUT = 10_000;
 
 const timeouts = new Timeouts(systemClock);
 
 const ignore = (): void => undefined;
 
-/** The options that an application sets for its own commands. All others are copied. `NodeRedisConnection` adds the `keyPrefix` itself. */
+/**
+ * Options that are not copied, because they are meant for the application's own commands. `NodeRedisConnection` adds `keyPrefix` itself.
+ */
 const NOT_COPIED =
   /^(keyPrefix|name|readonly|pingInterval|commandsQueueMaxLength|disableOfflineQueue|clientSideCache|cacheTypeMapping|emitInvalidate|himportRegistry|metrics)$/;
 
 /**
  * Creates a client for the same server and database.
  *
- * @param socket - where the place is another one, and how long it may take to connect
+ * @param socket - socket options to override, such as the address and the connect timeout
  */
 export function copyOf(client: SingleClient, socket: object = {}): SingleClient {
   const copy = client.duplicate({
     ...without(NOT_COPIED, client.options),
     socket: {
-      ...client.options?.socket, // also the options of TLS
+      ...client.options?.socket, // includes the TLS options
       ...{ reconnectStrategy: false, socketTimeout: undefined, keepAlive: undefined },
       ...socket,
     },
     commandOptions: { timeout: undefined }, // by default, each command has a timer
-    maintNotifications: 'disabled', // as for ioredis
+    maintNotifications: 'disabled', // see `DEFAULTS` in ../connect.ts
   });
   copy.unref();
   return copy;
 }
 
-/** Creates a client that finds the nodes of a Cluster when it connects, and keeps no connections. */
-export function mapOf(cluster: ClusterClient, connectTimeout: number): ClusterClient {
+/** Creates a client that only discovers the nodes of a Cluster when it connects, and keeps no connections open. */
+export function discoveryClientOf(cluster: ClusterClient, connectTimeout: number): ClusterClient {
   const { defaults } = cluster._options;
   const socket = { ...defaults?.socket, reconnectStrategy: false, socketTimeout: SEARCH_TIMEOUT / 2, connectTimeout };
   const map = cluster.duplicate({
@@ -110,7 +112,7 @@ export function mapOf(cluster: ClusterClient, connectTimeout: number): ClusterCl
   return map;
 }
 
-/** Connects, or rejects with the cause, which node-redis only reports in an event. */
+/** Connects a client. Rejects with the underlying error, which node-redis only reports in an `error` event. */
 export async function connected(search: Client, timeout = SEARCH_TIMEOUT): Promise<void> {
   let reason: unknown;
   const onError = (error: unknown): void => void (reason = error);

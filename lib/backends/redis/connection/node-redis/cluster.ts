@@ -2,23 +2,26 @@ import { randomInt } from 'node:crypto';
 import { systemClock } from '../../../../core/runtime/clock';
 import { messageOf } from '../../../kit/unavailable';
 import { type OwnRedisClient, type RedisClusterClient, retryStrategy } from '../client';
-import { patienceAfter } from '../connect-timeout';
-import { type ClusterClient, connected, copyOf, mapOf, type SingleClient } from './clients';
+import { connectTimeoutAfter } from '../connect-timeout';
+import { type ClusterClient, connected, copyOf, discoveryClientOf, type SingleClient } from './clients';
 import { NodeRedisCommands, NodeRedisConnection } from './connection';
 
 /** How often a command is redirected before it fails. */
 const MAX_REDIRECTIONS = 5;
 
-/** The nodes of a Cluster. node-redis only finds them: version 5 ignores failovers, and none replaces a silent connection. */
+/**
+ * Manages the connections to the nodes of a Cluster. node-redis is only used to discover the nodes, because version 5 ignores failovers,
+ * and no version replaces an unresponsive connection.
+ */
 export class NodeRedisCluster extends NodeRedisCommands implements RedisClusterClient, OwnRedisClient {
   readonly isCluster = true;
   status = 'connecting';
   readonly #nodes = new Map<string, NodeRedisConnection>();
   /** The address of each slot's node. */
   #slots: string[] = [];
-  #map: ClusterClient;
+  #discoveryClient: ClusterClient;
   #refreshing: Promise<void> | undefined;
-  #tries = 0;
+  #attempts = 0;
 
   constructor(
     private readonly client: ClusterClient,
@@ -26,11 +29,11 @@ export class NodeRedisCluster extends NodeRedisCommands implements RedisClusterC
     private readonly timeout: number,
   ) {
     super();
-    this.#map = mapOf(client, timeout);
+    this.#discoveryClient = discoveryClientOf(client, timeout);
     void this.connect();
   }
 
-  /** Finds the nodes. Never rejects. */
+  /** Discovers the nodes. Never rejects. */
   connect(): Promise<void> {
     return (this.#refreshing ??= this.#refresh().finally(() => (this.#refreshing = undefined)));
   }
@@ -48,7 +51,7 @@ export class NodeRedisCluster extends NodeRedisCommands implements RedisClusterC
     return { exec: () => this.#onNodeOf(commands[0]!, (node) => node.pipeline(commands).exec()) };
   }
 
-  /** One connection to any node, for notifications: each node forwards them to all others. */
+  /** Opens a connection for notifications. Any node will do, since a Cluster forwards published messages to all nodes. */
   duplicate(): NodeRedisConnection {
     return new NodeRedisConnection(() => Promise.resolve(this.#anyNode().copy()), '');
   }
@@ -64,13 +67,14 @@ export class NodeRedisCluster extends NodeRedisCommands implements RedisClusterC
 
   async #refresh(): Promise<void> {
     try {
-      if (this.#map.isOpen) this.#map.destroy(); // it only finds the nodes when it connects
-      if (this.#tries > 0) this.#map = mapOf(this.client, patienceAfter(this.#tries, this.timeout));
-      await connected(this.#map);
+      if (this.#discoveryClient.isOpen) this.#discoveryClient.destroy(); // node-redis only discovers the nodes when it connects
+      if (this.#attempts > 0)
+        this.#discoveryClient = discoveryClientOf(this.client, connectTimeoutAfter(this.#attempts, this.timeout));
+      await connected(this.#discoveryClient);
       if (this.#isClosed) return;
-      this.#tries = 0;
-      this.#slots = this.#map.slots.map(({ master }) => master.address);
-      const addresses = new Set(this.#map.masters.map(({ address }) => address));
+      this.#attempts = 0;
+      this.#slots = this.#discoveryClient.slots.map(({ master }) => master.address);
+      const addresses = new Set(this.#discoveryClient.masters.map(({ address }) => address));
       for (const address of addresses) this.#node(address);
       for (const [address, node] of this.#nodes) {
         if (addresses.has(address)) continue;
@@ -83,8 +87,8 @@ export class NodeRedisCluster extends NodeRedisCommands implements RedisClusterC
     } catch (error) {
       if (this.#isClosed) return;
       this.emit('error', error);
-      if (this.status === 'ready') return; // the next lost connection retries
-      systemClock.setTimeout(() => this.#isClosed || void this.connect(), retryStrategy(++this.#tries)).unref?.();
+      if (this.status === 'ready') return; // the next lost connection triggers another refresh
+      systemClock.setTimeout(() => this.#isClosed || void this.connect(), retryStrategy(++this.#attempts)).unref?.();
     }
   }
 
@@ -96,12 +100,14 @@ export class NodeRedisCluster extends NodeRedisCommands implements RedisClusterC
     const known = this.#nodes.get(address);
     if (known) return known;
     const source = async (client: SingleClient | undefined, failures: number): Promise<SingleClient> =>
-      copyOf(client ?? (await this.#clientFor(address)), { connectTimeout: patienceAfter(failures, this.timeout) });
+      copyOf(client ?? (await this.#clientFor(address)), {
+        connectTimeout: connectTimeoutAfter(failures, this.timeout),
+      });
     const node = new NodeRedisConnection(source, this.keyPrefix);
     node.on('error', (error) => this.emit('error', error));
     node.on('close', () => {
       this.emit('-node');
-      void this.connect(); // another node may have replaced it
+      void this.connect(); // another node may have replaced this node
     });
     this.#nodes.set(address, node);
     return node;
@@ -114,10 +120,10 @@ export class NodeRedisCluster extends NodeRedisCommands implements RedisClusterC
     return choice[randomInt(choice.length)]!;
   }
 
-  /** node-redis knows the password, and how to reach an address that is internal to the Cluster. */
+  /** Lets node-redis create a node's client, since it knows the password and how to map the Cluster's internal addresses. */
   async #clientFor(address: string): Promise<SingleClient> {
     const [, host, port] = /^(.*):(\d+)$/.exec(address)!;
-    const client = await this.#map.nodeClient({ address, host: host!, port: Number(port) });
+    const client = await this.#discoveryClient.nodeClient({ address, host: host!, port: Number(port) });
     client.destroy();
     return client;
   }
@@ -136,7 +142,7 @@ export class NodeRedisCluster extends NodeRedisCommands implements RedisClusterC
         if (redirections === MAX_REDIRECTIONS) throw new Error(`Too many Cluster redirections: ${messageOf(error)}`);
         node = this.#node(other);
         if (kind === 'ASK') {
-          node.call(['asking']).catch(() => undefined); // for the next command only
+          node.call(['asking']).catch(() => undefined); // ASKING applies to the next command only
         } else {
           this.#slots[slot] = other;
           void this.connect();
@@ -146,7 +152,7 @@ export class NodeRedisCluster extends NodeRedisCommands implements RedisClusterC
   }
 }
 
-/** The slot of a key: the CRC16 of its hash tag, if any, as the specification of Redis Cluster defines it. */
+/** Computes a key's slot as the Redis Cluster specification defines it: the CRC16 of the hash tag, or else of the whole key. */
 function slotOf(key: string): number {
   const tag = /^[^{]*\{([^}]+)\}/.exec(key)?.[1] ?? key;
   let crc = 0;

@@ -1,12 +1,12 @@
 import { type OwnRedisClient, unsupportedDriver } from '../client';
-import { patienceAfter } from '../connect-timeout';
+import { connectTimeoutAfter } from '../connect-timeout';
 import type { ClusterClient, NodeRedisClient, SentinelClient, SingleClient } from './clients';
 import { copyOf } from './clients';
 import { NodeRedisCluster } from './cluster';
 import { NodeRedisConnection } from './connection';
 import { NodeRedisSentinels } from './sentinels';
 
-/** Connects with the settings of the application's client, which is not used itself. @param timeout - for each try, in ms */
+/** Opens a separate connection with the settings of the application's client. @param timeout - per connection attempt, in ms */
 export function connectLike(client: NodeRedisClient, timeout: number): OwnRedisClient {
   if (isCluster(client)) {
     if (!Array.isArray(client._options?.rootNodes)) throw unsupportedDriver('node-redis', 'the Cluster options');
@@ -15,7 +15,7 @@ export function connectLike(client: NodeRedisClient, timeout: number): OwnRedisC
   if (!isSentinel(client)) {
     const single = client as SingleClient;
     const copy = (failures: number): SingleClient =>
-      copyOf(single, { connectTimeout: patienceAfter(failures, timeout) });
+      copyOf(single, { connectTimeout: connectTimeoutAfter(failures, timeout) });
     return new NodeRedisConnection(async (_, failures) => copy(failures), keyPrefixOf(single, single.options));
   }
   const sentinels = new NodeRedisSentinels(client, timeout, () => connection.disconnect(true));

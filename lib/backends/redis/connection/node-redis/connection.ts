@@ -5,7 +5,7 @@ import { isReadOnly } from '../failures';
 import { mayBeReplaced } from '../sentinels';
 import { copyOf, type SingleClient } from './clients';
 
-/** The methods of ioredis that send a command. */
+/** Implements the ioredis command methods that nestlock uses on top of `call`. */
 export abstract class NodeRedisCommands extends EventEmitter {
   abstract call(command: readonly unknown[]): Promise<unknown>;
 
@@ -26,18 +26,18 @@ export abstract class NodeRedisCommands extends EventEmitter {
   }
 }
 
-/** One connection of node-redis, with the methods of ioredis. It reconnects whenever it is lost. */
+/** Adapts one node-redis connection to the ioredis interface. Reconnects whenever the connection is lost. */
 export class NodeRedisConnection extends NodeRedisCommands implements OwnRedisClient {
   status = 'connecting';
   #client: SingleClient | undefined;
-  /** The last attempt to connect. It never rejects. */
+  /** The latest connection attempt. Never rejects. */
   #attempt: Promise<void>;
   #lastError: Error | undefined;
-  #tries = 0;
+  #failures = 0;
   #connectedAt = 0;
 
   constructor(
-    /** Returns a client that is not connected: the last one, or another if the address may have changed. */
+    /** Returns the client to connect next: the previous client, or a new client if the address may have changed. */
     private readonly source: (last: SingleClient | undefined, failures: number) => Promise<SingleClient>,
     private readonly keyPrefix: string,
     readonly options: object = {},
@@ -50,7 +50,7 @@ export class NodeRedisConnection extends NodeRedisCommands implements OwnRedisCl
     return this.#attempt;
   }
 
-  /** A second connection to the same server. */
+  /** Opens a second connection to the same server. */
   duplicate(): NodeRedisConnection {
     let original: SingleClient | undefined;
     const source = async (last: SingleClient | undefined): Promise<SingleClient> => {
@@ -61,12 +61,12 @@ export class NodeRedisConnection extends NodeRedisCommands implements OwnRedisCl
     return new NodeRedisConnection(source, this.keyPrefix);
   }
 
-  /** A client that connects to the same server. */
+  /** Creates an unconnected client for the same server. */
   copy(): SingleClient {
     return copyOf(this.#client!);
   }
 
-  /** Unlike in ioredis, `exec` rejects if a command fails. */
+  /** Creates a pipeline. Unlike in ioredis, `exec` rejects if a command fails. */
   pipeline(commands: unknown[][]): { exec(): Promise<[null, unknown][]> } {
     return {
       exec: async () => {
@@ -86,10 +86,10 @@ export class NodeRedisConnection extends NodeRedisCommands implements OwnRedisCl
     const isConnected = status === 'ready' || status === 'connect';
     if (reconnect && isConnected) this.#retry();
     if (!reconnect) this.#end();
-    if (isConnected) this.#client!.destroy(); // otherwise `#connect` does, since node-redis 5 would leave the new socket open
+    if (isConnected) this.#client!.destroy(); // while connecting, `#connect` destroys it: node-redis 5 would leave the new socket open
   }
 
-  /** Sends a command, after the current attempt to connect if there is one. */
+  /** Sends a command. Waits for the current connection attempt first, if there is one. */
   call(command: readonly unknown[]): Promise<unknown> {
     return this.status === 'ready' ? this.#send(command) : this.#attempt.then(() => this.#send(command));
   }
@@ -100,22 +100,22 @@ export class NodeRedisConnection extends NodeRedisCommands implements OwnRedisCl
     const keys = this.keyPrefix !== '' && args[0]!.startsWith('eval') ? Number(args[2]) : 0;
     for (let i = 3; i < 3 + keys; i++) args[i] = this.keyPrefix + args[i];
     const reply = this.#client!.sendCommand(args);
-    reply.catch(this.#onRefusal);
+    reply.catch(this.#onCommandError);
     return reply;
   }
 
-  readonly #onRefusal = (error: unknown): void => {
+  readonly #onCommandError = (error: unknown): void => {
     const isReplaced = 'sentinels' in this.options && mayBeReplaced(error, this.#connectedAt);
     if (isReadOnly(error) || isReplaced) this.disconnect(true);
   };
 
-  /** One function for all subscriptions, so that node-redis calls it only once for each message. */
+  /** The listener that all subscriptions share, so that node-redis calls it only once per message. */
   readonly #onMessage = (text: string, channel: string): void => void this.emit('message', channel, text);
 
   async #connect(): Promise<void> {
     this.status = 'connecting';
     try {
-      const client = await this.source(this.#client, this.#tries);
+      const client = await this.source(this.#client, this.#failures);
       if (client !== this.#client) this.#use(client);
       if (client.isOpen) client.destroy();
       if (!this.#isClosed) await client.connect();
@@ -124,12 +124,12 @@ export class NodeRedisConnection extends NodeRedisCommands implements OwnRedisCl
         return this.#end();
       }
       this.status = 'ready';
-      this.#tries = 0;
+      this.#failures = 0;
       this.#connectedAt = systemClock.now();
       this.#lastError = undefined;
       this.emit('ready');
     } catch (error) {
-      this.#lose(error);
+      this.#onConnectionError(error);
     }
   }
 
@@ -140,7 +140,7 @@ export class NodeRedisConnection extends NodeRedisCommands implements OwnRedisCl
       if (this.status === 'connecting') this.status = 'connect';
     });
     client.on('error', (error) => {
-      if (client === this.#client) this.#lose(error);
+      if (client === this.#client) this.#onConnectionError(error);
     });
   }
 
@@ -153,7 +153,7 @@ export class NodeRedisConnection extends NodeRedisCommands implements OwnRedisCl
     this.emit('end');
   }
 
-  #lose(error: unknown): void {
+  #onConnectionError(error: unknown): void {
     if (this.#isClosed || this.status === 'reconnecting') return;
     this.#lastError = error as Error;
     this.emit('error', error);
@@ -166,7 +166,7 @@ export class NodeRedisConnection extends NodeRedisCommands implements OwnRedisCl
     const connect = (): void => {
       if (!this.#isClosed) this.#attempt = this.#connect();
     };
-    const slowness = 'sentinels' in this.options ? 4 : 1; // node-redis needs 0.1 s of CPU time to ask them
-    systemClock.setTimeout(connect, retryStrategy(slowness * ++this.#tries)).unref?.();
+    const delayFactor = 'sentinels' in this.options ? 4 : 1; // node-redis needs 0.1 s of CPU time to query the sentinels
+    systemClock.setTimeout(connect, retryStrategy(delayFactor * ++this.#failures)).unref?.();
   }
 }

@@ -1,6 +1,6 @@
 import { unsupportedDriver, without } from '../client';
 import type { RedisAddress } from '../options';
-import { patienceAfter } from '../connect-timeout';
+import { connectTimeoutAfter } from '../connect-timeout';
 import { type AddressMap, mapAddress, type SentinelConnection, Sentinels } from '../sentinels';
 import { connected, copyOf, type SentinelClient, type SingleClient } from './clients';
 
@@ -19,7 +19,7 @@ interface SentinelOptions {
 
 const ignore = (): void => undefined;
 
-/** The options of `createSentinel()`. node-redis keeps them to itself, but passes them on to each duplicate. */
+/** Reads the options of `createSentinel()`. node-redis keeps them private, but `duplicate` passes them to the client's constructor. */
 function optionsOf({ duplicate, _self, _execute }: SentinelClient): SentinelOptions {
   class Duplicate {
     readonly _self = _self;
@@ -29,7 +29,7 @@ function optionsOf({ duplicate, _self, _execute }: SentinelClient): SentinelOpti
     const { options } = duplicate.call(new Duplicate() as never, {}) as unknown as Duplicate;
     if (options?.name && Array.isArray(options.sentinelRootNodes) && typeof _execute === 'function') return options;
   } catch {
-    // `duplicate` needs other internal state
+    // in this version, `duplicate` needs other internal state
   }
   throw unsupportedDriver('node-redis', 'the Sentinel options');
 }
@@ -38,13 +38,13 @@ function optionsOf({ duplicate, _self, _execute }: SentinelClient): SentinelOpti
 export class NodeRedisSentinels {
   readonly options: SentinelOptions;
   readonly #sentinels: Sentinels;
-  /** Only a search by node-redis can make the first client. All others are made like it. */
-  #model: SingleClient | undefined;
+  /** The client that all later clients are copied from. It can only be created by node-redis's own search for the primary. */
+  #template: SingleClient | undefined;
   readonly #socket = { reconnectStrategy: false, connectTimeout: 0 };
 
   constructor(
     private readonly sentinel: SentinelClient,
-    /** How long a sentinel or the primary may take to answer, in ms. */
+    /** The timeout for a reply from a sentinel or the primary, in ms. */
     private readonly timeout: number,
     onSwitch: () => void,
   ) {
@@ -53,11 +53,11 @@ export class NodeRedisSentinels {
     this.#sentinels = new Sentinels({ name, addresses, addressMap, discovers: false, connect, onSwitch });
   }
 
-  /** Returns a client that is not connected. */
+  /** Returns an unconnected client for the current primary. */
   async primary(failures: number): Promise<SingleClient> {
-    this.#socket.connectTimeout = patienceAfter(failures, this.timeout);
-    this.#model ??= await this.#search(failures, this.#socket);
-    return copyOf(this.#model, { ...this.#socket, ...(await this.#sentinels.findPrimary()) });
+    this.#socket.connectTimeout = connectTimeoutAfter(failures, this.timeout);
+    this.#template ??= await this.#search(failures, this.#socket);
+    return copyOf(this.#template, { ...this.#socket, ...(await this.#sentinels.findPrimary()) });
   }
 
   /** Closes the connections to sentinels. */
@@ -67,7 +67,7 @@ export class NodeRedisSentinels {
 
   async #search(failures: number, socket: { readonly connectTimeout: number }): Promise<SingleClient> {
     const { sentinelRootNodes: nodes, sentinelClientOptions, nodeClientOptions } = this.options;
-    const first = failures % nodes.length; // the primary that a sentinel names may be out of reach
+    const first = failures % nodes.length; // rotates the sentinels, since the first may name an unreachable primary
     const within = (options?: ClientOptions): object => ({ ...options, socket: { ...options?.socket, ...socket } });
     const search = this.sentinel.duplicate({
       sentinelRootNodes: [...nodes.slice(first), ...nodes.slice(0, first)],
@@ -92,16 +92,16 @@ export class NodeRedisSentinels {
   #connect(sentinel: RedisAddress, onClose: () => void): SentinelConnection {
     const { sentinelClientOptions, nodeAddressMap } = this.options;
     const timeout = this.#socket.connectTimeout;
-    const client = this.#model!.duplicate({
-      ...without(/./, this.#model!.options),
+    const client = this.#template!.duplicate({
+      ...without(/./, this.#template!.options),
       ...sentinelClientOptions,
-      RESP: 2, // so that answers are lists
+      RESP: 2, // so that replies are arrays
       socket: { ...sentinelClientOptions?.socket, ...this.#socket, ...mapAddress(sentinel, nodeAddressMap) },
       commandOptions: { timeout },
     });
     client.unref();
     client.on('error', onClose);
-    const ready = connected(client, timeout); // node-redis itself waits without a limit for the first answer
+    const ready = connected(client, timeout); // node-redis has no timeout for the first reply
     return {
       ask: (...words) => ready.then(() => client.sendCommand(['sentinel', ...words])),
       subscribe: (channel, listener) => client.subscribe(channel, listener),
