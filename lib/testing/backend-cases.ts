@@ -15,7 +15,7 @@ import { tokenCases } from './cases/tokens';
 import { unavailableCases } from './cases/unavailable';
 import { waitingCases } from './cases/waiting';
 
-/** In a useful order for the author of a new backend. */
+/** All cases, in a useful order for implementing a new backend. */
 const ALL_CASES = [
   ...exclusionCases,
   ...waitingCases,

@@ -37,7 +37,7 @@ export class FakeClock implements Clock {
 
   /** Advances the clock by `ms` milliseconds. Fires the due timers in order, and lets promises settle after each timer. */
   async advance(ms: number): Promise<void> {
-    const until = this.#now + time(ms);
+    const until = this.#now + toMs(ms);
     await settle();
     for (let timer = this.#next(until); timer; timer = this.#next(until)) {
       this.#now = Math.max(this.#now, timer.at);
@@ -50,7 +50,7 @@ export class FakeClock implements Clock {
 
   /** Advances the clock by `ms` milliseconds without firing timers, to simulate a paused process. */
   stall(ms: number): void {
-    this.#now += time(ms);
+    this.#now += toMs(ms);
   }
 
   #next(until: number): FakeTimer | undefined {
@@ -62,8 +62,8 @@ export class FakeClock implements Clock {
   }
 }
 
-/** Also of a text such as `'5s'`, since all other times can be one. */
-function time(ms: unknown): number {
+/** Converts a duration to ms. Also accepts a string such as `'5s'`, as all other durations do. */
+function toMs(ms: unknown): number {
   return typeof ms === 'number' && !Number.isNaN(ms) ? ms : duration(0)('ms', ms);
 }
 

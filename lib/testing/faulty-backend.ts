@@ -76,23 +76,24 @@ class FaultyBackend implements LockBackend {
     this.clock = inner.clock ?? systemClock;
     this.attempts = inner.attempts;
     this.transactional = inner.transactional === true;
-    if (inner.inspect) this.inspect = (key) => this.#pass(faults.inspect, () => inner.inspect!(key));
+    if (inner.inspect) this.inspect = (key) => this.#withFault(faults.inspect, () => inner.inspect!(key));
     if (inner.list) this.list = (prefix) => this.#list(prefix);
-    if (inner.free) this.free = (key) => this.#pass(faults.inspect, () => inner.free!(key));
-    if (inner.resume) this.resume = (claim) => this.#pass(faults.acquire, () => this.#wrap(inner.resume!(claim)));
+    if (inner.free) this.free = (key) => this.#withFault(faults.inspect, () => inner.free!(key));
+    if (inner.resume) this.resume = (claim) => this.#withFault(faults.acquire, () => this.#wrap(inner.resume!(claim)));
     if (inner.recall) {
-      this.recall = (key, holding) => this.#pass(faults.remember, () => inner.recall!(key, holding && unwrap(holding)));
+      this.recall = (key, holding) =>
+        this.#withFault(faults.remember, () => inner.recall!(key, holding && unwrap(holding)));
     }
     if (inner.remember) {
       this.remember = (key, work, holding) =>
-        this.#pass(faults.remember, () => inner.remember!(key, work, unwrap(holding)));
+        this.#withFault(faults.remember, () => inner.remember!(key, work, unwrap(holding)));
     }
-    if (inner.forget) this.forget = (key) => this.#pass(faults.remember, () => inner.forget!(key));
+    if (inner.forget) this.forget = (key) => this.#withFault(faults.remember, () => inner.forget!(key));
     if (inner.open) this.open = () => inner.open!();
     if (inner.close) this.close = () => inner.close!();
   }
 
-  /** Known once the backend is open. */
+  /** The store's location, which is known once the backend is open. */
   get place(): string | undefined {
     return this.inner.place;
   }
@@ -103,7 +104,7 @@ class FaultyBackend implements LockBackend {
     const contended = (): void => {
       if (!fault?.lose) claim.contended();
     };
-    const acquiring = this.#pass(fault, async () => {
+    const acquiring = this.#withFault(fault, async () => {
       claim.signal.throwIfAborted();
       return this.#wrap(this.inner.acquire(deriveClaim(claim, { contended })));
     });
@@ -112,20 +113,22 @@ class FaultyBackend implements LockBackend {
 
   async renew(grants: readonly Grant[]): Promise<readonly (number | null | undefined)[]> {
     const fault = this.faults.renew;
-    const renewed = this.#pass(fault, () => this.inner.renew(grants.map((grant) => (grant as FaultyGrant).inner)));
+    const renewed = this.#withFault(fault, () => this.inner.renew(grants.map((grant) => (grant as FaultyGrant).inner)));
     return fault?.lose ? renewed.catch(() => grants.map(() => undefined)) : renewed;
   }
 
   async #wrap(acquiring: Promise<Grant | null>): Promise<Grant | null> {
     const grant = await acquiring;
-    return grant && new FaultyGrant(grant, (outcome) => this.#pass(this.faults.release, () => grant.release(outcome)));
+    return (
+      grant && new FaultyGrant(grant, (outcome) => this.#withFault(this.faults.release, () => grant.release(outcome)))
+    );
   }
 
   async *#list(prefix: string): ReturnType<NonNullable<LockBackend['list']>> {
-    yield* await this.#pass(this.faults.inspect, async () => this.inner.list!(prefix));
+    yield* await this.#withFault(this.faults.inspect, async () => this.inner.list!(prefix));
   }
 
-  async #pass<T>(fault: Fault = {}, request: () => Promise<T>): Promise<T> {
+  async #withFault<T>(fault: Fault = {}, request: () => Promise<T>): Promise<T> {
     if ('reject' in fault) throw fault.reject;
     await this.#delay(fault.delayRequest);
     if (fault.lose === 'request') throw new LockUnavailableError('the request was lost on purpose');

@@ -58,9 +58,9 @@ export class TestLockBackend implements LockBackend {
   readonly clock: Clock;
   readonly #prefix: string;
   readonly #store: LockBackend;
-  /** Grants to the application under test. */
+  /** The grants that the application under test holds. */
   readonly #local = new Set<TestGrant>();
-  /** Grants to `holdElsewhere`. */
+  /** The grants that `holdElsewhere()` holds. */
   readonly #elsewhere = new Set<TestGrant>();
   readonly #asked: Claim[] = [];
   readonly #acquired: Claim[] = [];
@@ -105,7 +105,7 @@ export class TestLockBackend implements LockBackend {
 
   /** Takes the lock away from the application. `lock.signal` aborts immediately, with a `LockLostError` (`'stolen'`). */
   lose(key: string): void {
-    for (const grant of this.#of(key, this.#local)) {
+    for (const grant of this.#grantsOf(key, this.#local)) {
       grant.lose({ reason: 'stolen' }); // before forget(), which may grant the lock to the next waiter
       grant.forget();
     }
@@ -116,7 +116,7 @@ export class TestLockBackend implements LockBackend {
    * renewal, in `assertHeld()` after the TTL, or on release.
    */
   expire(key: string): void {
-    for (const grant of this.#of(key, this.#local, this.#elsewhere)) grant.forget();
+    for (const grant of this.#grantsOf(key, this.#local, this.#elsewhere)) grant.forget();
   }
 
   /** Starts an outage. New and pending claims reject with `LockUnavailableError`, and renewals get no response. */
@@ -171,34 +171,34 @@ export class TestLockBackend implements LockBackend {
   }
 
   async inspect(key: string): Promise<LockState> {
-    return this.#up.inspect!(key);
+    return this.#availableStore.inspect!(key);
   }
 
   async *list(prefix: string): ReturnType<NonNullable<LockBackend['list']>> {
-    yield* this.#up.list!(prefix);
+    yield* this.#availableStore.list!(prefix);
   }
 
   async free(key: string): Promise<boolean> {
-    return this.#up.free!(key);
+    return this.#availableStore.free!(key);
   }
 
   async resume(claim: Claim): Promise<Grant | null> {
-    const grant = await this.#wrap(claim, this.#up.resume!(claim));
+    const grant = await this.#wrap(claim, this.#availableStore.resume!(claim));
     if (grant) this.#local.add(grant);
     return grant;
   }
 
   async recall(key: string): Promise<Recollection> {
-    return this.#up.recall!(key);
+    return this.#availableStore.recall!(key);
   }
 
   async remember(key: string, work: { readonly began: number; readonly ms: number }, holding: Holding): Promise<void> {
     const inner = 'grant' in holding ? { grant: (holding.grant as TestGrant).inner } : holding;
-    return this.#up.remember!(key, work, inner);
+    return this.#availableStore.remember!(key, work, inner);
   }
 
   async forget(key: string): Promise<boolean> {
-    return this.#up.forget!(key);
+    return this.#availableStore.forget!(key);
   }
 
   async renew(grants: readonly Grant[]): Promise<readonly (number | null | undefined)[]> {
@@ -206,8 +206,8 @@ export class TestLockBackend implements LockBackend {
     return Promise.all((grants as readonly TestGrant[]).map((grant) => grant.renew()));
   }
 
-  /** The store, unless it is down. */
-  get #up(): LockBackend {
+  /** Returns the store, or throws during a simulated outage. */
+  get #availableStore(): LockBackend {
     this.#down.signal.throwIfAborted();
     return this.#store;
   }
@@ -227,12 +227,12 @@ export class TestLockBackend implements LockBackend {
     return grant;
   }
 
-  #of(key: string, ...sets: readonly ReadonlySet<TestGrant>[]): readonly TestGrant[] {
+  #grantsOf(key: string, ...sets: readonly ReadonlySet<TestGrant>[]): readonly TestGrant[] {
     return sets.flatMap((grants) => [...grants].filter((grant) => grant.key === this.#prefix + key));
   }
 }
 
-/** An exclusive claim that waits, and never expires. */
+/** Creates an exclusive claim that waits and never expires. */
 function claimOf(key: string): Claim {
   return {
     key,

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import type { ObservedClaim } from './observed-claim';
 import type { CaseDefinition, CaseContext } from './case-context';
 
-/** @internal Aborted claims: they reject at once, and leave the store as soon as possible. */
+/** @internal Cases for aborted claims, which must reject immediately and be removed from the store as soon as possible. */
 export const abortCases: readonly CaseDefinition[] = [
   {
     name: 'an already aborted signal never acquires, though the lock is free',
@@ -29,6 +29,7 @@ export const abortCases: readonly CaseDefinition[] = [
       await t.release(t.claim(c!));
     },
   },
+  // Aborted claims must not block the next waiter.
   {
     name: 'many aborted claims leave the lock to the next',
     needs: ['acquire'],
@@ -43,6 +44,7 @@ export const abortCases: readonly CaseDefinition[] = [
       await t.release(grant, next);
     },
   },
+  // If a claim is aborted while its request is in flight, the backend must release a grant that arrives later.
   {
     name: 'a claim aborted on its way is put back if it was granted',
     needs: ['acquire'],
@@ -58,6 +60,7 @@ export const abortCases: readonly CaseDefinition[] = [
       }
     },
   },
+  // If a waiter is aborted during the hand-off, the backend must either return the grant or release it.
   {
     name: 'an abort that races with the grant is put back',
     needs: ['acquire'],
@@ -91,6 +94,7 @@ export const abortCases: readonly CaseDefinition[] = [
       }
     },
   },
+  // The signal aborts synchronously inside `contended()`.
   {
     name: 'a claim that is aborted while it is told that it waits neither waits nor holds',
     needs: ['acquire'],

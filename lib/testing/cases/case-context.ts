@@ -15,7 +15,7 @@ export interface CaseDefinition {
   readonly run: (t: CaseContext) => Promise<void>;
 }
 
-/** @internal The parts of a claim that a case can set. All others have defaults. */
+/** @internal The fields of a claim that a case can set. Omitted fields get defaults. */
 export type ClaimOptions = Partial<
   Pick<Claim, 'key' | 'holder' | 'mode' | 'permits' | 'ttl' | 'fences' | 'wait' | 'label'>
 >;
@@ -24,9 +24,9 @@ export type ClaimOptions = Partial<
 export class CaseContext extends TimedExpectations {
   /** The default key of claims. */
   readonly key: string;
-  /** For locks that must not expire within the case, in ms. */
+  /** The TTL of locks that must not expire during the case, in ms. */
   readonly longTtl: number;
-  /** For locks that are renewed and must outlive it within the case, in ms. */
+  /** The TTL of locks that the case renews beyond their initial expiry, in ms. */
   readonly renewedTtl: number;
   readonly #base = `kit:${randomUUID()}`;
   readonly #keys = new Set<string>();
@@ -55,14 +55,14 @@ export class CaseContext extends TimedExpectations {
     }
   }
 
-  /** Another key of this case. */
+  /** Returns an additional key that is unique to this case. */
   keyOf(suffix: string): string {
     const key = this.#base + suffix;
     this.#keys.add(key);
     return key;
   }
 
-  /** Opens a backend, like another process. */
+  /** Opens a new backend, to simulate another process. */
   async connect(): Promise<LockBackend> {
     return this.open(await this.harness.connect());
   }
@@ -78,7 +78,7 @@ export class CaseContext extends TimedExpectations {
     return backend;
   }
 
-  /** A `LockService`, like that of another process. By default, callers wait forever, and locks do not expire. */
+  /** Creates a `LockService`, to simulate another process. By default, callers wait forever, and locks do not expire. */
   async service(options: Partial<LockServiceInit> = {}): Promise<LockService> {
     const { backend = await this.connect(), ...others } = options;
     const { name, clock, attempts } = backend;
@@ -90,7 +90,7 @@ export class CaseContext extends TimedExpectations {
         attempts,
         acquire: (claim) => backend.acquire(claim),
         renew: (grants) => backend.renew(grants),
-        ...featuresOf(backend),
+        ...optionalMethodsOf(backend),
       },
       prefix: '',
       ttl: this.longTtl,
@@ -176,7 +176,7 @@ export class CaseContext extends TimedExpectations {
     }
   }
 
-  /** Renews the grants. Repeats renewals whose answer is unknown, for example because a connection has just ended. */
+  /** Renews the grants. Retries renewals whose result is unknown, for example because a connection has just closed. */
   async renew(backend: LockBackend, grants: readonly Grant[], waited = 0): Promise<readonly (number | null)[]> {
     const answers = await this.settle(backend.renew(grants), 'renew()');
     assert.equal(answers.length, grants.length, 'expected one answer for each grant that is renewed');
@@ -197,11 +197,11 @@ export class CaseContext extends TimedExpectations {
   }
 
   /**
-   * Plays with a lease that is renewed. Plays again with one that is twice as long, three times in all, while it resolves with `false`:
-   * the machine has stalled, and the lease was over before its renewal.
+   * Runs a scenario that renews a lease. The scenario resolves with `false` if the machine stalled and the lease expired before its
+   * renewal. It is then retried with twice the TTL, up to three attempts in total.
    */
-  async renewing(play: (ttl: number) => Promise<boolean>): Promise<void> {
-    for (const times of [1, 2, 4]) if (await play(this.renewedTtl * times)) return;
+  async renewing(scenario: (ttl: number) => Promise<boolean>): Promise<void> {
+    for (const times of [1, 2, 4]) if (await scenario(this.renewedTtl * times)) return;
     assert.fail('expected renewals to prolong the lock');
   }
 
@@ -219,7 +219,7 @@ export class CaseContext extends TimedExpectations {
     assert.deepEqual(residue, [], 'expected nothing to be left in the store');
   }
 
-  /** Every lock must be free after the case, or soon after if a backend still cancels claims in the background. */
+  /** Acquires the lock to prove that it is free after the case. Retries, because a backend may still be cancelling claims. */
   async #acquireAtEnd(backend: LockBackend, key: string): Promise<Grant> {
     for (let waited = 0; waited < MAX_WAIT; waited += 1 / 10) {
       const grant = await this.settle(this.claim(backend, { key, wait: false }).result, 'the last claim of the case');
@@ -229,7 +229,7 @@ export class CaseContext extends TimedExpectations {
     return assert.fail(`expected the lock ${JSON.stringify(key)} to be free at the end of the case`);
   }
 
-  /** After a failure: releases everything, so that the next case is not affected. */
+  /** Releases everything after a failure, so that the next case is not affected. */
   async #cleanUp(): Promise<void> {
     const failure = new Error('the case has failed');
     for (const claim of this.#claims) claim.abort(failure);
@@ -240,8 +240,8 @@ export class CaseContext extends TimedExpectations {
   }
 }
 
-/** What not every backend has. */
-function featuresOf(backend: LockBackend): Partial<LockBackend> {
+/** Returns the optional methods that the backend implements, bound to the backend. */
+function optionalMethodsOf(backend: LockBackend): Partial<LockBackend> {
   return {
     ...(backend.resume && { resume: (claim) => backend.resume!(claim) }),
     ...(backend.recall && { recall: (...question) => backend.recall!(...question) }),

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import type { LockService } from '../../core/lock-service';
 import type { CaseDefinition, CaseContext } from './case-context';
 
-/** @internal One holder at a time, and only the holder can release. */
+/** @internal Cases for mutual exclusion: a lock has one holder at a time, and only the holder can release it. */
 export const exclusionCases: readonly CaseDefinition[] = [
   {
     name: 'a free lock is granted, and can be had again after its release',
@@ -32,6 +32,7 @@ export const exclusionCases: readonly CaseDefinition[] = [
       await t.release(await t.acquire(b!));
     },
   },
+  // A claim that does not wait must leave no entry in the queue.
   {
     name: 'a refused claim leaves nothing in the line',
     needs: ['acquire'],
@@ -53,6 +54,7 @@ export const exclusionCases: readonly CaseDefinition[] = [
       await t.release(await t.acquire(b!));
     },
   },
+  // A repeated release must not release the lock of the next holder.
   {
     name: 'release is idempotent, and a second one does not free the next holder',
     needs: ['acquire'],
@@ -76,6 +78,7 @@ export const exclusionCases: readonly CaseDefinition[] = [
       assert.deepEqual(answers, ['released', 'released']);
     },
   },
+  // A repeated claim with the same holder id is granted, and a single release then frees the lock.
   {
     name: 'acquire is idempotent for the holder: asked again it has the same lock, once',
     needs: ['acquire'],
@@ -103,6 +106,7 @@ export const exclusionCases: readonly CaseDefinition[] = [
       await t.release(first, waiting);
     },
   },
+  // Callers in several processes increment a counter non-atomically. The lock must prevent lost updates.
   {
     name: 'a counter without atomicity loses no update to many callers of several processes',
     needs: ['acquire'],
@@ -111,6 +115,7 @@ export const exclusionCases: readonly CaseDefinition[] = [
       await countTogether(t, services, 15, (service, body) => service.run(t.key, body));
     },
   },
+  // Repeats the counter case above, with every caller acquiring the lock from the store.
   {
     name: 'the same without local hand-off',
     needs: ['acquire'],
@@ -133,6 +138,7 @@ export const exclusionCases: readonly CaseDefinition[] = [
       await countTogether(t, services, 6, (service, body, i) => service.run(orders[i % orders.length]!, body));
     },
   },
+  // `tryAcquire()` resolves with null while the lock is held, and a critical section that throws still releases the lock.
   {
     name: 'tryAcquire says null while another process holds the lock, and nobody is hurt by a body that throws',
     needs: ['acquire'],
@@ -151,7 +157,7 @@ export const exclusionCases: readonly CaseDefinition[] = [
   },
 ];
 
-/** All callers read, pause, and write the same counter. It is exact only if their sections never overlap. */
+/** Has all callers read a counter, pause and write it back. The total is correct only if their critical sections never overlap. */
 async function countTogether(
   t: CaseContext,
   services: readonly LockService[],

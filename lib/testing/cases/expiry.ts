@@ -4,7 +4,7 @@ import type { Lock } from '../../core/lock';
 import type { LockService } from '../../core/lock-service';
 import type { CaseContext, CaseDefinition } from './case-context';
 
-/** @internal Holders that died, and holders that have not noticed yet that their lock has expired. */
+/** @internal Cases for holders that crashed, or have not yet noticed that their lock has expired. */
 export const expiryCases: readonly CaseDefinition[] = [
   {
     name: 'a lock that is not renewed goes to the next when its time is up, not earlier',
@@ -50,6 +50,7 @@ export const expiryCases: readonly CaseDefinition[] = [
       await t.release(next);
     },
   },
+  // After an expiry, the old holder's renewal and release must report the loss, and must not affect the new holder.
   {
     name: 'the new holder can release, the old one is told that it lost and frees nothing',
     needs: ['acquire', 'leases'],
@@ -65,6 +66,7 @@ export const expiryCases: readonly CaseDefinition[] = [
       await t.release(await t.acquire(c!));
     },
   },
+  // Repeats the case above, with the old and new holders on the same backend.
   {
     name: 'the same within one process',
     needs: ['acquire', 'leases'],
@@ -77,6 +79,7 @@ export const expiryCases: readonly CaseDefinition[] = [
       await t.release(current);
     },
   },
+  // Renewing an expired lock that nobody took may succeed or return null, but the result must match the state of the store.
   {
     name: 'what a late renewal says of a lock that nobody has taken meanwhile is true',
     needs: ['acquire', 'leases'],
@@ -91,6 +94,7 @@ export const expiryCases: readonly CaseDefinition[] = [
       return t.release(late);
     },
   },
+  // If a waiter is granted the lock and never renews it, the next waiter gets the lock after the TTL.
   {
     name: 'a waiting claim passes on to the next when the one that was served dies',
     needs: ['acquire', 'leases', 'fifo'],
@@ -117,6 +121,7 @@ export const expiryCases: readonly CaseDefinition[] = [
       await t.release(waiting);
     },
   },
+  // A crashed waiter must not block the waiters behind it.
   {
     name: 'when one who waits dies the others go on',
     needs: ['acquire'],
@@ -154,6 +159,7 @@ export const expiryCases: readonly CaseDefinition[] = [
       await t.settle(lock.release(), 'the release of a lost lock');
     },
   },
+  // Without leases, the lock outlives its TTL, and each renewal confirms that the session is alive.
   {
     name: 'a lock of a session lasts as long as the session does',
     needs: ['acquire'],
@@ -173,7 +179,7 @@ export const expiryCases: readonly CaseDefinition[] = [
   },
 ];
 
-/** On a busy machine, the answer may take longer than a short ttl. Then asks again. */
+/** Acquires the lock. Retries if the grant expired before the reply arrived, which can happen with a short TTL on a busy machine. */
 async function acquireInTime(t: CaseContext, locks: LockService): Promise<Lock> {
   for (;;) {
     try {

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import type { CaseDefinition } from './case-context';
 
-/** @internal For backends that have `inspect`. Others pass. */
+/** @internal Cases for `inspect()`. A backend without that method passes them. */
 export const inspectCases: readonly CaseDefinition[] = [
   {
     name: 'inspect tells who holds a lock, and how many wait',

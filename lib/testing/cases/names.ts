@@ -3,9 +3,9 @@ import type { CaseDefinition, CaseContext } from './case-context';
 
 /** Keys that some stores confuse with each other. All keys of a group must be different locks. */
 const GROUPS: Readonly<Record<string, (t: CaseContext) => readonly string[]>> = {
-  'upper and lower case': after('Order', 'order', 'ORDER', 'straße', 'STRASSE', 'ı', 'i', 'İ'),
-  'spaces, in front, inside, behind': after('a', 'a ', 'a  ', ' a', 'a b', 'a  b'),
-  'tabs, line breaks and other control characters': after(
+  'upper and lower case': withSuffixes('Order', 'order', 'ORDER', 'straße', 'STRASSE', 'ı', 'i', 'İ'),
+  'spaces, in front, inside, behind': withSuffixes('a', 'a ', 'a  ', ' a', 'a b', 'a  b'),
+  'tabs, line breaks and other control characters': withSuffixes(
     'ab',
     'a\tb',
     'a\nb',
@@ -14,20 +14,28 @@ const GROUPS: Readonly<Record<string, (t: CaseContext) => readonly string[]>> = 
     'a\u0001b',
     'ab\u0000',
   ),
-  'names that begin like others': after('', '1', '10', '100', '1-'),
-  slashes: after('a/b', 'a//b', 'a', 'a/', '/a', '/a/', 'a\\b'),
-  'dots that mean folders elsewhere': after('/a/../b', '/b', '/a/./b', '/a/b', '..', '.'),
-  'braces that mean hash tags elsewhere': after('{a}', '{a}b', '{b}', 'a', '{}', '{', '}', '{}a'),
-  'colons, and what backends put behind names': after('', ':', ':shared', ':queue', ':fence', ':holders', '-lock-0'),
-  'percent signs and escapes': after('a%2Fb', 'a/b', 'a%252Fb', 'a%b', 'a%20b', 'a b', 'a+b', 'a_b'),
-  'quotes, wildcards and SQL': after("'", '"', '`', "''", "'; --", '%', '_', '*', '?', '[a]', '$1', '\\'),
-  'Unicode that looks alike': after('é', 'e\u0301', 'e', 'ＡＢＣ', 'ABC', 'a\u200bb', 'ab', '𝔸', '😀', '😁'),
+  'names that begin like others': withSuffixes('', '1', '10', '100', '1-'),
+  slashes: withSuffixes('a/b', 'a//b', 'a', 'a/', '/a', '/a/', 'a\\b'),
+  'dots that mean folders elsewhere': withSuffixes('/a/../b', '/b', '/a/./b', '/a/b', '..', '.'),
+  'braces that mean hash tags elsewhere': withSuffixes('{a}', '{a}b', '{b}', 'a', '{}', '{', '}', '{}a'),
+  'colons, and what backends put behind names': withSuffixes(
+    '',
+    ':',
+    ':shared',
+    ':queue',
+    ':fence',
+    ':holders',
+    '-lock-0',
+  ),
+  'percent signs and escapes': withSuffixes('a%2Fb', 'a/b', 'a%252Fb', 'a%b', 'a%20b', 'a b', 'a+b', 'a_b'),
+  'quotes, wildcards and SQL': withSuffixes("'", '"', '`', "''", "'; --", '%', '_', '*', '?', '[a]', '$1', '\\'),
+  'Unicode that looks alike': withSuffixes('é', 'e\u0301', 'e', 'ＡＢＣ', 'ABC', 'a\u200bb', 'ab', '𝔸', '😀', '😁'),
   'long names that differ at their end': (t) =>
     ['x', 'xy', '漢', '😀'].flatMap((letter) => [fill(t.keyOf(''), letter, 'a'), fill(t.keyOf(''), letter, 'b')]),
   'names that are nothing else': () => ['.', '..', '...', '/', ' ', '{}', ':', '%'],
 };
 
-/** @internal Every string is a valid key, and different strings are different locks. */
+/** @internal Cases for keys: every string is a valid key, and different strings are different locks. */
 export const nameCases: readonly CaseDefinition[] = Object.entries(GROUPS).map(([what, names]) => ({
   name: `different locks: ${what}`,
   needs: ['acquire'],
@@ -40,11 +48,11 @@ export const nameCases: readonly CaseDefinition[] = Object.entries(GROUPS).map((
   },
 }));
 
-function after(...suffixes: readonly string[]): (t: CaseContext) => readonly string[] {
+function withSuffixes(...suffixes: readonly string[]): (t: CaseContext) => readonly string[] {
   return (t) => suffixes.map((suffix) => t.keyOf(suffix));
 }
 
-/** A key of the maximum length. */
+/** Builds a key of the maximum length. */
 function fill(start: string, letters: string, end: string): string {
   const room = MAX_KEY_LENGTH - start.length - end.length;
   return start + letters.repeat(room / letters.length) + end;

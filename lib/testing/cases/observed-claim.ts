@@ -2,7 +2,7 @@ import type { Claim, Grant, LockBackend } from '../../core/backend';
 
 /** @internal A claim that was sent to a backend, and its state. */
 export class ObservedClaim {
-  /** A rejection is not reported as unhandled, even if the case ignores it. */
+  /** The result of `acquire()`. A rejection is not reported as unhandled, even if the case ignores it. */
   readonly result: Promise<Grant | null>;
   /** How often the backend has called `contended()`. */
   contended = 0;
@@ -41,7 +41,7 @@ export class ObservedClaim {
     this.#controller.abort(reason);
   }
 
-  /** For messages: `a waiting shared claim (permits 2) of "order:7"`. */
+  /** Describes the claim for assertion messages, for example `a waiting shared claim (permits 2) of "order:7"`. */
   toString(): string {
     const { key, mode, permits, wait } = this.#claim;
     const limit = mode === 'shared' && permits !== Infinity ? ` (permits ${permits})` : '';

@@ -3,8 +3,8 @@ import { LockLostError } from '../../core/errors';
 import type { LockService } from '../../core/lock-service';
 import type { CaseContext, CaseDefinition } from './case-context';
 
-/** Two services that have used their connections: the first use may take longer than what is measured. */
-async function connected(t: CaseContext): Promise<readonly LockService[]> {
+/** Creates two services and warms up their connections, because a first request can take longer than the period under test. */
+async function warmedUpServices(t: CaseContext): Promise<readonly LockService[]> {
   const services = await t.services(2);
   for (const service of services)
     await t.settle(
@@ -14,14 +14,14 @@ async function connected(t: CaseContext): Promise<readonly LockService[]> {
   return services;
 }
 
-/** @internal For backends that remember what was done. Others pass. */
+/** @internal Cases for `once()`. A backend that does not store `once` records passes them. */
 export const onceCases: readonly CaseDefinition[] = [
   {
     name: 'work that was done is not repeated by any process, until its time is over',
     needs: ['acquire'],
     async run(t) {
       if (!(await t.connect()).recall) return;
-      const [a, b] = await connected(t);
+      const [a, b] = await warmedUpServices(t);
       const options = { remember: t.renewedTtl };
       const once = (service = a!): Promise<unknown> =>
         t.settle(
@@ -36,33 +36,35 @@ export const onceCases: readonly CaseDefinition[] = [
       assert.deepEqual(await once(b), { ran: true, result: 'done' });
     },
   },
+  // Concurrent calls run the work successfully once. If the first call fails, another call runs the work.
   {
     name: 'of many calls at once, one does the work, and one that fails is replaced',
     needs: ['acquire'],
     async run(t) {
       if (!(await t.connect()).recall) return;
       const services = await t.services(3);
-      let tries = 0;
+      let attempts = 0;
       const work = async (): Promise<string> => {
-        if (++tries === 1) throw new Error('the first one fails');
+        if (++attempts === 1) throw new Error('the first one fails');
         return 'done';
       };
       const calls = services.flatMap((service) =>
         [1, 2, 3].map(() => service.once(t.key, work, { remember: t.longTtl }).catch((error: Error) => error.message)),
       );
       const answers = await t.settleAll(calls, 'calls of once()');
-      const told = answers.map((answer) => (typeof answer === 'string' ? answer : String(answer.result)));
-      assert.deepEqual(told.sort(), ['done', 'the first one fails', ...Array<string>(7).fill('undefined')]);
-      assert.equal(tries, 2);
+      const results = answers.map((answer) => (typeof answer === 'string' ? answer : String(answer.result)));
+      assert.deepEqual(results.sort(), ['done', 'the first one fails', ...Array<string>(7).fill('undefined')]);
+      assert.equal(attempts, 2);
     },
   },
+  // The `remember` period is measured at the start of the call, so it cannot run out while the call waits for the lock.
   {
     name: 'a call that came in time does not repeat work that took longer than its time',
     needs: ['acquire'],
     async run(t) {
       if (!(await t.connect()).recall) return;
-      const [a, b] = await connected(t);
-      const remember = t.renewedTtl / 2; // in which the second call has to be made
+      const [a, b] = await warmedUpServices(t);
+      const remember = t.renewedTtl / 2; // the second call must start within this period
       let finish!: () => void;
       const begun = new Promise<void>((begin) => {
         const work = (): Promise<void> => new Promise((resolve) => [(finish = resolve), begin()]);
@@ -75,6 +77,7 @@ export const onceCases: readonly CaseDefinition[] = [
       assert.deepEqual(await t.settle(waiting, 'the second call'), { ran: false });
     },
   },
+  // Work whose lock was force-released must not be recorded, even if the holder has not noticed the loss yet.
   {
     name: 'work whose lock an operator has ended does not count, though its holder has not heard of it',
     needs: ['acquire'],

@@ -4,7 +4,7 @@ import type { Grant, LockBackend } from '../../core/backend';
 import { LockLostError } from '../../core/errors';
 import type { CaseDefinition } from './case-context';
 
-/** @internal For backends that can list, end or hand over locks. Others pass. */
+/** @internal Cases for `list()`, `free()` and `resume()`. A backend that lacks a method passes the cases for it. */
 export const operatorCases: readonly CaseDefinition[] = [
   {
     name: 'list finds each lock that is held, by the beginning of its key',
@@ -42,7 +42,7 @@ export const operatorCases: readonly CaseDefinition[] = [
       assert.equal(await t.settle(b!.free(t.key), 'free()'), true);
       const next = await t.granted(waiting);
       assert.ok(next.fence >= grant.fence + BigInt(grant.fences), 'expected a greater fencing token');
-      for (let tries = 0; tries < 5 && (await t.renew(a!, [grant]))[0] !== null; tries++) await t.pause();
+      for (let attempts = 0; attempts < 5 && (await t.renew(a!, [grant]))[0] !== null; attempts++) await t.pause();
       await t.expectLost(a!, grant);
       await t.release(next);
     },
@@ -81,6 +81,7 @@ export const operatorCases: readonly CaseDefinition[] = [
       await t.settle(next.release(), 'release()');
     },
   },
+  // Resuming with the same holder id issues no new fencing token. Between two retries, the higher fencing token wins.
   {
     name: 'a holder that resumes its own lock keeps its token, and of two tries that with the greater token has the lock',
     needs: ['acquire'],
@@ -101,19 +102,19 @@ export const operatorCases: readonly CaseDefinition[] = [
         const { signal } = new AbortController();
         return t.settle(backend.resume!({ ...terms, fence, signal, contended: () => undefined }), 'resume()');
       };
-      const relative = (): string => holder.slice(0, 24) + randomUUID().slice(24);
+      const successorId = (): string => holder.slice(0, 24) + randomUUID().slice(24);
       const grant = await t.acquire(a!, { holder, fences: 5 });
       const again = await resume(a!, holder);
       assert.equal(again?.fence, grant.fence + 4n);
       assert.equal((await t.renew(a!, [grant])).length, 1);
       const token = again.fence + 10n;
-      const next = await resume(b!, relative(), token);
+      const next = await resume(b!, successorId(), token);
       assert.equal(next?.fence, token);
-      assert.equal(await resume(a!, relative(), token), null);
+      assert.equal(await resume(a!, successorId(), token), null);
       assert.equal(await resume(a!, randomUUID(), token + 1n), null);
       await t.expectLost(a!, grant);
       await t.release(next);
-      assert.equal(await resume(a!, relative()), null);
+      assert.equal(await resume(a!, successorId()), null);
     },
   },
 ];

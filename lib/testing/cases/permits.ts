@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { LockConfigError } from '../../core/errors';
 import type { CaseDefinition } from './case-context';
 
-/** @internal Semaphores: a limited number of shared holders. */
+/** @internal Cases for semaphores, which limit the number of shared holders. */
 export const permitCases: readonly CaseDefinition[] = [
   {
     name: 'as many holders as there are permits, and the next when one leaves',
@@ -19,6 +19,7 @@ export const permitCases: readonly CaseDefinition[] = [
       await t.release(holders[0]!, holders[2]!, fourth);
     },
   },
+  // The effective limit is the lowest `permits` value among the current holders and the new claim.
   {
     name: 'the smallest permits among holders and claim counts',
     needs: ['acquire', 'shared', 'permits'],
@@ -62,6 +63,7 @@ export const permitCases: readonly CaseDefinition[] = [
       await t.release(grant);
     },
   },
+  // A repeated claim with the same holder id must not take a second permit.
   {
     name: 'a holder that asks again uses one permit',
     needs: ['acquire', 'shared', 'permits'],
@@ -121,6 +123,7 @@ export const permitCases: readonly CaseDefinition[] = [
       await t.settleAll(calls, 'all callers');
     },
   },
+  // The backend must reject the claim without contacting the store.
   {
     name: 'a claim with permits is refused with LockConfigError before anything is asked',
     lacks: 'permits',

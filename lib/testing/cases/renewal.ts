@@ -4,8 +4,9 @@ import { LockLostError } from '../../core/errors';
 import type { Lock } from '../../core/lock';
 import type { CaseDefinition } from './case-context';
 
-/** @internal Renewal prolongs locks that are held, and no others. */
+/** @internal Cases for renewal, which must extend locks that are held, and never restore a lost or released lock. */
 export const renewalCases: readonly CaseDefinition[] = [
+  // `validUntil` must not exceed the current time plus the TTL, minus the safety margin of `provableUntil()`.
   {
     name: 'a grant is never said to be valid for longer than its ttl less the margin',
     needs: ['acquire', 'leases'],
@@ -54,6 +55,7 @@ export const renewalCases: readonly CaseDefinition[] = [
       });
     },
   },
+  // A backend that batches concurrent renewals and releases must not mix up their results.
   {
     name: 'renewals and releases of the same moment each get their own answer',
     needs: ['acquire'],
@@ -78,6 +80,7 @@ export const renewalCases: readonly CaseDefinition[] = [
       }
     },
   },
+  // `renew()` returns one result per grant, in the order of the grants.
   {
     name: 'many are renewed together and answered in their order',
     needs: ['acquire'],

@@ -3,7 +3,7 @@ import { systemClock } from '../../core/runtime/clock';
 import { LockConfigError } from '../../core/errors';
 import type { CaseDefinition } from './case-context';
 
-/** @internal Shared holders exclude exclusive ones, not each other, and no waiter starves. */
+/** @internal Cases for shared locks: shared holders block exclusive claims but not each other, and no waiter starves. */
 export const sharedCases: readonly CaseDefinition[] = [
   {
     name: 'shared holders get along, and keep an exclusive claim out until the last has gone',
@@ -59,7 +59,7 @@ export const sharedCases: readonly CaseDefinition[] = [
         await t.expectRefused(a!, { mode: 'shared' });
         const late = await t.enqueue(c!, { mode: 'shared' });
         await t.release(holder);
-        // On a busy machine, a store may not hear of a waiter for so long that it takes it for dead.
+        // On a busy machine, the waiting writer can be silent for so long that the store treats it as dead.
         if ((await t.firstSettled([writer, late])) === late && systemClock.now() - since > t.ttl) {
           await t.release(late, writer);
           continue;
@@ -95,7 +95,7 @@ export const sharedCases: readonly CaseDefinition[] = [
         let lock = await readers[0]!.acquire(t.key, { mode: 'shared' });
         for (let i = 1; !isWritten; i++) {
           const next = readers[i % 2]!.acquire(t.key, { mode: 'shared' });
-          await Promise.race([next, t.harness.advance(t.ttl / 10)]); // until the next one has the lock or has to wait
+          await Promise.race([next, t.harness.advance(t.ttl / 10)]); // until the next reader has the lock or has to wait
           await lock.release();
           lock = await next;
           await t.pause();
@@ -137,6 +137,7 @@ export const sharedCases: readonly CaseDefinition[] = [
       await t.settleAll(calls, 'all callers');
     },
   },
+  // A shared holder's release, even a repeated one, must not affect other holders.
   {
     name: 'a shared holder can free nothing but its own share, once',
     needs: ['acquire', 'shared'],
@@ -152,6 +153,7 @@ export const sharedCases: readonly CaseDefinition[] = [
       await t.release(writer);
     },
   },
+  // An expired shared holder stops blocking a writer. A shared holder that has not expired still blocks it.
   {
     name: 'a shared holder whose time ran out keeps nobody waiting, one that renews does',
     needs: ['acquire', 'shared', 'leases'],
@@ -171,6 +173,7 @@ export const sharedCases: readonly CaseDefinition[] = [
       await t.release(grant);
     },
   },
+  // The backend must reject the claim without contacting the store.
   {
     name: 'a shared claim is refused with LockConfigError before anything is asked',
     lacks: 'shared',

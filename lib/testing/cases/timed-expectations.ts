@@ -2,22 +2,22 @@ import assert from 'node:assert/strict';
 import { type Clock, systemClock } from '../../core/runtime/clock';
 import type { LockBackendHarness } from '../backend-harness';
 
-/** @internal How long a case waits for something that must happen, in multiples of the ttl. */
+/** @internal How long a case waits for an expected event, in multiples of the TTL. */
 export const MAX_WAIT = 10;
 
 /**
- * @internal Expectations that let time pass in small steps until they are met. So the same case runs on a fake clock and in real
- * time, even on a slow machine.
+ * @internal Assertions that advance time in small steps until they are met, so that the same case runs on a fake clock and in real time,
+ * even on a slow machine.
  */
 export class TimedExpectations {
-  /** For locks that expire within the case, in ms. */
+  /** The TTL of locks that expire during the case, in ms. */
   readonly ttl: number;
 
   constructor(readonly harness: LockBackendHarness) {
     this.ttl = harness.ttl;
   }
 
-  /** For a call that the case awaits later, or never if it fails first: a rejection is not reported as unhandled. */
+  /** Suppresses the unhandled rejection of a promise that the case awaits later, or never if the case fails first. */
   background<T>(promise: Promise<T>): Promise<T> {
     promise.catch(() => undefined);
     return promise;
@@ -32,12 +32,12 @@ export class TimedExpectations {
     return promise;
   }
 
-  /** Like `settle`, for the calls of many callers, which take longer. */
+  /** Waits for all promises like `settle()`, with a longer timeout to allow for many callers. */
   async settleAll<T>(promises: readonly Promise<T>[], what: string): Promise<readonly T[]> {
     return this.settle(Promise.all(promises), what, MAX_WAIT * 20);
   }
 
-  /** For cleanup: waits for all promises and ignores their results. */
+  /** Waits for all promises and ignores their results. Used for cleanup. */
   async settleQuietly(promises: readonly Promise<unknown>[]): Promise<void> {
     await this.settle(Promise.allSettled(promises)).catch(() => undefined);
   }
@@ -77,7 +77,7 @@ export class TimedExpectations {
     await new Promise((resolve) => setImmediate(resolve));
   }
 
-  /** The time on the backend's clock, in ms. */
+  /** Returns the time on the backend's clock, in ms. */
   now({ clock = systemClock }: { clock?: Clock | undefined }): number {
     return clock.now();
   }

@@ -2,8 +2,9 @@ import assert from 'node:assert/strict';
 import type { Grant } from '../../core/backend';
 import type { CaseDefinition } from './case-context';
 
-/** @internal Fencing tokens strictly increase from one exclusive holder to the next, whatever happens in between. */
+/** @internal Cases for fencing tokens, which must strictly increase from one exclusive holder to the next. */
 export const tokenCases: readonly CaseDefinition[] = [
+  // "Start to start" means across restarts: each round uses newly opened backends.
   {
     name: 'tokens increase from holder to holder, process to process and start to start',
     needs: ['acquire'],
@@ -18,6 +19,7 @@ export const tokenCases: readonly CaseDefinition[] = [
       assertIncreasing(grants);
     },
   },
+  // Fencing tokens increase from one queued waiter to the next.
   {
     name: 'tokens increase along the line',
     needs: ['acquire'],
@@ -95,6 +97,7 @@ export const tokenCases: readonly CaseDefinition[] = [
       assertIncreasing([first, second]);
     },
   },
+  // The next holder's fencing token must exceed every token of both the first and the repeated claim.
   {
     name: 'a holder that asks again gets tokens that nobody else gets',
     needs: ['acquire'],

@@ -3,7 +3,7 @@ import type { Grant, LockBackend } from '../../core/backend';
 import { LockUnavailableError } from '../../core/errors';
 import type { CaseDefinition, CaseContext } from './case-context';
 
-/** @internal If the store does not answer, it is unknown whether the lock is held. */
+/** @internal Cases for an unavailable store. Without a response, the backend cannot know whether the lock is held. */
 export const unavailableCases: readonly CaseDefinition[] = [
   {
     name: 'a store that does not answer is unavailable, not busy',
@@ -43,6 +43,7 @@ export const unavailableCases: readonly CaseDefinition[] = [
       );
     },
   },
+  // Even with a very short `waitTimeout`, the error must be `LockUnavailableError`, not `LockTimeoutError`.
   {
     name: 'callers get LockUnavailableError though their own patience is shorter, and their body is not run',
     async run(t) {
@@ -64,12 +65,13 @@ export const unavailableCases: readonly CaseDefinition[] = [
       if (backend.inspect) await t.rejects(backend.inspect(t.key), LockUnavailableError, 'inspect()');
     },
   },
+  // Without a response, `renew()` must return undefined or reject. It must not return null, which means that the lock is lost.
   {
     name: 'a renewal that is not answered is unknown, not lost',
     needs: ['acquire'],
     async run(t) {
       const { backend, grants, lost } = await cutWhileHeld(t, 2);
-      const unknown = grants.map(() => undefined); // a rejection means the same
+      const unknown = grants.map(() => undefined); // a rejection also means that the result is unknown
       const renew = () =>
         t.settle(
           backend.renew(grants).catch(() => unknown),
@@ -85,6 +87,7 @@ export const unavailableCases: readonly CaseDefinition[] = [
       }
     },
   },
+  // After the connection is cut, `release()` rejects, and `acquire()` rejects with `LockUnavailableError`.
   {
     name: 'a release that is not answered rejects, a claim is unavailable',
     needs: ['acquire'],
@@ -107,7 +110,7 @@ interface Cut {
   readonly lost: ReadonlySet<Grant>;
 }
 
-/** A backend that acquired locks and was then cut off from its store. */
+/** Acquires `count` locks on a new backend, and then cuts its connection to the store. */
 async function cutWhileHeld(t: CaseContext, count: number): Promise<Cut> {
   const { backend, cut } = await t.harness.connectCuttable();
   await t.open(backend);

@@ -3,8 +3,9 @@ import { LockTimeoutError } from '../../core/errors';
 import type { ObservedClaim } from './observed-claim';
 import type { CaseDefinition } from './case-context';
 
-/** @internal The queue for a lock that is held. */
+/** @internal Cases for claims that wait for a held lock. */
 export const waitingCases: readonly CaseDefinition[] = [
+  // The backend must call `contended()` when a claim has to wait.
   {
     name: 'a claim that has to wait is told so, and granted when the holder releases',
     needs: ['acquire'],
@@ -59,6 +60,7 @@ export const waitingCases: readonly CaseDefinition[] = [
       await t.release(grant);
     },
   },
+  // Without FIFO, new claims may overtake a waiter, but the waiter must get the lock once they stop.
   {
     name: 'without an order between processes, whoever waits is served once nobody else comes',
     needs: ['acquire'],
@@ -75,6 +77,7 @@ export const waitingCases: readonly CaseDefinition[] = [
       await t.release(waiting);
     },
   },
+  // Aborting a waiter in the middle of the queue must neither grant nor block the other waiters.
   {
     name: 'one who gives up in the middle of the line costs the others nothing',
     needs: ['acquire'],
