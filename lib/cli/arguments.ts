@@ -5,18 +5,18 @@ import { LockConfigError } from '../core/errors';
 import { CALL_OPTIONS, repeatsAfter, SERVICE_OPTIONS } from '../core/input/options';
 import type { Command } from './command';
 import { type CliBackend, storeOf } from './store';
-import { refuseStrangers } from './strangers';
-import { OF_RUN, OPTIONS } from './usage';
+import { rejectUnknownArguments } from './unknown-arguments';
+import { RUN_OPTIONS, OPTIONS } from './usage';
 
-/** What the command line asks for. Times in ms. */
-export interface Order {
+/** The parsed command line. Durations are in ms. */
+export interface CliOptions {
   readonly name: 'run' | 'list' | 'free' | 'forget';
-  /** For `list`, how keys begin. */
+  /** The lock key or, for `list`, the key prefix to filter by. */
   readonly key: string;
   readonly command: Command;
   readonly wait: number;
-  /** Whether to wait for a store that has never answered. */
-  readonly isPatient: boolean;
+  /** Whether to wait for a store that is unavailable from the start. Set by an explicit `--wait`. */
+  readonly waitsForStore: boolean;
   readonly once: number | undefined;
   readonly ttl: number;
   readonly mode: 'shared' | 'exclusive';
@@ -29,39 +29,45 @@ export interface Order {
   readonly backend: CliBackend;
 }
 
-/** `'help'` and `'version'` if that is all that is wanted. @throws Error for people, with a message that names the cause */
-export function readArguments(args: readonly string[], env: NodeJS.ProcessEnv): Order | 'help' | 'version' {
+/**
+ * Parses the command line. Returns `'help'` or `'version'` if only that output is requested.
+ *
+ * @throws Error with a message for the user, if an argument is invalid
+ */
+export function readArguments(args: readonly string[], env: NodeJS.ProcessEnv): CliOptions | 'help' | 'version' {
   const end = args.includes('--') ? args.indexOf('--') : args.length;
   const own = args.slice(0, end);
-  refuseStrangers(own, args.slice(end));
+  rejectUnknownArguments(own, args.slice(end));
   const { values, positionals } = parseArgs({ args: own, options: OPTIONS, allowPositionals: true });
   if (values.version) return 'version';
   if (values.help || args.length === 0 || args[0] === 'help') return 'help';
-  const { words, behind } = divide(positionals, args.slice(end + 1), values.command !== undefined);
+  const { words, command } = splitAtDashes(positionals, args.slice(end + 1), values.command !== undefined);
   const [name, key = '', ...rest] = words;
   if (name !== 'run' && name !== 'list' && name !== 'free' && name !== 'forget')
     throw new LockConfigError(`Expected run, list, free or forget, ${butGot(name ?? '')}`);
   if (key === '' && name !== 'list') throw new LockConfigError(`Expected a key: nestlock ${name} <key>.`);
   if (rest.length > 0) throw new LockConfigError(`Expected nothing after the key of ${name}, ${butGot(rest[0])}`);
-  const foreign = name === 'run' ? undefined : Object.keys(OF_RUN).find((option) => Object.hasOwn(values, option));
-  if (foreign !== undefined) warnOfMistake('ARGUMENT', `--${foreign} has no effect with ${name}, only with run.`);
+  const runOnlyOption =
+    name === 'run' ? undefined : Object.keys(RUN_OPTIONS).find((option) => Object.hasOwn(values, option));
+  if (runOnlyOption !== undefined)
+    warnOfMistake('ARGUMENT', `--${runOnlyOption} has no effect with ${name}, only with run.`);
   if (name === 'list' && /^(redis|postgres|mysql|mongodb|sqlite|zk)[\w+]*:/i.test(key))
-    throw new LockConfigError('Expected how the keys begin, got a URL. Write --url before it.');
+    throw new LockConfigError('Expected the start of a key, got a URL. Write --url before it.');
   const { wait, once, ttl, skip = false, shared = false, permits, quiet = false, json = false, table } = values;
   const { prefix = env['NESTLOCK_PREFIX'] } = values;
   if (prefix !== undefined && prefix !== unwrapped(prefix))
     warnOfMistake(
       'ARGUMENT',
-      `The prefix ${show(prefix)} has quotes or spaces around it. Has that of the application, too?`,
+      `The prefix ${show(prefix)} has quotes or spaces around it. Check that it matches the application's prefix.`,
     );
   if (skip && wait !== undefined) throw new LockConfigError('Expected --skip or --wait, got both.');
   if (once !== undefined && (shared || permits !== undefined))
-    throw new LockConfigError('Expected --once without --shared and --permits: only one at a time can do it once.');
+    throw new LockConfigError('Expected --once without --shared and --permits: --once needs an exclusive lock.');
   return {
     ...{ name, key, skip, quiet, json, prefix, table },
-    command: commandOf(behind, values.command, name),
+    command: commandOf(command, values.command, name),
     wait: skip ? 0 : duration(0, Infinity)('--wait', wait ?? Infinity),
-    isPatient: wait !== undefined,
+    waitsForStore: wait !== undefined,
     ttl: SERVICE_OPTIONS.ttl.check('--ttl', ttl ?? SERVICE_OPTIONS.ttl.otherwise),
     once: once === undefined ? undefined : repeatsAfter('--once', once),
     mode: shared || permits !== undefined ? 'shared' : 'exclusive',
@@ -73,19 +79,23 @@ export function readArguments(args: readonly string[], env: NodeJS.ProcessEnv): 
   };
 }
 
-/** Divides what stands around the first "--". Behind it is the command of `run`, unless the key is still missing. */
-function divide(
+/**
+ * Splits the arguments around the first "--" into the CLI's own words and the command to run. For `run`, the command follows the "--",
+ * unless the key is still missing: a key that starts with a dash is also written after a "--".
+ */
+function splitAtDashes(
   before: readonly string[],
   after: readonly string[],
   hasScript: boolean,
-): { words: readonly string[]; behind: readonly string[] } {
-  if (before[0] !== 'run') return { words: [...before, ...after], behind: [] };
-  const hasKeyBehind = before.length === 1 && (after[1] === '--' || (hasScript && after.length === 1));
-  if (before.length > 1 && after[0] === '--') return { words: before, behind: after.slice(1) }; // for npm exec, which has left both
-  return hasKeyBehind ? { words: ['run', after[0]!], behind: after.slice(2) } : { words: before, behind: after };
+): { words: readonly string[]; command: readonly string[] } {
+  if (before[0] !== 'run') return { words: [...before, ...after], command: [] };
+  const isKeyAfterDashes = before.length === 1 && (after[1] === '--' || (hasScript && after.length === 1));
+  // "--" was written twice for npm exec, but both were passed on.
+  if (before.length > 1 && after[0] === '--') return { words: before, command: after.slice(1) };
+  return isKeyAfterDashes ? { words: ['run', after[0]!], command: after.slice(2) } : { words: before, command: after };
 }
 
-function commandOf(words: readonly string[], script: string | undefined, name: Order['name']): Command {
+function commandOf(words: readonly string[], script: string | undefined, name: CliOptions['name']): Command {
   if (name === 'run' && (script === undefined) === (words.length === 0))
     throw new LockConfigError(
       `Expected a command after "--", or after -c, got ${script === undefined ? 'none' : 'both'}.`,
@@ -93,6 +103,6 @@ function commandOf(words: readonly string[], script: string | undefined, name: O
   const [first] = script === undefined ? words : [script];
   if (script === undefined && first?.startsWith('--'))
     throw new LockConfigError(`Expected options before "--", got ${first.replace(/=.*/s, '')} after it.`);
-  if (first?.trim() === '') throw new LockConfigError('Expected a command, got an empty text. Is a variable unset?');
+  if (first?.trim() === '') throw new LockConfigError('Expected a command, got an empty string. Is a variable unset?');
   return script === undefined ? { words, isScript: false } : { words: [script], isScript: true };
 }

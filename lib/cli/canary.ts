@@ -1,18 +1,20 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { filesFor } from './files';
+import { stdioFor } from './files';
 
 /**
- * A process in our group that does not know any signal. One that ends it has come to the whole group, such as Ctrl+C, and so to the command:
- * it must not get it twice.
+ * A child process in the CLI's process group that handles no signals. If a signal terminates the canary, the signal was sent to the whole
+ * group, as Ctrl+C is. The command has then received it too, so the CLI must not forward it.
  */
 export class Canary {
   #process = start();
 
+  /** Checks whether the signal has terminated the canary, and starts a new canary for the next signal. */
   async hasDiedOf(name: NodeJS.Signals): Promise<boolean> {
     const old = this.#process;
     this.#process = start();
-    if (old.pid === undefined) return name === 'SIGINT' || name === 'SIGQUIT'; // there is no `cat`, and these come from the keyboard
+    // Without `cat`, assume that these two came from the keyboard.
+    if (old.pid === undefined) return name === 'SIGINT' || name === 'SIGQUIT';
     old.kill('SIGCONT');
     old.stdin!.end();
     if (old.exitCode === null && old.signalCode === null) await once(old, 'exit');
@@ -20,12 +22,12 @@ export class Canary {
   }
 
   end(): void {
-    this.#process.kill('SIGKILL'); // it may be stopped
+    this.#process.kill('SIGKILL'); // a stopped process reacts only to SIGKILL
   }
 }
 
 function start(): ChildProcess {
-  const child = spawn('cat', { stdio: filesFor(['pipe', 'ignore', 'ignore'], []) });
+  const child = spawn('cat', { stdio: stdioFor(['pipe', 'ignore', 'ignore'], []) });
   child.on('error', () => undefined);
   child.stdin?.on('error', () => undefined);
   return child;

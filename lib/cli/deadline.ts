@@ -3,14 +3,14 @@ import { Alarm } from '../core/runtime/alarm';
 import { machineNow, systemClock } from '../core/runtime/clock';
 import type { LockLostError } from '../core/errors';
 import type { Lock } from '../core/lock';
-import { END_WITHIN, type Guard } from './guard';
+import { GRACE_PERIOD, type Guard } from './guard';
 
-/** How long before the end of the lock the command is killed, in ms, since a busy machine may be late. */
+/** How long before the lock expires the command is killed, in ms. The margin allows for late timers on a busy machine. */
 const MARGIN = 1_000;
 
-const SILENCE = 'The store does not answer, and the lock would end before the command.';
+const RENEWAL_OVERDUE = 'The store does not answer, and the lock would end before the command.';
 
-/** The command was stopped, since its lock has ended or was about to. */
+/** The CLI terminated the command, because its lock was lost or about to expire. */
 export class StoppedError extends Error {
   constructor(
     message: string,
@@ -21,13 +21,14 @@ export class StoppedError extends Error {
 }
 
 /**
- * Has the command ended by the time that its lock ends. If the lock is not renewed, it is told so while a third of the time is left, and
- * killed at the end. If the lock is taken away, it is told at once, and killed after {@link END_WITHIN}.
+ * Ensures that the command has exited by the time its lock expires. If renewals fail, the command gets SIGTERM when at most a third of the
+ * TTL remains, and SIGKILL just before expiry. If the lock is taken away, the command gets SIGTERM immediately, and SIGKILL after {@link
+ * GRACE_PERIOD}.
  */
 export class Deadline {
   stopped: StoppedError | undefined;
-  /** Whether there is nothing left to stop. */
-  isOver = false;
+  /** Whether the run has finished, so that no process remains to be terminated. */
+  isClosed = false;
   readonly #alarm = new Alarm(systemClock);
 
   constructor(
@@ -36,7 +37,7 @@ export class Deadline {
     private readonly ttl: number,
   ) {
     subscribe('nestlock:renew', this.#onRenewal);
-    // If the command has ended meanwhile, Node says so first.
+    // Deferred, so that Node reports the command's exit first if the command has already exited.
     lock.signal.addEventListener('abort', () => setImmediate(this.#onLoss), { once: true });
     this.#onRenewal();
   }
@@ -45,26 +46,26 @@ export class Deadline {
     if (this.stopped) return;
     const left = this.lock.remainingTime();
     this.guard.send({ until: machineNow() + left - Math.min(MARGIN, left / 6) });
-    // With a session that is shorter than the ttl, up to three quarters pass before the next renewal.
-    this.#expectRenewal(left, Math.min(END_WITHIN, left / (left > 0.9 * this.ttl ? 3 : 8)));
+    // If the store's session is shorter than the TTL, up to three quarters of the remaining time pass before the next renewal.
+    this.#expectRenewal(left, Math.min(GRACE_PERIOD, left / (left > 0.9 * this.ttl ? 3 : 8)));
   };
 
-  /** Stops the command in time for it to have `notice` ms. */
+  /** Schedules SIGTERM for `notice` ms before the lock expires. A renewal reschedules it. */
   #expectRenewal(left: number, notice: number): void {
-    this.#alarm.set(left - notice, () => setImmediate(this.#onSilence, notice));
+    this.#alarm.set(left - notice, () => setImmediate(this.#onRenewalOverdue, notice));
   }
 
-  readonly #onSilence = (notice: number): void => {
+  readonly #onRenewalOverdue = (notice: number): void => {
     const left = this.lock.remainingTime();
-    if (this.isOver || left === 0) return;
-    // If this process was stopped, it can renew the lock only now.
+    if (this.isClosed || left === 0) return;
+    // A late timer suggests that the CLI was suspended and could not renew, so give the renewal more time.
     if (left < notice / 2) this.#expectRenewal(left, left / 2);
-    else this.#stop(new StoppedError(SILENCE, 'expired'));
+    else this.#stop(new StoppedError(RENEWAL_OVERDUE, 'expired'));
   };
 
   readonly #onLoss = (): void => {
-    // By the end of its time, the guard has killed the command, unless that had ended before. Its exit says which, maybe a little later.
-    if (!this.isOver && this.#loss.reason !== 'expired') this.#lose();
+    // On expiry, the guard has killed the command, unless it had already exited. The exit event shows which: see `onKill()`.
+    if (!this.isClosed && this.#loss.reason !== 'expired') this.#lose();
   };
 
   get #loss(): LockLostError {
@@ -73,7 +74,7 @@ export class Deadline {
 
   #lose(): void {
     const { message, reason } = this.#loss;
-    if (reason !== 'expired') this.guard.send({ until: machineNow() + END_WITHIN });
+    if (reason !== 'expired') this.guard.send({ until: machineNow() + GRACE_PERIOD });
     this.#stop(new StoppedError(message, reason));
   }
 
@@ -82,13 +83,13 @@ export class Deadline {
     this.stopped ??= error;
   }
 
-  /** Called when the command was killed: only the guard does that, unless somebody else did. */
+  /** Treats a killed command as a lock loss if the lock is no longer held. Otherwise, someone other than the guard killed it. */
   onKill(): void {
     if (!this.lock.held) this.#lose();
   }
 
   close(): void {
-    this.isOver = true;
+    this.isClosed = true;
     unsubscribe('nestlock:renew', this.#onRenewal);
     this.#alarm.stop();
   }

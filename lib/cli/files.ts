@@ -2,25 +2,25 @@ import type { StdioOptions } from 'node:child_process';
 import { fstatSync, openSync, readdirSync, readFileSync, readlinkSync } from 'node:fs';
 import { devNull } from 'node:os';
 
-/** What the caller has opened for the command, such as `<(zcat dump.gz)` or `3<file`. Read before a driver opens anything. */
-export const GIVEN: readonly number[] = givenFiles();
+/** The file descriptors that the CLI inherited for the command, such as `<(zcat dump.gz)` or `3<file`. Read before a driver opens any. */
+export const INHERITED_FDS: readonly number[] = inheritedFds();
 
 type FileType = 'inherit' | 'ignore' | 'pipe' | 'ipc';
 
-let nothing: number | undefined;
+let nullFd: number | undefined;
 
 /**
- * The files of a child process.
+ * Builds the `stdio` option for a child process.
  *
- * The driver of ZooKeeper leaves its sockets to child processes, and cannot connect again while they have them. So a child gets something
- * else in their place.
+ * The ZooKeeper driver leaks its sockets to child processes, and cannot reconnect while a child has them open. So the child gets the null
+ * device in place of each socket.
  */
-export function filesFor(first: readonly FileType[], given = GIVEN): StdioOptions {
-  nothing ??= openSync(devNull, 'r+');
+export function stdioFor(first: readonly FileType[], inherited = INHERITED_FDS): StdioOptions {
+  nullFd ??= openSync(devNull, 'r+');
   const files: (FileType | number)[] = [...first];
-  for (const fd of [...openFiles().filter(isSocket), ...given]) {
+  for (const fd of [...openFiles().filter(isSocket), ...inherited]) {
     while (files.length <= fd) files.push('ignore');
-    if (fd >= first.length) files[fd] = given.includes(fd) ? fd : nothing;
+    if (fd >= first.length) files[fd] = inherited.includes(fd) ? fd : nullFd;
   }
   return files;
 }
@@ -29,7 +29,7 @@ function openFiles(): readonly number[] {
   try {
     return readdirSync('/dev/fd').map(Number);
   } catch {
-    return []; // on Windows
+    return []; // Windows has no /dev/fd
   }
 }
 
@@ -37,21 +37,21 @@ function isSocket(fd: number): boolean {
   try {
     return fstatSync(fd).isSocket();
   } catch {
-    return false; // the one that has read the list
+    return false; // the descriptor that listed /dev/fd is already closed
   }
 }
 
-/** All that is open at the start, but for what Node has opened for itself. */
-function givenFiles(): readonly number[] {
+/** Lists the file descriptors that are open at startup, except those that Node opened for itself. */
+function inheritedFds(): readonly number[] {
   if (process.platform !== 'linux') return [];
   const own = targetsOf('self');
   const parent = new Set(targetsOf(process.ppid).values());
-  /** Both ends of it, which nobody else has. */
+  /** Detects Node's internal pipes: this process has both ends, and its parent has neither. */
   const isOwnPipe = (fd: number, target: string): boolean =>
     !parent.has(target) && [...own].some(([other, same]) => same === target && modeOf(other) !== modeOf(fd));
-  const isGiven = (fd: number, target: string): boolean =>
+  const isInherited = (fd: number, target: string): boolean =>
     fd > 2 && !target.startsWith('anon_inode:') && !(target.startsWith('pipe:') && isOwnPipe(fd, target));
-  return [...own].filter(([fd, target]) => isGiven(fd, target)).map(([fd]) => fd);
+  return [...own].filter(([fd, target]) => isInherited(fd, target)).map(([fd]) => fd);
 }
 
 function targetsOf(process: number | 'self'): ReadonlyMap<number, string> {
@@ -61,11 +61,11 @@ function targetsOf(process: number | 'self'): ReadonlyMap<number, string> {
       readdirSync(folder).flatMap((fd) => targetOf(`${folder}/${fd}`).map((target) => [Number(fd), target])),
     );
   } catch {
-    return new Map(); // of another user
+    return new Map(); // the process belongs to another user
   }
 }
 
-/** Empty for the file that has read the list. */
+/** Resolves the link of a file descriptor. Returns an empty array for the descriptor that listed the directory, which is closed. */
 function targetOf(path: string): [string] | [] {
   try {
     return [readlinkSync(path)];
@@ -74,7 +74,7 @@ function targetOf(path: string): [string] | [] {
   }
 }
 
-/** For reading, writing or both. */
+/** Returns the access mode of a file descriptor: read, write or both. */
 function modeOf(fd: number): number {
   return Number(/^flags:\s*(\d+)/m.exec(readFileSync(`/proc/self/fdinfo/${fd}`, 'utf8'))?.[1]) % 4;
 }

@@ -1,88 +1,98 @@
-// A process of its own beside `nestlock`. It gives signals to all that the command has started, and ends all of it when the lock ends,
-// even if `nestlock` is stopped or was killed.
+// The guard: a watchdog process that runs alongside the CLI. It forwards signals to the command's process tree, and kills the tree when the
+// lock expires, even if the CLI is suspended or was killed.
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Alarm } from '../core/runtime/alarm';
 import { machineNow, systemClock } from '../core/runtime/clock';
-import { checkProcessList, Family } from './family';
-import { END_WITHIN, type Order, type Report } from './guard';
-import { complain } from './output';
+import { checkProcessList, ProcessTree } from './process-tree';
+import { GRACE_PERIOD, type Instruction, type Report } from './guard';
+import { printError } from './output';
 import { signals } from './signals';
 
-/** A signal that is sent to all processes, or twice to one of them, comes within this time, in ms. */
-const TOGETHER = 300;
+/** Repeats of a signal within this period count as one signal, in ms. They occur if a signal is sent to all processes, or sent twice. */
+const DUPLICATE_WINDOW = 300;
 
-const [, , run = '', farewell = ''] = process.argv;
-const family = new Family(run);
+const [, , run = '', killedMessage = ''] = process.argv;
+const tree = new ProcessTree(run);
 let until = Infinity;
 const alarm = new Alarm(systemClock);
 
-function endBy(time: number): void {
+function killAt(time: number): void {
   until = time;
   alarm.set(time - machineNow(), kill);
 }
 
 function kill(): void {
-  family.signal('SIGKILL');
-  if (family.find().length > 0) alarm.set(100, kill); // one may have been about to start another
+  tree.signal('SIGKILL');
+  if (tree.find().length > 0) alarm.set(100, kill); // a process may have been spawning a child
 }
 
-/** When something was passed on, or came to this process: then it has come to all, since we are in no group of theirs. */
-const heard = new Map<string, number>();
+/**
+ * When each signal was last forwarded or received. The guard has its own process group, so a signal that it receives was sent to all
+ * processes and needs no forwarding.
+ */
+const lastSignalAt = new Map<string, number>();
 
-/** Whether those who stop may still do something before. */
+/** Whether a SIGTSTP is pending. It is forwarded after a delay, so that processes that handle it can finish their work first. */
 let isStopping = false;
 
-async function pass(name: NodeJS.Signals, hasGroupHeard: boolean): Promise<void> {
+async function forwardSignal(name: NodeJS.Signals, hasGroupHeard: boolean): Promise<void> {
   const isStop = name === 'SIGTSTP';
   if (isStop || name === 'SIGCONT') isStopping = isStop;
   await sleep(isStop ? 100 : 10);
-  if (isStop && !isStopping) return; // continued meanwhile
+  if (isStop && !isStopping) return; // SIGCONT arrived during the delay
   const now = machineNow();
-  if (name !== 'SIGCONT' && now - (heard.get(name) ?? -Infinity) < TOGETHER) return;
-  heard.set(name, now);
-  family.signal(isStop ? 'SIGSTOP' : name, hasGroupHeard ? process.ppid : undefined); // without a terminal, nobody obeys SIGTSTP
+  if (name !== 'SIGCONT' && now - (lastSignalAt.get(name) ?? -Infinity) < DUPLICATE_WINDOW) return;
+  lastSignalAt.set(name, now);
+  tree.signal(isStop ? 'SIGSTOP' : name, hasGroupHeard ? process.ppid : undefined); // processes without a terminal ignore SIGTSTP
 }
 
-/** If `nestlock` has died unnoticed, an error must not end this process, which is needed just then. */
-function say(news: Report): void {
-  if (process.connected) process.send!(news, () => undefined);
+/** Sends a report to the CLI. Ignores errors: if the CLI has just died, the guard must survive to terminate the command. */
+function sendReport(report: Report): void {
+  if (process.connected) process.send!(report, () => undefined);
 }
 
-async function report(): Promise<void> {
+async function reportUntilExited(): Promise<void> {
   for (let ms = 10; ; ms = Math.min(2 * ms, 200)) {
-    const left = family.findSome().map(({ name, pid }) => `${name} (${pid})`);
-    if (left.length === 0 || ms > 100) say({ left });
+    const left = tree.findCached().map(({ name, pid }) => `${name} (${pid})`);
+    if (left.length === 0 || ms > 100) sendReport({ left });
     if (left.length === 0) return;
     await sleep(ms);
   }
 }
 
-function obey({ first, until: time, tell, pass: name, hasGroupHeard = false, report: isReportWanted }: Order): void {
-  if (first !== undefined) family.begin(first);
-  if (time !== undefined) endBy(time);
-  if (tell) family.signal(tell);
-  if (name) void pass(name, hasGroupHeard);
-  if (isReportWanted) void report();
-  if (time !== undefined) family.find(); // those that leave their parents are known from before
+function onInstruction({
+  first,
+  until: time,
+  tell,
+  pass: name,
+  hasGroupHeard = false,
+  report: isReportWanted,
+}: Instruction): void {
+  if (first !== undefined) tree.setRoot(first);
+  if (time !== undefined) killAt(time);
+  if (tell) tree.signal(tell);
+  if (name) void forwardSignal(name, hasGroupHeard);
+  if (isReportWanted) void reportUntilExited();
+  if (time !== undefined) tree.find(); // record descendants now, so that they are still known if they are orphaned
 }
 
-/** `nestlock` was killed. */
-async function succeed(): Promise<void> {
-  const isNeeded = family.find().length > 0;
-  family.signal('SIGTERM');
-  endBy(Math.min(until, machineNow() + END_WITHIN));
-  await report();
-  if (isNeeded) complain(farewell); // last, since a terminal can block it
-  process.kill(process.pid, 'SIGKILL'); // at a normal end, Node would set the modes of the terminal
+/** Terminates the process tree after the CLI was killed, and then exits. */
+async function onCliKilled(): Promise<void> {
+  const wasRunning = tree.find().length > 0;
+  tree.signal('SIGTERM');
+  killAt(Math.min(until, machineNow() + GRACE_PERIOD));
+  await reportUntilExited();
+  if (wasRunning) printError(killedMessage); // last, because writing to a terminal can block
+  process.kill(process.pid, 'SIGKILL'); // on a normal exit, Node would reset the terminal modes
 }
 
-process.title = 'lock-guard'; // so that `pkill -f nestlock` does not end this process, too
-signals.onSignal = (name) => void heard.set(name, machineNow());
-process.on('message', obey);
-process.on('disconnect', () => void succeed());
+process.title = 'lock-guard'; // so that `pkill -f nestlock` does not also kill the guard
+signals.onSignal = (name) => void lastSignalAt.set(name, machineNow());
+process.on('message', onInstruction);
+process.on('disconnect', () => void onCliKilled());
 try {
   checkProcessList();
-  say({ now: machineNow() });
+  sendReport({ now: machineNow() });
 } catch (error) {
-  say({ failure: (error as Error).message });
+  sendReport({ failure: (error as Error).message });
 }

@@ -2,30 +2,30 @@ import { type ChildProcess, spawn } from 'node:child_process';
 import { randomUUID } from 'node:crypto';
 import { once } from 'node:events';
 import { HAS_MACHINE_CLOCK, machineNow } from '../core/runtime/clock';
-import { filesFor } from './files';
+import { stdioFor } from './files';
 
-/** How long a command may take to end after `nestlock` was killed or has lost the lock, in ms. Then it is killed. */
-export const END_WITHIN = 10_000;
+/** How long a command has to exit after the CLI was killed or lost the lock, in ms. After that, the command is killed. */
+export const GRACE_PERIOD = 10_000;
 /** How long the guard may take to start, in ms. */
-const START_WITHIN = 20_000;
+const START_TIMEOUT = 20_000;
 
-/** What the guard is told. */
-export interface Order {
+/** An IPC message from the CLI to the guard. */
+export interface Instruction {
   /** The pid of the command. */
   readonly first?: number | undefined;
-  /** When all that the command has started is killed, on the clock of the machine. */
+  /** When to kill the command's process tree, in ms on the machine's clock. */
   readonly until?: number | undefined;
-  /** A signal for all of it. */
+  /** A signal to send to the process tree. */
   readonly tell?: NodeJS.Signals;
-  /** The same, unless the signal has come to all of it already. */
+  /** A signal that the CLI received. The guard forwards it, unless the process tree has already received it. */
   readonly pass?: NodeJS.Signals;
-  /** With `pass`: whether it has come to those in the group of `nestlock`. */
+  /** With `pass`: whether the CLI's process group has already received the signal. */
   readonly hasGroupHeard?: boolean;
-  /** To report who is left, and when nobody is. */
+  /** Asks the guard to report the remaining processes periodically, until none remain. */
   readonly report?: true | undefined;
 }
 
-/** What the guard says: first that it listens, then the names of those that are left. */
+/** An IPC message from the guard to the CLI. The first message says whether the guard is ready. Later ones list the remaining processes. */
 export interface Report {
   readonly left?: readonly string[];
   /** In the first report: the time on the guard's clock, or why the guard cannot work. */
@@ -33,42 +33,42 @@ export interface Report {
   readonly failure?: string;
 }
 
-/** The guard could not be started, for example since there are too many processes. */
+/** The guard could not be started, for example because the process limit was reached. */
 export class GuardError extends Error {}
 
-/** The process that ends a command if this one cannot. Started again if somebody ends it. See guard-process.ts. */
+/** Controls the guard process, which terminates the command if the CLI cannot. Restarts a guard that is killed. See guard-process.ts. */
 export class Guard {
-  /** What the environment of all that the command starts must contain. */
+  /** The id of this run. The guard recognises the command's descendants by this id in their environment. */
   readonly run = randomUUID();
   #process!: ChildProcess;
-  /** What each new one has to know, and what none has been told yet. */
-  #state: Order = {};
+  /** The state that every restarted guard needs, plus any instructions that have not been delivered yet. */
+  #state: Instruction = {};
   /** How far the guard's clock is ahead, in ms. The estimate is never too high, so the guard is never late. */
   #offset = 0;
-  #isListening = false;
-  #onListening: (() => void) | undefined;
+  #isReady = false;
+  #onReady: (() => void) | undefined;
   #failure: Error | undefined;
   #onFailure: ((error: Error) => void) | undefined;
-  #onLeft: ((left: readonly string[]) => void) | undefined;
-  #isOver = false;
+  #onRemaining: ((left: readonly string[]) => void) | undefined;
+  #isClosed = false;
 
-  /** @param farewell - what it writes if this process is killed */
-  constructor(private readonly farewell: string) {
+  /** @param killedMessage - the line that the guard logs if the CLI is killed */
+  constructor(private readonly killedMessage: string) {
     this.#start();
   }
 
   #start(): void {
-    if (this.#isOver) return;
-    const args = [...process.execArgv, require.resolve('./guard-process'), this.run, this.farewell];
-    const stdio = filesFor(['ignore', 'ignore', 'inherit', 'ipc'], []);
-    // In a session of its own, so that it outlives our group.
+    if (this.#isClosed) return;
+    const args = [...process.execArgv, require.resolve('./guard-process'), this.run, this.killedMessage];
+    const stdio = stdioFor(['ignore', 'ignore', 'inherit', 'ipc'], []);
+    // The guard gets its own session, so that it outlives the CLI's process group.
     this.#process = spawn(process.execPath, args, { stdio, detached: true, windowsHide: true });
     this.#process.on('message', (report: Report) => this.#onReport(report));
     this.#process.on('error', (error) => this.#fail(error));
     this.#process.on('close', (code) => {
-      this.#isListening = false;
-      if (code) this.#fail(new Error(`it ended with the exit code ${code}`));
-      else if (!this.#isOver) setTimeout(() => this.#start(), 100); // somebody has killed it
+      this.#isReady = false;
+      if (code) this.#fail(new Error(`it exited with code ${code}`));
+      else if (!this.#isClosed) setTimeout(() => this.#start(), 100); // the guard was killed by a signal
     });
   }
 
@@ -78,54 +78,54 @@ export class Guard {
   }
 
   #onReport({ left, now, failure }: Report): void {
-    if (left) return this.#onLeft?.(left);
+    if (left) return this.#onRemaining?.(left);
     if (now === undefined) return this.#fail(new Error(failure));
     if (!HAS_MACHINE_CLOCK) this.#offset = now - machineNow();
-    this.#isListening = true;
+    this.#isReady = true;
     this.#deliver(this.#state);
-    this.#onListening?.();
+    this.#onReady?.();
   }
 
-  /** Resolves when it can end a command. @throws GuardError, and the reason of the signal */
-  async listens(signal: AbortSignal): Promise<void> {
-    const patience = AbortSignal.any([signal, AbortSignal.timeout(START_WITHIN)]);
+  /** Resolves when the guard is ready to terminate a command. @throws GuardError, or the abort reason of `signal` */
+  async ready(signal: AbortSignal): Promise<void> {
+    const abortOrTimeout = AbortSignal.any([signal, AbortSignal.timeout(START_TIMEOUT)]);
     await new Promise<void>((resolve, reject) => {
-      this.#onListening = resolve;
+      this.#onReady = resolve;
       this.#onFailure = ({ message }) =>
-        reject(new GuardError(`cannot start the process that would end the command: ${message}`));
-      patience.addEventListener('abort', () => {
+        reject(new GuardError(`cannot start the watchdog process for the command: ${message}`));
+      abortOrTimeout.addEventListener('abort', () => {
         if (signal.aborted) reject(signal.reason as Error);
-        else this.#onFailure?.(new Error(`it did not answer within ${START_WITHIN} ms`));
+        else this.#onFailure?.(new Error(`it did not answer within ${START_TIMEOUT} ms`));
       });
-      if (this.#isListening) resolve();
+      if (this.#isReady) resolve();
       else if (this.#failure) this.#onFailure(this.#failure);
     });
   }
 
-  send(order: Order): void {
-    this.#state = { ...this.#state, ...order };
-    if (this.#isListening && this.#process.connected) this.#deliver(order);
+  send(instruction: Instruction): void {
+    this.#state = { ...this.#state, ...instruction };
+    if (this.#isReady && this.#process.connected) this.#deliver(instruction);
   }
 
-  #deliver(order: Order): void {
-    // It may have died unnoticed. That is no failure: the next one is told.
-    const message = { ...order, until: order.until && order.until + this.#offset };
-    this.#process.send(message, (error) => error && (this.#state = { ...order, ...this.#state }));
+  #deliver(instruction: Instruction): void {
+    // If sending fails, the guard has just died. Keep the instruction for the restarted guard.
+    const message = { ...instruction, until: instruction.until && instruction.until + this.#offset };
+    this.#process.send(message, (error) => error && (this.#state = { ...instruction, ...this.#state }));
     const { first, until, report } = this.#state;
     this.#state = { first, until, report };
   }
 
-  /** Resolves when all that the command has started has ended. Until then, calls `onLeft` now and then. */
-  allEnded(onLeft: (left: readonly string[]) => void): Promise<void> {
+  /** Resolves when the command's whole process tree has exited. Until then, calls `onRemaining` periodically. */
+  allEnded(onRemaining: (left: readonly string[]) => void): Promise<void> {
     return new Promise((resolve) => {
-      this.#onFailure = () => resolve(); // its files are gone: the command may have removed them
-      this.#onLeft = (left) => (left.length === 0 ? resolve() : onLeft(left));
+      this.#onFailure = () => resolve(); // the guard cannot restart: the command may have deleted nestlock's files
+      this.#onRemaining = (left) => (left.length === 0 ? resolve() : onRemaining(left));
       this.send({ report: true });
     });
   }
 
   async end(): Promise<void> {
-    this.#isOver = true;
+    this.#isClosed = true;
     if (this.#process.kill('SIGKILL')) await once(this.#process, 'exit');
   }
 }

@@ -1,48 +1,48 @@
 #!/usr/bin/env node
-import { signals } from './signals'; // first, since a signal may come early
+import { signals } from './signals'; // imported first, to catch signals that arrive during startup
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { LockError, LockUnavailableError } from '../core/errors';
 import { visible } from '../core/input/visible';
 import { LockService } from '../core/lock-service';
-import { type Order, readArguments } from './arguments';
+import { type CliOptions, readArguments } from './arguments';
 import { forget, free, list } from './operator';
-import { complain, print, replaceStreams, sayFor } from './output';
-import { Code, run } from './run';
+import { printError, print, replaceStreams, createLog } from './output';
+import { ExitCode, run } from './run';
 import { USAGE } from './usage';
 
 async function main(args: readonly string[]): Promise<number> {
   replaceStreams();
-  let order: ReturnType<typeof readArguments>;
+  let options: ReturnType<typeof readArguments>;
   try {
-    order = readArguments(args, process.env);
+    options = readArguments(args, process.env);
   } catch (error) {
-    complain(`nestlock: ${visible((error as Error).message)}\nRun "nestlock --help" for all options.`);
-    return Code.misused;
+    printError(`nestlock: ${visible((error as Error).message)}\nRun "nestlock --help" for all options.`);
+    return ExitCode.usage;
   }
-  if (order === 'help') return print(USAGE);
-  if (order === 'version') return print(versionOf(join(__dirname, '../../package.json')));
-  return obey(order);
+  if (options === 'help') return print(USAGE);
+  if (options === 'version') return print(versionOf(join(__dirname, '../../package.json')));
+  return execute(options);
 }
 
-async function obey(order: Order): Promise<number> {
-  if (order.name !== 'run') signals.ignore();
-  const { backend, prefix, name } = order;
-  const say = sayFor(order);
+async function execute(options: CliOptions): Promise<number> {
+  if (options.name !== 'run') signals.restoreDefaults();
+  const { backend, prefix, name } = options;
+  const log = createLog(options);
   try {
-    const warn = (message: string): void => say('warning', message, { message });
-    onWarnings(warn, order.json);
+    const warn = (message: string): void => log('warning', message, { message });
+    onWarnings(warn, options.json);
     const locks = new LockService({ backend, warn, ...(prefix !== undefined && { prefix }) });
     try {
-      return await { run, list, free, forget }[name](locks, order, say);
+      return await { run, list, free, forget }[name](locks, options, log);
     } finally {
       await locks.close();
     }
   } catch (error) {
     if (!(error instanceof LockError)) throw error;
     const { message } = error;
-    say('error', message, { code: error.code, message });
-    return error instanceof LockUnavailableError ? Code.notRun : Code.misused;
+    log('error', message, { code: error.code, message });
+    return error instanceof LockUnavailableError ? ExitCode.notRun : ExitCode.usage;
   }
 }
 
@@ -52,25 +52,25 @@ function versionOf(path: string): string {
 
 /** Logs nestlock's warnings, and with `--json` all warnings, like the CLI's other messages. */
 function onWarnings(warn: (message: string) => void, json: boolean): void {
-  const others = process.listeners('warning');
+  const nodeListeners = process.listeners('warning');
   process.removeAllListeners('warning');
   process.on('warning', (warning) => {
     if (warning.name === 'ExperimentalWarning' && warning.message.includes('SQLite')) return; // cron would mail every run
-    if (warning.name === 'NestlockWarning' || (json && others.length > 0)) warn(warning.message);
-    else for (const listener of others) listener(warning);
+    if (warning.name === 'NestlockWarning' || (json && nodeListeners.length > 0)) warn(warning.message);
+    else for (const listener of nodeListeners) listener(warning);
   });
 }
 
-/** Whoever reads the output may have read enough, as `head` does. */
-function explain(error: NodeJS.ErrnoException): number {
+/** Maps a failed write to an exit code. EPIPE counts as success, because a reader such as `head` may close the pipe early. */
+function exitCodeOfWriteError(error: NodeJS.ErrnoException): number {
   if (error.syscall !== 'write') throw error;
   if (error.code === 'EPIPE') return 0;
-  complain(`nestlock: cannot write its output: ${error.message}`);
+  printError(`nestlock: cannot write its output: ${error.message}`);
   return 1;
 }
 
 void main(process.argv.slice(2))
-  .catch(explain)
+  .catch(exitCodeOfWriteError)
   .then((code) => {
     process.exitCode = code;
     signals.finish(code);

@@ -1,10 +1,10 @@
 import ms from 'ms';
 import { visible } from '../core/input/visible';
 import type { LockService } from '../core/lock-service';
-import type { Order } from './arguments';
-import { jsonOf, labelOf, print, type Say } from './output';
+import type { CliOptions } from './arguments';
+import { jsonOf, labelOf, print, type Log } from './output';
 
-export async function list(locks: LockService, { key, json }: Order): Promise<number> {
+export async function list(locks: LockService, { key, json }: CliOptions): Promise<number> {
   const rows: string[][] = [];
   for await (const lock of locks.list({ startsWith: key })) {
     if (json) {
@@ -35,19 +35,19 @@ export async function list(locks: LockService, { key, json }: Order): Promise<nu
   return 0;
 }
 
-export async function free(locks: LockService, { key }: Order, say: Say): Promise<number> {
+export async function free(locks: LockService, { key }: CliOptions, log: Log): Promise<number> {
   const wasHeld = await locks.free(key);
   const shown = JSON.stringify(key);
   const advice = key.endsWith('…') ? '. "list" shows only the beginning of a long key: pass the whole key' : '';
   const text = wasHeld ? `ended the lock ${shown}. Its holder will be told` : `nobody held the lock ${shown}${advice}`;
-  say('free', text, { wasHeld });
+  log('free', text, { wasHeld });
   return 0;
 }
 
-export async function forget(locks: LockService, { key }: Order, say: Say): Promise<number> {
+export async function forget(locks: LockService, { key }: CliOptions, log: Log): Promise<number> {
   const wasDone = await locks.forget(key);
   const shown = JSON.stringify(key);
-  say('forget', wasDone ? `forgot that ${shown} was done. It can be done again` : `${shown} was not done before`, {
+  log('forget', wasDone ? `forgot that ${shown} was done. It can be done again` : `${shown} was not done before`, {
     wasDone,
   });
   return 0;

@@ -3,21 +3,21 @@ import { Writable } from 'node:stream';
 import type { LockHolder } from '../core/backend';
 import { visible } from '../core/input/visible';
 
-/** How long to wait before the next try if a pipe is full, in ms. */
-const PAUSE = 10;
+/** The delay before retrying a write to a full pipe, in ms. */
+const RETRY_DELAY = 10;
 
-/** Not with Node's own streams: they make a pipe fail for all others who write to it as soon as it is full. */
+/** Writes synchronously. Node's own streams would make a pipe non-blocking, so that other writers to it fail when it is full. */
 function write(fd: number, data: Buffer): void {
   for (let rest = data; rest.length > 0;)
     try {
       rest = rest.subarray(writeSync(fd, rest));
     } catch (error) {
       if ((error as NodeJS.ErrnoException).code !== 'EAGAIN') throw error;
-      Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, PAUSE);
+      Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, RETRY_DELAY);
     }
 }
 
-/** Has drivers write like that, too, whether they use `console` or only ask whether there is a terminal. */
+/** Replaces `process.stdout` and `process.stderr`, so that drivers cannot create Node's own streams by logging or checking for a TTY. */
 export function replaceStreams(): void {
   for (const [name, fd] of Object.entries({ stdout: 1, stderr: 2 })) {
     const stream = new Writable({
@@ -30,30 +30,30 @@ export function replaceStreams(): void {
   }
 }
 
-/** Writes a line to the standard error. If that is impossible, there is nowhere left to say it. */
-export function complain(line: string): void {
+/** Writes a line to stderr. Ignores errors, because there is nowhere else to report them. */
+export function printError(line: string): void {
   try {
     write(2, Buffer.from(`${line}\n`));
   } catch {
-    // its reader has gone
+    // The reader has closed the pipe.
   }
 }
 
-/** Writes what happens to the standard error, for people or for programs. */
-export interface Say {
+/** Logs an event to stderr, as text or, with `--json`, as JSON. */
+export interface Log {
   (event: string, text: string, details?: object): void;
-  /** The line that it would write. */
+  /** Formats the event without writing it. */
   line(event: string, text: string, details?: object): string;
 }
 
-export function sayFor({ key, json }: { readonly key: string; readonly json: boolean }): Say {
-  const line: Say['line'] = (event, text, details) =>
+export function createLog({ key, json }: { readonly key: string; readonly json: boolean }): Log {
+  const line: Log['line'] = (event, text, details) =>
     json ? jsonOf({ event, key, ...details }) : `nestlock: ${visible(text)}`;
-  const say = (...args: Parameters<Say>): void => complain(line(...args));
-  return Object.assign(say, { line });
+  const log = (...args: Parameters<Log>): void => printError(line(...args));
+  return Object.assign(log, { line });
 }
 
-/** Writes a result. @throws the error of Node, EPIPE if its reader has gone */
+/** Writes a line to stdout. @throws Node's write error, such as EPIPE if the reader has closed the pipe */
 export function print(text: string): number {
   write(1, Buffer.from(`${text}\n`));
   return 0;

@@ -7,20 +7,20 @@ import { forgetCommand } from '../core/input/command-advice';
 import { LockError, LockLostError, LockTimeoutError, LockUnavailableError } from '../core/errors';
 import type { Lock } from '../core/lock';
 import type { LockService } from '../core/lock-service';
-import type { Order } from './arguments';
+import type { CliOptions } from './arguments';
 import { runCommand } from './command';
 import { StoppedError } from './deadline';
 import { Guard, GuardError } from './guard';
-import { labelOf, type Say } from './output';
+import { labelOf, type Log } from './output';
 import { signals } from './signals';
 
-/** Exit codes of our own. Two are those of sysexits.h for a temporary failure and a broken protocol, two those of shells. */
-export const Code = { notRun: 75, lost: 76, misused: 2, notExecutable: 126, notFound: 127 } as const;
+/** The CLI's own exit codes. 75 and 76 are EX_TEMPFAIL and EX_PROTOCOL from sysexits.h. 126 and 127 follow the shell convention. */
+export const ExitCode = { notRun: 75, lost: 76, usage: 2, notExecutable: 126, notFound: 127 } as const;
 
-/** How long to wait before the next try if the store is away, in ms. */
-const PAUSE = 500;
+/** The delay before a retry while the store is unavailable, in ms. */
+const RETRY_DELAY = 500;
 
-/** The command has failed, or was told to end: then its exit code may be 0. */
+/** The command failed or was asked to terminate. In the second case, its exit code can be 0. */
 class CommandError extends Error {
   constructor(readonly code: number) {
     super(`The command ended with the exit code ${code}`);
@@ -28,13 +28,16 @@ class CommandError extends Error {
 }
 
 /** Runs the command under its lock. Resolves with the exit code. */
-export function run(locks: LockService, order: Order, say: Say): Promise<number> {
-  countFromFirstTry(order.backend);
-  return new Run(locks, order, say).result();
+export function run(locks: LockService, args: CliOptions, log: Log): Promise<number> {
+  countFromFirstAttempt(args.backend);
+  return new Run(locks, args, log).result();
 }
 
-/** The work that another process does while the store is away for this one must not be done again. */
-function countFromFirstTry(backend: LockBackend): void {
+/**
+ * Makes every `recall()` report the store's time from the first reply, so that the `--once` period counts from the first attempt.
+ * Otherwise, a retry could repeat work that another process did while the store was unavailable to this one.
+ */
+function countFromFirstAttempt(backend: LockBackend): void {
   const recall = backend.recall?.bind(backend);
   let first: number | undefined;
   if (recall)
@@ -45,73 +48,73 @@ function countFromFirstTry(backend: LockBackend): void {
 }
 
 class Run {
-  readonly #shown: string;
-  /** Whether the store has ever said that the lock is held. */
+  readonly #quotedKey: string;
+  /** Whether the store has ever replied to a claim, by granting the lock or reporting it as held. */
   #hasAnswered = false;
   #isRunning = false;
   #hasSucceeded = false;
-  /** Starts while this process connects, for the command. Ended if it has to wait, since it needs some 40 MB. */
+  /** The guard, started early while the CLI connects. It is terminated if the CLI has to wait for the lock, because it uses about 40 MB. */
   #guard: Guard | undefined;
 
   constructor(
     private readonly locks: LockService,
-    private readonly order: Order,
-    private readonly say: Say,
+    private readonly args: CliOptions,
+    private readonly log: Log,
   ) {
-    this.#shown = JSON.stringify(order.key);
-    subscribe('nestlock:contended', () => void this.#announce());
+    this.#quotedKey = JSON.stringify(args.key);
+    subscribe('nestlock:contended', () => void this.#onContended());
   }
 
   async result(): Promise<number> {
     try {
       return await this.#runOnceAvailable();
     } catch (error) {
-      return this.#explain(error);
+      return this.#exitCodeOf(error);
     } finally {
       await this.#guard?.end();
     }
   }
 
-  /** What is only good to know. */
-  #tell(...message: Parameters<Say>): void {
-    if (!this.order.quiet) this.say(...message);
+  /** Logs a message unless `--quiet` is set. */
+  #info(...message: Parameters<Log>): void {
+    if (!this.args.quiet) this.log(...message);
   }
 
-  async #announce(): Promise<void> {
+  async #onContended(): Promise<void> {
     this.#hasAnswered = true;
     void this.#guard?.end();
     this.#guard = undefined;
-    if (this.order.skip || this.#isRunning) return;
-    const holder = await this.locks.whoHolds(this.order.key);
+    if (this.args.skip || this.#isRunning) return;
+    const holder = await this.locks.whoHolds(this.args.key);
     const label = labelOf(holder ?? { label: undefined });
-    this.#tell('waiting', `waiting for the lock ${this.#shown}, held by ${label}`, { holder: holder?.label });
+    this.#info('waiting', `waiting for the lock ${this.#quotedKey}, held by ${label}`, { holder: holder?.label });
   }
 
-  /** Goes on waiting while the store is away. */
+  /** Runs the command under its lock, and retries while the store is unavailable. */
   async #runOnceAvailable(): Promise<number> {
-    const { wait, isPatient, backend } = this.order;
+    const { wait, waitsForStore, backend } = this.args;
     const until = systemClock.now() + wait;
     const file = backend.newFile;
-    if (file) this.#tell('new file', `creating the lock file ${file}`, { file });
+    if (file) this.#info('new file', `creating the lock file ${file}`, { file });
     this.#guard = this.#startGuard();
-    for (let told = ''; ;) {
+    for (let lastMessage = ''; ;) {
       try {
         return await this.#run(Math.max(0, until - systemClock.now()));
       } catch (error) {
-        const mayWait = !this.#isRunning && (isPatient || this.#hasAnswered);
+        const mayWait = !this.#isRunning && (waitsForStore || this.#hasAnswered);
         if (!mayWait || !(error instanceof LockUnavailableError)) throw error;
-        if (!this.#hasAnswered) await backend.open?.(); // rejects if it can never work
+        if (!this.#hasAnswered) await backend.open?.(); // rejects if the error is permanent
         if (systemClock.now() >= until) throw error;
         const { message } = error;
-        if (message !== told) this.say('waiting', `waiting for the store. ${message}`, { message });
-        told = message;
+        if (message !== lastMessage) this.log('waiting', `waiting for the store. ${message}`, { message });
+        lastMessage = message;
       }
-      await sleep(PAUSE, undefined, { signal: signals.waiting });
+      await sleep(RETRY_DELAY, undefined, { signal: signals.waiting });
     }
   }
 
   async #run(waitTimeout: number): Promise<number> {
-    const { key, command, once, ttl, mode, permits, prefix, table } = this.order;
+    const { key, command, once, ttl, mode, permits, prefix, table } = this.args;
     const label = `${hostname()}/${process.pid}/${command.isScript ? 'sh' : command.words[0]!}`.slice(0, 256);
     const options = { waitTimeout, ttl, label, signal: signals.waiting };
     const work = (lock: Lock): Promise<void> => this.#work(lock);
@@ -121,82 +124,89 @@ class Run {
     }
     const { ran } = await this.locks.once(key, work, { ...options, remember: once });
     const again = forgetCommand(key, { prefix, table });
-    if (!ran) this.#tell('done before', `not run, since it was done before: ${this.#shown}. To run it again: ${again}`);
+    if (!ran)
+      this.#info('done before', `not run, since it was done before: ${this.#quotedKey}. To run it again: ${again}`);
     return 0;
   }
 
   async #work(lock: Lock): Promise<void> {
-    const { command, ttl } = this.order;
+    const { command, ttl } = this.args;
     this.#hasAnswered = true;
-    this.#tell('acquired', `has the lock ${this.#shown}`);
+    this.#info('acquired', `has the lock ${this.#quotedKey}`);
     const guard = this.#guard ?? this.#startGuard();
-    this.#guard = undefined; // it is that of the command now
+    this.#guard = undefined; // this method owns the guard from now on
     try {
-      await guard.listens(signals.waiting);
-      signals.waiting.throwIfAborted(); // since the lock was granted
+      await guard.ready(signals.waiting);
+      signals.waiting.throwIfAborted(); // a signal may have arrived since the lock was granted
       if (!lock.held) throw new LockUnavailableError('The lock ended before the command began: the store is too slow.');
       this.#isRunning = true;
-      this.#finish(await runCommand(command, { lock, ttl }, guard, (left) => this.#onLeft(left)));
+      this.#finish(await runCommand(command, { lock, ttl }, guard, (left) => this.#onRemaining(left)));
     } finally {
       await guard.end();
     }
   }
 
   #startGuard(): Guard {
-    return new Guard(this.say.line('killed', `has died, so all that it has run with the lock ${this.#shown} is ended`));
+    return new Guard(
+      this.log.line('killed', `was killed, so the command that ran with the lock ${this.#quotedKey} was terminated`),
+    );
   }
 
   /** @throws CommandError unless the command has succeeded */
   #finish(code: number): void {
     const { wasInterrupted } = signals;
-    if (wasInterrupted && code === 0 && this.order.once !== undefined)
-      this.#tell('interrupted', `not remembered as done, since the command was told to end: ${this.#shown}`);
+    if (wasInterrupted && code === 0 && this.args.once !== undefined)
+      this.#info('interrupted', `not remembered as done, since the command was told to end: ${this.#quotedKey}`);
     if (wasInterrupted || code !== 0) throw new CommandError(code);
     this.#hasSucceeded = true;
   }
 
-  #onLeft = (left: readonly string[]): void => {
-    this.#onLeft = () => undefined;
-    this.#tell('left', `keeps the lock ${this.#shown}, since others are left: ${left.join(', ')}`, { left });
+  #onRemaining = (left: readonly string[]): void => {
+    this.#onRemaining = () => undefined;
+    this.#info(
+      'left',
+      `keeps the lock ${this.#quotedKey}, because child processes are still running: ${left.join(', ')}`,
+      { left },
+    );
   };
 
-  /** @throws the error if it is not one of the command */
-  #explain(error: unknown): number {
-    const { command, once, skip } = this.order;
+  /** Logs the error and returns its exit code. Rethrows errors that are unrelated to running the command. */
+  #exitCodeOf(error: unknown): number {
+    const { command, once, skip } = this.args;
     if (error instanceof CommandError) return error.code;
     if (signals.code !== undefined && !this.#isRunning) return signals.code;
     if (error instanceof LockTimeoutError) {
       const { holder } = error;
-      const text = `not run: ${holder ?? 'another process'} holds the lock ${this.#shown}`;
-      if (skip) this.#tell('busy', text, { holder });
-      else this.say('busy', text, { holder });
-      return skip ? 0 : Code.notRun;
+      const text = `not run: ${holder ?? 'another process'} holds the lock ${this.#quotedKey}`;
+      if (skip) this.#info('busy', text, { holder });
+      else this.log('busy', text, { holder });
+      return skip ? 0 : ExitCode.notRun;
     }
     if (error instanceof StoppedError) {
-      this.say('lost', `stopped the command. ${error.message}`, { reason: error.reason });
-      return Code.lost;
+      this.log('lost', `stopped the command. ${error.message}`, { reason: error.reason });
+      return ExitCode.lost;
     }
     if (this.#hasSucceeded && (error instanceof LockLostError || error instanceof LockUnavailableError)) {
-      const isKnown = error instanceof LockUnavailableError; // it says what became of the work
+      const isKnown = error instanceof LockUnavailableError; // its message already says that the work was done
       const message = isKnown
         ? error.message
         : `The work was done${once === undefined ? '' : ', but may be repeated'}. ${error.message}`;
-      this.say('warning', message, { message });
+      this.log('warning', message, { message });
       return 0;
     }
     if (error instanceof GuardError) {
-      this.say('error', error.message, { message: error.message });
-      return Code.notRun;
+      this.log('error', error.message, { message: error.message });
+      return ExitCode.notRun;
     }
     const { code } = error as NodeJS.ErrnoException;
     if (!this.#isRunning || code === undefined || error instanceof LockError) throw error;
     const shown = JSON.stringify(command.words[0]);
     const reasons: Readonly<Record<string, string>> = {
-      ENOENT: `. There is no such program. For a line of the shell, write -c before it, and quotes: -c '${command.words[0]} …'`,
-      EACCES: '. It is no program, or must be made executable',
+      ENOENT: `. There is no such program. To run a shell command line, quote it and pass it with -c, as in -c '${command.words[0]} …'`,
+      EACCES: '. The file is not a program, or is not executable',
     };
     const advice = reasons[code] ?? '';
-    this.say('error', `cannot run ${shown} (${code})${advice}`, { code });
-    return code === 'ENOENT' ? Code.notFound : Code.notExecutable;
+    this.log('error', `cannot run ${shown} (${code})${advice}`, { code });
+    return code === 'ENOENT' ? ExitCode.notFound : ExitCode.notExecutable;
   }
 }

@@ -3,43 +3,43 @@ import { constants } from 'node:os';
 /** Windows has no signals: it only emulates a few, and sending any of them kills the process. */
 export const IS_WINDOWS = process.platform === 'win32';
 
-/** Those that ask a program to end. */
-export const ENDING: readonly NodeJS.Signals[] = ['SIGINT', 'SIGTERM', 'SIGHUP', 'SIGQUIT'];
-/** Further ones that end a program which does not know them. */
-const UNKNOWN: readonly NodeJS.Signals[] = [
+/** Signals that ask a program to terminate. */
+export const TERMINATING: readonly NodeJS.Signals[] = ['SIGINT', 'SIGTERM', 'SIGHUP', 'SIGQUIT'];
+/** Other signals that terminate a program unless it handles them. */
+const FATAL_BY_DEFAULT: readonly NodeJS.Signals[] = [
   ...(['SIGUSR1', 'SIGUSR2', 'SIGALRM', 'SIGVTALRM', 'SIGXCPU'] as const),
   ...(['SIGIO', 'SIGPWR', 'SIGSTKFLT'] as const),
 ];
 const HARMLESS: readonly NodeJS.Signals[] = ['SIGCONT', 'SIGWINCH'];
 
-/** All that are passed on, but for SIGTSTP, which also stops this process. */
-const SIGNALS = [...ENDING, ...UNKNOWN, ...HARMLESS];
+/** The signals that are forwarded to the command. SIGTSTP is handled separately, because it also suspends the CLI. */
+const SIGNALS = [...TERMINATING, ...FATAL_BY_DEFAULT, ...HARMLESS];
 
-/** What this process is told by others: it ends whoever waits for the lock, and goes to the command as soon as there is one. */
+/** Handles the CLI's signals. Before the command starts, a signal aborts the wait for the lock. Afterwards, signals are forwarded. */
 class Signals {
   readonly #waiting = new AbortController();
   readonly #received = new Set<NodeJS.Signals>();
-  /** Receives them once the command runs. */
+  /** Receives the signals while the command runs. */
   onSignal: ((name: NodeJS.Signals) => void) | undefined;
-  /** As an exit code, if something has ended the wait: 128 and the number of the signal. */
+  /** The exit code, if a signal has aborted the wait: 128 plus the signal number. */
   code: number | undefined;
 
   constructor() {
     for (const name of SIGNALS) process.on(name, this.#receive);
-    process.on('SIGTSTP', this.#stop);
+    process.on('SIGTSTP', this.#suspend);
   }
 
-  /** Aborts when there is nobody left who wants the lock. */
+  /** Aborts when a signal cancels the wait for the lock. */
   get waiting(): AbortSignal {
     return this.#waiting.signal;
   }
 
-  /** Whether the command was asked to end. */
+  /** Whether the CLI has received a signal that asks it to terminate. */
   get wasInterrupted(): boolean {
-    return ENDING.some((name) => this.#received.has(name));
+    return TERMINATING.some((name) => this.#received.has(name));
   }
 
-  /** Whether a signal may have ended some of what the command has started. */
+  /** Whether a received signal may have terminated part of the command's process tree. */
   get mayHaveEnded(): boolean {
     return [...this.#received].some((name) => !HARMLESS.includes(name));
   }
@@ -48,37 +48,37 @@ class Signals {
     this.#received.add(name);
     if (this.onSignal) return this.onSignal(name);
     if (HARMLESS.includes(name)) return;
-    this.code = codeOf(name);
+    this.code = exitCodeOf(name);
     this.#waiting.abort(new Error(`Stopped by ${name}`));
   };
 
-  /** Ctrl+Z: stops this process as if it did not listen. The command is stopped and continued with it. */
-  readonly #stop = (): void => {
+  /** Handles Ctrl+Z: suspends the CLI as the default handler would. The command is suspended and resumed with the CLI. */
+  readonly #suspend = (): void => {
     this.onSignal?.('SIGTSTP');
-    process.off('SIGTSTP', this.#stop);
+    process.off('SIGTSTP', this.#suspend);
     process.kill(process.pid, 'SIGTSTP');
-    process.on('SIGTSTP', this.#stop);
-    this.onSignal?.('SIGCONT'); // the system may have refused to stop it
+    process.on('SIGTSTP', this.#suspend);
+    this.onSignal?.('SIGCONT'); // also needed if the system refused to suspend the CLI
   };
 
-  /** Leaves them to the system. */
-  ignore(): void {
+  /** Removes the handlers, which restores the default action of each signal. */
+  restoreDefaults(): void {
     for (const name of SIGNALS) process.off(name, this.#receive);
-    process.off('SIGTSTP', this.#stop);
+    process.off('SIGTSTP', this.#suspend);
   }
 
-  /** Ends this process by Ctrl+C if that has ended the command: only then does a shell leave its loop. */
+  /** Re-raises SIGINT if Ctrl+C terminated the command. A shell only breaks out of a loop if its child dies from the signal. */
   finish(code: number): void {
-    if (code !== codeOf('SIGINT') || !this.#received.has('SIGINT') || IS_WINDOWS) return;
-    this.ignore();
+    if (code !== exitCodeOf('SIGINT') || !this.#received.has('SIGINT') || IS_WINDOWS) return;
+    this.restoreDefaults();
     process.kill(process.pid, 'SIGINT');
   }
 }
 
-/** Created when it is first imported, before all else: a signal may come early. */
+/** Created on first import, before the other modules load, to catch signals that arrive during startup. */
 export const signals = new Signals();
 
-/** The exit code of what a signal has ended, as shells have it. */
-export function codeOf(name: NodeJS.Signals): number {
+/** Returns the exit code that shells report for a process that the signal terminated. */
+export function exitCodeOf(name: NodeJS.Signals): number {
   return 128 + constants.signals[name];
 }

@@ -1,8 +1,8 @@
 import { closeSync, openSync } from 'node:fs';
 import { isatty } from 'node:tty';
-import { processOf } from './family';
+import { processOf } from './process-tree';
 
-/** Whether this process can be stopped by Ctrl+C and asked for a password, also if something is piped into it. */
+/** Checks for a controlling terminal, which Ctrl+C and password prompts need. Works even if stdin is a pipe. */
 export function hasTerminal(): boolean {
   try {
     closeSync(openSync('/dev/tty', 'r'));
@@ -13,8 +13,8 @@ export function hasTerminal(): boolean {
 }
 
 /**
- * At its end, Node sets the modes of the terminal to those of its beginning. That is right only if a command was killed that had changed them,
- * and nobody else is in front.
+ * Closes the terminal's file descriptors, so that Node does not restore the initial terminal modes on exit. Keeps them open only if the
+ * command was killed, and so could not restore the modes itself, and the CLI is still in the foreground.
  */
 export function leaveTerminal(wasKilled: boolean): void {
   const [own] = process.platform === 'linux' ? processOf(process.pid) : [];

@@ -32,7 +32,7 @@ Exit codes: run returns the exit code of the command, or one of these:
   126, 127  The command is not executable, or was not found.`;
 
 /** Options that apply only to `nestlock run`. */
-export const OF_RUN = {
+export const RUN_OPTIONS = {
   wait: { type: 'string' },
   skip: { type: 'boolean' },
   once: { type: 'string' },
@@ -44,7 +44,7 @@ export const OF_RUN = {
 } as const;
 
 export const OPTIONS = {
-  ...OF_RUN,
+  ...RUN_OPTIONS,
   url: { type: 'string' },
   prefix: { type: 'string' },
   table: { type: 'string' },

@@ -174,7 +174,7 @@ describe('run', () => {
       [['run', 'k', '--wait', '10', '--', 'true'], '"--wait"', 2],
       [['run', 'k', 'ls', '-la'], 'Expected "--" before the command: nestlock run k -- ls', 2],
       [['run', 'a', 'b', '--', 'true'], 'Expected one key before "--", got "a" and "b"', 2],
-      [['run', 'k', '--', ''], 'got an empty text', 2],
+      [['run', 'k', '--', ''], 'got an empty string', 2],
       [['run', 'k', '-c', 'ls', '--', 'ls'], 'got both', 2],
       [['run', 'k', '--once', '1h', '--shared', '--', 'true'], 'Expected --once without --shared', 2],
       [['run', 'k', '--permits', 'x', '--', 'true'], '"--permits"', 2],
@@ -182,7 +182,7 @@ describe('run', () => {
       [['run', 'order:undefined', '--', 'true'], 'Expected the lock key to contain a value', 2],
       [['run', 'k', '--url', 'redis://:s3cret@', '--', 'true'], 'URL', 2],
       [['run', 'k', '--', './no-such-program'], 'cannot run "./no-such-program"', 127],
-      [['run', 'k2', '--', 'cd'], 'write -c before it', 127],
+      [['run', 'k2', '--', 'cd'], 'quote it and pass it with -c', 127],
       [['run', 'k3', '--', './lib'], 'cannot run "./lib" (EACCES)', 126],
     ];
     const ended = await Promise.all(cases.map(([args]) => command(...args)));

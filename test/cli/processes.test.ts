@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { redisBackend } from '../../lib/backends/redis';
-import { processesOfPs } from '../../lib/cli/family';
+import { processesOfPs } from '../../lib/cli/process-tree';
 import { LockService } from '../../lib/core/lock-service';
 import { startProxy } from '../servers/proxy';
 import { type RedisServer, startRedis } from '../servers/redis';
@@ -64,7 +64,7 @@ describe.each(Object.keys(WAYS))('with a %s', (way) => {
     run.signal('SIGKILL');
     expect(await job.linesBeside(locks, key)).toBe(0);
     expect(job.signals).toEqual(['SIGTERM']);
-    expect((await run.ended).told).toContain('has died, so all that it has run with the lock');
+    expect((await run.ended).told).toContain('was killed, so the command that ran with the lock');
   });
 
   test('all ends before the lock does if nestlock is stopped', async () => {

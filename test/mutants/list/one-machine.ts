@@ -85,7 +85,7 @@ export const oneMachine: readonly Mutant[] = [
     name: 'cli-fails-with-dead-guard',
     breaks: 'A guard that dies does not end nestlock, nor its wait for the command.',
     file: 'cli/guard.ts',
-    from: ', (error) => error && (this.#state = { ...order, ...this.#state }))',
+    from: ', (error) => error && (this.#state = { ...instruction, ...this.#state }))',
     to: ')',
     suspects: ['cli/guard.test.ts'],
   },
@@ -93,8 +93,8 @@ export const oneMachine: readonly Mutant[] = [
     name: 'cli-guard-dies-with-nestlock',
     breaks: 'If nestlock is killed, its guard ends the command.',
     file: 'cli/guard-process.ts',
-    from: 'process.send!(news, () => undefined)',
-    to: 'process.send!(news)',
+    from: 'process.send!(report, () => undefined)',
+    to: 'process.send!(report)',
     suspects: ['cli/guard.test.ts'],
   },
   {
@@ -236,7 +236,7 @@ export const oneMachine: readonly Mutant[] = [
   {
     name: 'cli-ps-in-user-locale',
     breaks: 'The guard finds the command in every locale.',
-    file: 'cli/family.ts',
+    file: 'cli/process-tree.ts',
     from: ", LC_ALL: 'C' }",
     to: ' }',
     suspects: ['cli/platforms.test.ts'],
@@ -252,7 +252,7 @@ export const oneMachine: readonly Mutant[] = [
   {
     name: 'cli-windows-kills-on-any-signal',
     breaks: 'Resizing the console does not kill the command on Windows.',
-    file: 'cli/family.ts',
+    file: 'cli/process-tree.ts',
     from: "name === 'SIGTERM' || name === 'SIGKILL'",
     to: 'true',
     suspects: ['cli/platforms.test.ts'],
@@ -260,7 +260,7 @@ export const oneMachine: readonly Mutant[] = [
   {
     name: 'cli-windows-needs-taskkill',
     breaks: 'The command is terminated even if taskkill fails.',
-    file: 'cli/family.ts',
+    file: 'cli/process-tree.ts',
     from: "if (status !== 0) kill(pid, 'SIGKILL');",
     to: '',
     suspects: ['cli/platforms.test.ts'],

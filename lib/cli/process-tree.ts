@@ -1,77 +1,77 @@
 import { execFileSync, spawnSync } from 'node:child_process';
 import { readdirSync, readFileSync } from 'node:fs';
-import { ENDING, IS_WINDOWS } from './signals';
+import { TERMINATING, IS_WINDOWS } from './signals';
 
-/** In the environment of all that a command starts: the runs that it belongs to. */
+/** The environment variable that lists the ids of the enclosing runs. All descendants of a command inherit it. */
 export const RUNS = 'NESTLOCK_RUNS';
 
 interface Process {
   readonly pid: number;
   readonly parent: number;
   readonly group: number;
-  /** Where the system does not say it, the group. */
+  /** The session id, or the process group id if the system does not report sessions. */
   readonly session: number;
-  /** The group that its terminal obeys, if the system says that. */
+  /** The foreground process group of the process's terminal, if the system reports it. */
   readonly foreground?: number;
-  /** With the pid, this is unique. */
+  /** The start time. Pids are reused, so only the pid and start time together identify a process. */
   readonly started: string;
   readonly name: string;
 }
 
-/** A command and all that it has started, also those whose parents have ended. */
-export class Family {
+/** A command and all its descendants, including orphans. */
+export class ProcessTree {
   #members: readonly Process[] = [];
-  /** The pid of the command, as long as there are processes in the session or group that it has founded. */
-  #founder: number | undefined;
-  /** Of processes that do not belong to it, and never will. */
-  readonly #strangers = new Set<string>();
+  /** The pid of the command, while the session or process group that it created still has processes. */
+  #rootPid: number | undefined;
+  /** Caches the ids of processes that are known to be outside the tree. */
+  readonly #unrelated = new Set<string>();
 
-  /** @param run - what {@link RUNS} contains in its environment */
+  /** @param run - the id of this run, as listed in the command's {@link RUNS} variable */
   constructor(private readonly run: string) {}
 
-  /** @param pid - of the command, which has just been started */
-  begin(pid: number): void {
-    this.#founder = pid;
+  /** Sets the root of the tree to the command that has just been started. */
+  setRoot(pid: number): void {
+    this.#rootPid = pid;
     this.#members = processes().filter((each) => each.pid === pid);
   }
 
-  /** Those that have not ended. */
+  /** Returns the processes of the tree that are still running. */
   find(): readonly Process[] {
     const all = processes();
     const known = new Set(this.#members.map(idOf));
     const members = new Map<number, Process>();
-    // Parents are first, unless the system has begun to count again.
-    for (const each of all) if (known.has(idOf(each)) || this.#isOwn(each, members)) members.set(each.pid, each);
+    // Parents are listed before their children, unless pids have wrapped around.
+    for (const each of all) if (known.has(idOf(each)) || this.#isMember(each, members)) members.set(each.pid, each);
     this.#members = [...members.values()];
-    if (!IS_WINDOWS && !this.#members.some(({ session }) => session === this.#founder)) this.#founder = undefined; // the pid is free again
+    if (!IS_WINDOWS && !this.#members.some(({ session }) => session === this.#rootPid)) this.#rootPid = undefined; // the pid can be reused
     return this.#members;
   }
 
-  /** The same, but quick: does not look again as long as the first one is there. */
-  findSome(): readonly Process[] {
+  /** Works like `find()`, but returns the previous result while its first process is still running, which avoids a full scan. */
+  findCached(): readonly Process[] {
     const [first] = this.#members;
-    const isThere = process.platform === 'linux' && first && processOf(first.pid)[0]?.started === first.started;
-    return isThere ? this.#members : this.find();
+    const isRunning = process.platform === 'linux' && first && processOf(first.pid)[0]?.started === first.started;
+    return isRunning ? this.#members : this.find();
   }
 
-  #isOwn(each: Process, members: ReadonlyMap<number, Process>): boolean {
-    if (each.session === this.#founder || members.has(each.parent)) return true;
-    if (this.#strangers.has(idOf(each))) return false;
+  #isMember(each: Process, members: ReadonlyMap<number, Process>): boolean {
+    if (each.session === this.#rootPid || members.has(each.parent)) return true;
+    if (this.#unrelated.has(idOf(each))) return false;
     const environment = environmentOf(each.pid);
-    const isOwn = environment.includes(this.run);
-    if (!isOwn && environment.length > 0) this.#strangers.add(idOf(each)); // it is empty while a program is loaded
-    return isOwn;
+    const isMember = environment.includes(this.run);
+    if (!isMember && environment.length > 0) this.#unrelated.add(idOf(each)); // the environment is empty during exec
+    return isMember;
   }
 
-  /** @param knower - a process whose group has the signal already */
-  signal(name: NodeJS.Signals, knower?: number): void {
+  /** Sends a signal to the tree. @param exceptGroupOf - the pid of a process whose group has already received the signal */
+  signal(name: NodeJS.Signals, exceptGroupOf?: number): void {
     if (IS_WINDOWS) return name === 'SIGTERM' || name === 'SIGKILL' ? this.#terminateOnWindows() : undefined;
     const members = this.find();
-    const known = knower === undefined ? undefined : processes().find(({ pid }) => pid === knower)?.group;
+    const known = exceptGroupOf === undefined ? undefined : processes().find(({ pid }) => pid === exceptGroupOf)?.group;
     const left = members.filter(({ group }) => group !== known);
-    // A whole group at once, so that none of them can start another one meanwhile.
+    // Signal whole groups where possible, so that no member can spawn a child between two signals.
     const groups = new Set(left.map(({ group }) => group).filter((group) => members.some(({ pid }) => pid === group)));
-    const names = ENDING.includes(name) ? [name, 'SIGCONT' as const] : [name]; // who is stopped hears nothing
+    const names = TERMINATING.includes(name) ? [name, 'SIGCONT' as const] : [name]; // a stopped process handles no signals
     for (const each of names) {
       for (const group of groups) kill(-group, each);
       for (const { pid, group } of left) if (!groups.has(group)) kill(pid, each);
@@ -80,9 +80,9 @@ export class Family {
 
   /** Terminates the process tree at once. Windows has no signals to forward: its console sends Ctrl+C to every attached process. */
   #terminateOnWindows(): void {
-    const pid = this.#founder;
+    const pid = this.#rootPid;
     if (pid === undefined) return;
-    this.#founder = undefined; // Windows may reuse the pid
+    this.#rootPid = undefined; // Windows may reuse the pid
     const { status } = spawnSync('taskkill', ['/pid', String(pid), '/t', '/f'], { stdio: 'ignore', windowsHide: true });
     if (status !== 0) kill(pid, 'SIGKILL');
   }
@@ -98,7 +98,7 @@ function kill(pid: number, name: NodeJS.Signals): void {
   try {
     process.kill(pid, name);
   } catch {
-    // it has ended, or belongs to another user
+    // The process has exited, or belongs to another user.
   }
 }
 
@@ -106,27 +106,27 @@ function idOf({ pid, started }: Process): string {
   return `${pid} ${started}`;
 }
 
-/** All of this machine that have not ended. */
+/** Lists all running processes of this machine. */
 function processes(): Process[] {
   if (IS_WINDOWS) return []; // `taskkill` finds the child processes
   if (process.platform !== 'linux') return processesOfPs();
   return readdirSync('/proc').flatMap((name) => (/^\d+$/.test(name) ? processOf(name) : []));
 }
 
-/** Empty if it has ended. */
+/** Reads a process from /proc. Returns an empty array if the process has exited. */
 export function processOf(pid: number | string): [Process] | [] {
   const stat = read(`/proc/${pid}/stat`).toString('latin1');
-  const end = stat.lastIndexOf(')'); // a name may contain anything
+  const end = stat.lastIndexOf(')'); // the process name can contain any character, including ")"
   const [state, parent, group, session, , foreground, ...others] = stat.slice(end + 2).split(' ');
-  const hasEnded = /[ZX]/.test(state!) && Number(others[11]) < 2; // nobody has waited for it. But its threads may go on
-  if (stat === '' || hasEnded) return [];
+  const hasExited = /[ZX]/.test(state!) && Number(others[11]) < 2; // a zombie counts as running while it has other threads
+  if (stat === '' || hasExited) return [];
   const ids = { pid: Number(pid), parent: Number(parent), group: Number(group), session: Number(session) };
   return [
     { ...ids, foreground: Number(foreground), started: others[13]!, name: stat.slice(stat.indexOf('(') + 1, end) },
   ];
 }
 
-/** For other systems than Linux. */
+/** Lists the running processes with `ps`, for systems other than Linux. */
 export function processesOfPs(): Process[] {
   const env = { ...process.env, LC_ALL: 'C' }; // the locale decides how many words `lstart` has
   const lines = execFileSync('ps', ['-A', '-o', 'pid=,ppid=,pgid=,stat=,lstart=,comm='], { encoding: 'utf8', env });
@@ -137,7 +137,7 @@ export function processesOfPs(): Process[] {
   });
 }
 
-/** Empty if the process has ended, or belongs to another user. */
+/** Reads the environment of a process. Returns an empty buffer if the process has exited or belongs to another user. */
 function environmentOf(pid: number): Buffer {
   return process.platform === 'linux' ? read(`/proc/${pid}/environ`) : Buffer.alloc(0);
 }
