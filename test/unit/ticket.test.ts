@@ -193,7 +193,7 @@ test('only exclusive locks of acquire can be detached, where locks outlive their
   const { clock, here } = twoServices();
   const section = begin(here, 'k');
   await clock.advance(0);
-  await expect(here.detach(section.lock)).rejects.toThrow('that of a section, which releases it itself');
+  await expect(here.detach(section.lock)).rejects.toThrow('the lock of a critical section');
   const shared = await here.acquire('shared', { mode: 'shared' });
   await expect(here.detach(shared)).rejects.toThrow('exclusive');
   await expect(here.detach({} as never)).rejects.toThrow(LockConfigError);

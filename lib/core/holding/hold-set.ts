@@ -16,8 +16,8 @@ export class HoldSet implements Lock {
   #controller: AbortController | undefined;
 
   /**
-   * @param holds - in the order in which they were acquired, at least one
-   * @param own - the holds that this call has acquired itself; it has joined the others
+   * @param holds - at least one hold, in the order of acquisition
+   * @param own - the holds that this call has acquired itself, as opposed to joined
    */
   constructor(holds: readonly Hold[], own = holds) {
     this.#holds = holds;
@@ -78,7 +78,7 @@ export class HoldSet implements Lock {
     return (this.#own.length > 0 ? this.#own : this.#holds).at(-1)!;
   }
 
-  /** Removes the listeners from the holds, since joined ones outlive this set. */
+  /** Removes the listeners from the holds, since joined holds outlive this set. */
   unlisten(): void {
     for (const stop of this.#listeners) stop();
   }
@@ -87,7 +87,7 @@ export class HoldSet implements Lock {
     return this.release();
   }
 
-  /** Ends all holds, the last one first. @throws the error of a transaction that was not committed */
+  /** Ends all holds in reverse order. @throws the error of a transaction that was not committed */
   async end(outcome: Outcome): Promise<EndAnswer> {
     if (this.#holds[0]!.isTransactional) return this.#commit(outcome);
     const answers = await Promise.all([...this.#holds].reverse().map((hold) => hold.end(outcome)));
@@ -95,8 +95,8 @@ export class HoldSet implements Lock {
   }
 
   /**
-   * Commits one hold after the other, from the last to the first. If one fails, the remaining ones roll back. If they share a
-   * transaction, the first commit is that of all.
+   * Commits one hold after the other, from the last to the first. If a commit fails, the remaining holds roll back. If the holds
+   * share a transaction, the first commit covers all of them.
    */
   async #commit(outcome: Outcome): Promise<EndAnswer> {
     if ('ok' in outcome && this.loss) outcome = { error: this.lostError() };
@@ -116,30 +116,36 @@ export class HoldSet implements Lock {
 }
 sameInAllCopies('HoldSet', HoldSet);
 
-/** The holds of one call as a single `Lock`. The parameters are those of `HoldSet`. */
+/** Combines the holds of one call into a single `Lock`. The parameters are those of `HoldSet`. */
 export function lockOf(holds: readonly Hold[], own = holds): Hold | HoldSet {
   return holds.length === 1 ? holds[0]! : new HoldSet(holds, own);
+}
+
+/** Returns the hold behind the lock of a call with a single key. */
+export function holdOf(lock: Lock): Hold {
+  if (lock instanceof Hold) return lock;
+  throw new TypeError(`Expected the lock of a single key, got ${show(lock)}.`);
 }
 
 /** The answer for the whole set is the first of these that any hold has given. */
 const ANSWERS_BY_WEIGHT: readonly EndAnswer[] = ['lost', 'conflict', 'unknown'];
 
-/** The holds of a lock that `acquire` has returned. @throws LockConfigError for any other lock */
+/** Returns the holds of a lock that `acquire` has returned. @throws LockConfigError for any other lock */
 export function handleOf(lock: Lock, caller: string): readonly Hold[] {
   const holds = lock instanceof HoldSet ? lock.holds : [lock];
   const areHolds = holds.every((hold): hold is Hold => hold instanceof Hold);
   if (areHolds && !holds.some(({ isEntered }) => isEntered)) return holds;
-  const got = areHolds ? 'that of a section, which releases it itself' : show(lock);
+  const got = areHolds ? 'the lock of a critical section, which nestlock releases itself' : show(lock);
   throw new LockConfigError(`Expected the argument of ${caller} to be a lock that acquire() has returned, got ${got}.`);
 }
 
 /**
- * The backend's grant behind the lock of a running section, for backends that offer more than the lock, such as a transaction.
- * With several keys, the grant that is released first.
+ * Returns the grant behind the lock of a running critical section, so that a backend can expose more, such as the transaction.
+ * With several keys, returns the grant that is released first.
  *
- * @param caller - the public function that needs it, for messages
- * @throws LockConfigError if `lock` is not the lock of a section
- * @throws LockLostError if it is no longer held
+ * @param caller - the public function that needs the grant, for error messages
+ * @throws LockConfigError if `lock` is not the lock of a critical section
+ * @throws LockLostError if the lock is no longer held
  */
 export function grantOf(lock: Lock, caller: string): Grant {
   const hold: unknown = lock instanceof HoldSet ? lock.last : lock;

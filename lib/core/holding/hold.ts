@@ -1,24 +1,26 @@
 import { AsyncResource } from 'node:async_hooks';
 import { setMaxListeners } from 'node:events';
 import { Alarm } from '../runtime/alarm';
-import { holderPrefixOf, type Grant, type Loss, type Outcome, type ReleaseAnswer } from '../backend';
-import { type Clock, epochMicros } from '../runtime/clock';
+import type { Grant, LockBackend, Loss, Outcome, ReleaseAnswer } from '../backend';
+import type { Clock } from '../runtime/clock';
 import { sameInAllCopies } from '../runtime/copies';
 import { LockConfigError, LockLostError, LockTransactionError } from '../errors';
 import type { LockEvents } from './events';
 import type { Indexed, IndexedSet } from '../runtime/indexed-set';
 import type { Lease } from './lease';
+import type { LeaseKeeper } from './lease-keeper';
 import type { Lock } from '../lock';
 import type { ResolvedOptions } from '../input/options';
-import type { Detached } from '../input/ticket';
 
-/** The same for all holds of a service. */
+/** The dependencies that all holds of a service share. */
 export interface HoldContext {
+  readonly backend: LockBackend;
+  readonly keeper: LeaseKeeper;
   readonly clock: Clock;
   readonly events: LockEvents;
-  /** All holds that are not released yet, for the shutdown. A hold adds and removes itself. */
+  /** The unreleased holds, which a shutdown waits for. A hold adds and removes itself. */
   readonly holds: IndexedSet<Hold>;
-  /** Called when a shutdown may have less to wait for. */
+  /** Called when a hold is released, lost or only waits for `minHold`, so that a shutdown can check again. */
   readonly onSettled: () => void;
   /** See `LockBackend.transactional`. */
   readonly isTransactional: boolean;
@@ -32,13 +34,14 @@ const LOST: Promise<EndAnswer> = Promise.resolve('lost');
 const UNKNOWN: Promise<EndAnswer> = Promise.resolve('unknown');
 
 /**
- * One caller's use of a lease of one key. It ends in one of these ways:
+ * One caller's use of a lease of one key. A hold ends in one of these ways:
  *
- * - `end`: its section has ended, or its handle was released. The lease is handed off, or released in the store.
- * - `cancel`: it was never used, since another key of the same call could not be acquired.
- * - `onLoss`: the lock is lost. It is released in the store only when the section has ended.
+ * - `end`: the critical section has ended, or the handle was released. The lease is handed off, or released in the store.
+ * - `cancel`: the hold was never used, since another key of the same call could not be acquired.
+ * - `leaveInStore`: another process will take over the lock, so the lock is not released.
+ * - `onLoss`: the lock is lost. It is released in the store only when the critical section has ended.
  * - `finish`: the application has shut down.
- * - `abandon`: the application has shut down, but the section still runs. The lock is not released, and expires after its ttl.
+ * - `abandon`: the application has shut down, but the critical section still runs. The lock is not released, and expires after its ttl.
  */
 export class Hold implements Lock, Indexed {
   readonly key: string;
@@ -48,18 +51,18 @@ export class Hold implements Lock, Indexed {
   readonly #options: ResolvedOptions;
   readonly #context: HoldContext;
   readonly #fence: bigint | undefined;
-  /** When `maxHold` will have passed, on the clock. */
+  /** The clock time at which `maxHold` ends. */
   readonly #until: number;
   #loss: Loss | undefined;
   #endedBy: 'released' | 'shutdown' | 'stopped' = 'released';
-  /** The number of running sections that have acquired or joined it. */
+  /** The number of running critical sections that have acquired or joined this hold. */
   #sections = 0;
   #onEmpty: (() => void) | undefined;
   #end: Promise<EndAnswer> | undefined;
-  /** Whether it has ended, but the lock stays held until `minHold` has passed. */
+  /** Whether the hold has ended, but the lock stays held until `minHold` has passed. */
   #isLingering = false;
   #setIndex = -1;
-  /** Waits for `maxHold`, then for the release of a lock whose section hangs. After the end, waits for `minHold`. */
+  /** The hold's only timer: first for `maxHold`, then for `scheduleRelease`. After the hold has ended, for `minHold`. */
   #alarm: Alarm | undefined;
   #controller: AbortController | undefined;
   /** Bound, so that listeners run in the async context in which `signal` was first read, not in that of a timer. */
@@ -69,7 +72,7 @@ export class Hold implements Lock, Indexed {
     { key, options }: { readonly key: string; readonly options: ResolvedOptions },
     lease: Lease,
     context: HoldContext,
-    /** When the hold began, on the clock. */
+    /** The clock time at which the hold began. */
     readonly since: number,
   ) {
     this.key = key;
@@ -116,13 +119,21 @@ export class Hold implements Lock, Indexed {
     return this.#context.isTransactional;
   }
 
-  /** @throws LockLostError if it is no longer held */
+  get lease(): Lease {
+    return this.#lease;
+  }
+
+  get context(): HoldContext {
+    return this.#context;
+  }
+
+  /** @throws LockLostError if the lock is no longer held */
   get grant(): Grant {
     this.assertHeld();
     return this.#lease.grant;
   }
 
-  /** Whether a section that has acquired or joined it still runs. */
+  /** Whether a critical section that has acquired or joined this hold still runs. */
   get isEntered(): boolean {
     return this.#sections > 0;
   }
@@ -139,12 +150,12 @@ export class Hold implements Lock, Indexed {
     if (--this.#sections === 0) this.#onEmpty?.();
   }
 
-  /** Resolves when all running sections have ended. */
+  /** Resolves when all critical sections under this hold have ended. */
   empty(): Promise<void> {
     return new Promise((resolve) => (this.#onEmpty = resolve));
   }
 
-  /** Whether a shutdown does not have to wait for it: it only waits for `minHold`, may be released at any time, or is lost. */
+  /** Whether a shutdown can proceed: the hold only waits for `minHold`, has `onShutdown: 'release'`, or is lost. */
   get isSettled(): boolean {
     if (this.#isLingering) return true;
     if (this.#sections > 0) return false;
@@ -152,7 +163,7 @@ export class Hold implements Lock, Indexed {
     return !this.#isAwaited || this.#loss !== undefined || now >= this.#until || !this.#lease.isValid(now);
   }
 
-  /** Whether a shutdown waits for its end. */
+  /** Whether a shutdown waits for this hold to end. */
   get #isAwaited(): boolean {
     return this.#options.onShutdown !== 'release';
   }
@@ -163,7 +174,7 @@ export class Hold implements Lock, Indexed {
 
   /**
    * Why the lock was lost; `undefined` while it is held, and after an end without a loss. A late timer may not have reported
-   * the loss yet. It is reported now, so that `signal` has aborted whenever `held` is false; nothing else changes.
+   * the loss yet. This getter then reports the loss, so that `signal` has aborted whenever `held` is false.
    */
   get loss(): Loss | undefined {
     if (this.#loss || this.#end) return this.#loss;
@@ -173,7 +184,7 @@ export class Hold implements Lock, Indexed {
     return this.#loss;
   }
 
-  /** Whether a loss is known. Changes nothing, unlike `loss`. */
+  /** Whether a loss has been reported. Unlike `loss`, does not check the deadline. */
   get isLost(): boolean {
     return this.#loss !== undefined;
   }
@@ -202,7 +213,7 @@ export class Hold implements Lock, Indexed {
     if (!this.held) throw this.lostError();
   }
 
-  /** Does nothing while other sections have joined the hold: the last one ends it. */
+  /** Does nothing while nested critical sections have joined the hold. The hold ends after the last of them. */
   async release(): Promise<void> {
     if (this.#sections <= 1) await this.end({ ok: true });
   }
@@ -216,38 +227,16 @@ export class Hold implements Lock, Indexed {
     return new LockLostError(this.key, { reason, cause, result });
   }
 
-  /** Idempotent. @throws the error of a transaction that was not committed */
+  /** Ends the hold. Idempotent. @throws the error of a transaction that was not committed */
   end(outcome: Outcome): Promise<EndAnswer> {
     return (this.#end ??= this.#endWith(outcome));
   }
 
   cancel(error: unknown): void {
-    if (this.#options.detached && !(error instanceof LockLostError)) return this.handOver(); // another try may resume it
-    void (this.#end ??= this.#endWith({ error }, 0)); // without `minHold`, since no section has run
+    void (this.#end ??= this.#endWith({ error }, 0)); // without `minHold`, since no critical section has run
   }
 
-  /**
-   * Lets the lock last without renewals, for `ms` or the rest of its `minHold`. Then `handOver` or `stay` must follow.
-   *
-   * @throws LockLostError, LockUnavailableError
-   */
-  async extend(ms: number): Promise<Detached> {
-    this.assertHeld();
-    const left = Math.max(0, this.#minHoldLeft);
-    const ttl = Math.max(ms, left);
-    const fence = await this.#lease.owner.extend(this.#lease, ttl);
-    if (fence === undefined || this.#end) throw this.lostError();
-    const heldUntil = left === 0 ? undefined : Math.ceil(epochMicros() / 1_000 + left);
-    return { key: this.key, family: holderPrefixOf(this.#lease.claim.holder), fence, ttl, heldUntil };
-  }
-
-  /** Goes on as before `extend`. */
-  stay(): void {
-    if (!this.#end) this.#lease.owner.stay(this.#lease);
-  }
-
-  /** Ends as after a release, but leaves the lock in the store, to whoever resumes it. */
-  handOver(): void {
+  leaveInStore(): void {
     this.#end ??= RELEASED;
     this.#lease.holder = undefined;
     this.#lease.owner.leave(this.#lease);
@@ -255,16 +244,16 @@ export class Hold implements Lock, Indexed {
     this.#settle();
   }
 
-  /** Called when `shutdownTimeout` has passed. If work still runs under the lock, ends it as lost, and returns `true`. */
+  /** Called when `shutdownTimeout` has passed. If work still runs under the lock, reports the lock as lost and returns `true`. */
   endSection(): boolean {
     if (!this.#isAwaited || !this.held) return false;
     this.onLoss({ reason: 'shutdown' });
     return true;
   }
 
-  /** Aborts the signal while the lock is still held, so that its section ends. */
+  /** Aborts the signal while the lock is still held, to ask the critical section to stop. */
   callOff(reason: 'shutdown' | 'stopped'): void {
-    void this.signal; // creates what `#abort` aborts
+    void this.signal; // creates the `AbortController`
     this.#endedBy = reason;
     this.#abort?.(this.lostError());
   }
@@ -278,14 +267,15 @@ export class Hold implements Lock, Indexed {
     }
     if (!this.#isLingering) return;
     const settle = (): void => this.#settle();
-    this.#lease.owner.keep(this.#lease, this.#minHoldLeft).then(settle, settle);
+    this.#lease.owner.keep(this.#lease, this.minHoldLeft).then(settle, settle);
   }
 
   abandon(): void {
     this.#settle();
   }
 
-  get #minHoldLeft(): number {
+  /** The remaining `minHold`, in ms. Negative after `minHold` has passed. */
+  get minHoldLeft(): number {
     return this.since + this.#options.minHold - this.#context.clock.now();
   }
 
@@ -298,29 +288,21 @@ export class Hold implements Lock, Indexed {
       const released = this.#release({ error: this.lostError() });
       return loss.reason === 'maxHold' ? released.then(() => LOST) : LOST;
     }
-    const left = minHold === 0 ? 0 : this.#minHoldLeft;
+    const left = minHold === 0 ? 0 : this.minHoldLeft;
     if (left <= 0) {
       const released = this.#release(outcome);
       return this.#options.confirmRelease ? released : RELEASED;
     }
-    this.#abort = undefined; // it would keep the context of the section in memory
-    if (this.#options.detached) return this.#leaveMinHold(left);
-    this.#after(left, () => void this.#release(outcome));
+    this.#abort = undefined; // the bound function would keep the critical section's async context in memory
+    return this.linger(left, outcome);
+  }
+
+  /** Keeps the lock for the remaining `ms` of `minHold` after the hold has ended. */
+  protected linger(ms: number, outcome: Outcome): Promise<EndAnswer> {
+    this.#after(ms, () => void this.#release(outcome));
     this.#isLingering = true;
     this.#context.onSettled();
     return RELEASED;
-  }
-
-  /** For a lock that a ticket could resume as long as it has the same holder. */
-  async #leaveMinHold(ms: number): Promise<EndAnswer> {
-    const lease = this.#lease;
-    lease.holder = undefined;
-    try {
-      return this.#onAnswer((await lease.owner.keep(lease, ms)) ? 'released' : 'lost');
-    } catch (error) {
-      this.#context.events.releaseFailed(lease, error, this);
-      return this.#onAnswer('unknown');
-    }
   }
 
   #release(outcome: Outcome): Promise<EndAnswer> {
@@ -333,26 +315,27 @@ export class Hold implements Lock, Indexed {
       return RELEASED;
     }
     return lease.owner.release(lease, outcome).then(
-      (answer) => this.#onAnswer(answer),
+      (answer) => this.onAnswer(answer),
       (error: unknown) => {
         const isCommit = context.isTransactional && 'ok' in outcome;
         const isKnown = isCommit || ('error' in outcome && outcome.error === error); // from another key of the same transaction
         if (!this.#loss && !isKnown) context.events.releaseFailed(lease, error, this);
-        this.#onAnswer('unknown');
+        this.onAnswer('unknown');
         if (isCommit) throw withKey(error, this.key);
         return 'unknown';
       },
     );
   }
 
-  /** The lock expires after its ttl. But a transaction is rolled back now, since it occupies a connection. */
+  /** Lets the lock expire after its ttl. A transaction is rolled back now instead, since it occupies a connection. */
   #releaseAbandoned(): Promise<EndAnswer> {
     if (this.#context.isTransactional) this.#lease.grant.release({ error: this.lostError() }).catch(() => undefined);
     return UNKNOWN;
   }
 
-  #onAnswer(answer: EndAnswer): EndAnswer {
-    if (this.#end) this.#settle(); // else `maxHold` has released the lock, but its section still runs
+  /** Records the store's reply to the release. */
+  protected onAnswer(answer: EndAnswer): EndAnswer {
+    if (this.#end) this.#settle(); // else `maxHold` has released the lock, but the critical section still runs
     if (answer === 'lost' && !this.#loss) this.onLoss({ reason: 'stolen' });
     else if (answer !== 'unknown' && !this.#loss) this.#context.events.released(this, this.#lease);
     return answer;
@@ -360,8 +343,11 @@ export class Hold implements Lock, Indexed {
 
   #onMaxHold(): void {
     this.onLoss({ reason: 'maxHold' });
-    if (this.#options.detached) return; // the next try resumes it
-    // If locks last as long as their session, a section that hangs would keep the lock. So release it after a ttl.
+    this.scheduleRelease();
+  }
+
+  /** Releases the lock one ttl after `maxHold`. Otherwise, a hung critical section would keep a session-based lock forever. */
+  protected scheduleRelease(): void {
     this.#after(this.#options.ttl, () => void this.#release({ error: this.lostError() }));
   }
 

@@ -4,34 +4,27 @@ import type { Clock } from '../runtime/clock';
 import type { Indexed } from '../runtime/indexed-set';
 import type { ResolvedOptions } from '../input/options';
 
-/** The longest time for which one grant is handed off within a process, in ms. Then other processes come first. */
+/** The longest time for which one grant is handed off within a process, in ms. After that, other processes get their turn. */
 const HANDOFF_MS = 1_000;
 
 /** The queue of the lease's key. */
 export interface LeaseOwner {
-  /** Passes the lease of a section that has ended to the next caller. Returns whether that was possible. */
+  /** Passes the lease to the next caller after a critical section has ended. Returns whether that was possible. */
   handOff(lease: Lease): boolean;
   release(lease: Lease, outcome: Outcome): Promise<ReleaseAnswer>;
-  /** Keeps the lock for another `ms` in the store, without its holder. Then nothing can resume it. */
+  /** Stops tracking the lease, and reacquires the lock with a ttl of `ms`, so that the store releases it by expiry. */
   keep(lease: Lease, ms: number): Promise<unknown>;
-  /**
-   * Lets the lock last for another `ms` in the store, and does not renew it until `stay` is called. Resolves with its last token;
-   * `undefined` if it was lost. @throws LockUnavailableError if that is unknown
-   */
-  extend(lease: Lease, ms: number): Promise<bigint | undefined>;
-  /** Goes on renewing the lease. */
-  stay(lease: Lease): void;
-  /** Leaves the lock in the store. */
+  /** Stops tracking the lease without releasing the lock in the store. */
   leave(lease: Lease): void;
-  /** Called once, before the holder is notified. */
+  /** Called once when the lease is lost, before the holder is notified. */
   onLoss(lease: Lease): void;
 }
 
 /** A grant from its arrival until it is released or lost. Several callers may hold it one after the other, each with its own `Hold`. */
 export class Lease implements Indexed {
-  // What renewal needs: only the `LeaseKeeper` changes it.
+  // The renewal state, which only the `LeaseKeeper` changes.
   validUntil: number;
-  /** When it is due for renewal, on the clock. */
+  /** The clock time at which the next renewal is due. */
   dueAt = 0;
   /** Whether a renewal was sent and is not answered yet. */
   isInFlight = false;
@@ -43,18 +36,18 @@ export class Lease implements Indexed {
 
   /** Set once: a lost lease stays lost. */
   loss: Loss | undefined;
-  /** The number of callers that have held it before the current one. */
+  /** The number of callers that held the lease before the current holder. */
   handoffs = 0;
-  /** When the grant arrived, on the clock. */
+  /** The clock time at which the grant arrived. */
   readonly receivedAt: number;
-  /** Until when it may be handed off, on the clock. */
+  /** The clock time at which the hand-off window ends. */
   readonly handoffUntil: number;
-  /** Whether it is being left in the store, to whoever resumes it. */
-  isLeaving = false;
+  /** Whether `detach` is in progress, which rules out a hand-off. */
+  isDetaching = false;
   /** The current hold, which is notified of a loss. */
   holder: { readonly isLost: boolean; onLoss(loss: Loss): void } | undefined;
 
-  /** Those of the current holder or, before there is one, of the caller that it was granted to. */
+  /** The options of the current holder or, before the first hold, of the claim. */
   options: ResolvedOptions;
 
   readonly #clock: Clock;
@@ -65,7 +58,7 @@ export class Lease implements Indexed {
     readonly grant: Grant,
     readonly owner: LeaseOwner,
     clock: Clock,
-    /** For how much longer the store keeps the lock than this lease counts, in ms: until another try resumes it. */
+    /** How long the store keeps the lock beyond this lease's deadline, in ms. Only a resumed lock has a surplus. */
     readonly surplus = 0,
   ) {
     this.options = claim.options;
@@ -81,11 +74,16 @@ export class Lease implements Indexed {
     isConstructed = true;
   }
 
+  /** Whether the lease was released, lost or left in the store. */
+  get hasEnded(): boolean {
+    return this.#hasEnded;
+  }
+
   get storeKey(): string {
     return this.claim.key;
   }
 
-  /** Whether its holder has lost it before the store has: `maxHold` has passed, or the application has shut down. */
+  /** Whether the holder treats the lock as lost although the store still holds it: after `maxHold` or a shutdown. */
   get isGivenUp(): boolean {
     return this.holder?.isLost === true;
   }
@@ -101,7 +99,7 @@ export class Lease implements Indexed {
     return !this.loss && now < this.validUntil;
   }
 
-  /** The loss of a lease whose deadline has passed. */
+  /** The loss to report when the deadline has passed. */
   get expiry(): Loss {
     return { reason: 'expired', cause: this.renewalError };
   }

@@ -1,0 +1,60 @@
+// Detaches locks in two phases, so that a ticket covers all of its locks or none. First, each lock is extended in the store, and its
+// renewal stops. Then all holds end without a release. If an extension fails, renewal restarts for all locks.
+import { type Grant, holderPrefixOf } from '../backend';
+import { OwnClaim } from '../claim';
+import type { Hold } from '../holding/hold';
+import { type Detached, ticketFor } from '../input/ticket';
+import { epochMicros } from '../runtime/clock';
+import { storeTtlOf } from './resume';
+
+/**
+ * Leaves the locks in the store for `ttl` ms, and resolves with their ticket.
+ *
+ * @throws LockLostError if a lock was lost or released
+ * @throws LockUnavailableError if the store is unavailable. The caller still holds the locks
+ */
+export async function detach(holds: readonly Hold[], ttl: number): Promise<string> {
+  const detached: Detached[] = [];
+  try {
+    for (const hold of holds) detached.push(await prepare(hold, ttl));
+    for (const hold of holds) if (hold.hasEnded) throw hold.lostError();
+  } catch (error) {
+    for (const hold of holds) if (!hold.hasEnded) rollBack(hold);
+    throw error;
+  }
+  for (const hold of holds) hold.leaveInStore();
+  return ticketFor(detached);
+}
+
+/** Stops renewing the lock, and extends it by `ms` or by the rest of its `minHold`, whichever is longer. */
+async function prepare(hold: Hold, ms: number): Promise<Detached> {
+  hold.assertHeld();
+  const { key, lease, context } = hold;
+  const minHoldLeft = Math.max(0, hold.minHoldLeft);
+  const ttl = Math.max(ms, minHoldLeft);
+  context.keeper.delete(lease);
+  await lease.renewal; // a renewal that reached the store after the extension would shorten the lock again
+  lease.isDetaching = true;
+  const grant = await setTtl(hold, ttl);
+  if (!grant) lease.lose({ reason: 'stolen' });
+  if (!grant || hold.hasEnded) throw hold.lostError();
+  const heldUntil = minHoldLeft === 0 ? undefined : Math.ceil(epochMicros() / 1_000 + minHoldLeft);
+  return { key, holderPrefix: holderPrefixOf(lease.claim.holder), fence: grant.fence, ttl, heldUntil };
+}
+
+/** Undoes `prepare`: restarts the renewal, and restores the lock's ttl in the store. */
+function rollBack(hold: Hold): void {
+  const { lease, context } = hold;
+  const now = context.clock.now();
+  const wasExtended = lease.isDetaching;
+  lease.isDetaching = false;
+  if (lease.hasEnded || !lease.expire(now)) return;
+  context.keeper.add(lease, now, 0);
+  if (wasExtended) setTtl(hold, storeTtlOf(lease.claim.options)).catch(() => undefined); // a renewal would not shorten the lock
+}
+
+/** Sets the lock's ttl in the store, for the same holder. Resolves with `null` if the lock has expired or has a newer fencing token. */
+function setTtl({ lease: { claim, grant }, context }: Hold, ttl: number): Promise<Grant | null> {
+  const fence = grant.fence + BigInt(grant.fences) - 1n;
+  return context.backend.resume!(new OwnClaim(claim.key, { ...claim.options, ttl }, { holder: claim.holder, fence }));
+}
