@@ -19,8 +19,8 @@ export class ExplicitReentry implements ReentryRule {
     return [];
   }
 
-  async awaits(holder: Around, { kind, options, since }: NestedCall, isHere: boolean): Promise<boolean> {
-    if (kind === 'handle' && isHere) return true; // the transaction passed to acquireWithin() already holds the lock
+  async awaits(holder: Around, { kind, options, since }: NestedCall, isSameTransaction: boolean): Promise<boolean> {
+    if (kind === 'handle' && isSameTransaction) return true; // the transaction passed to acquireWithin() already holds the lock
     const { key } = holder.hold;
     const { settled } = holder.section.within!;
     if (options.waitTimeout > 0 && (await findAwaiting({ otherwise: false })).has(holder))
@@ -29,8 +29,15 @@ export class ExplicitReentry implements ReentryRule {
     return false;
   }
 
-  /** The commit waits for a critical section that is still running inside the holders, so its calls cannot wait for the commit. */
+  /**
+   * Keeps the call in the transaction if its caller still runs inside the holders. The commit waits for that caller, so a call that waited
+   * for the commit would deadlock.
+   */
   staysInTransaction({ section, depth, isApart }: Around, holders: readonly Holder[]): boolean {
-    return !isApart && section.holds.length > 0 && holders.every((holder) => !holder.isHere || depth < holder.depth);
+    return (
+      !isApart &&
+      section.holds.length > 0 &&
+      holders.every((holder) => !holder.isSameTransaction || depth < holder.depth)
+    );
   }
 }

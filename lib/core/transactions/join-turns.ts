@@ -5,7 +5,7 @@ import type { Section, Sections } from '../sections/sections';
 import { Turns } from '../waiting/turns';
 import { idOf } from './transaction-id';
 
-/** `reentry: 'explicit'`: runs the calls that join one critical section one at a time, with leases as with transactions. */
+/** For `reentry: 'explicit'`: serialises the calls that join the same critical section, both under leases and in transactions. */
 export class JoinTurns {
   readonly #turns = new Turns();
 
@@ -14,7 +14,11 @@ export class JoinTurns {
     private readonly sections: Sections,
   ) {}
 
-  /** Waits for earlier calls that joined the same critical sections. Resolves with a function that ends the turn. @throws as `LockService.run` */
+  /**
+   * Waits for earlier calls that joined the same critical sections. Resolves with a function that ends the turn.
+   *
+   * @throws as `LockService.run`
+   */
   async take(joined: readonly Hold[], options: ResolvedOptions, since: number): Promise<() => void> {
     const keys = joined.map(({ key }) => key);
     const queues = keys.map((key) => queueInside(this.sections.around(key)!.section, key));
@@ -27,7 +31,7 @@ export class JoinTurns {
   }
 }
 
-/** Names the queue of the calls that join a critical section. They cannot use the queue of the key, where they would wait for it. */
+/** Names the queue of the calls that join a critical section. In the key's own queue, they would wait for that critical section to end. */
 export function queueInside(section: Section, key: string): string {
   return `${key}\n${String(idOf(section))}`;
 }

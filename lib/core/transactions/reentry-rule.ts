@@ -8,7 +8,7 @@ export interface NestedCall {
   /** `'handle'` for `acquireWithin`, which runs no function. */
   readonly kind: 'again' | 'handle';
   readonly options: ResolvedOptions;
-  /** When the call was made, on the clock. */
+  /** When the call was made, by the service's clock. */
   readonly since: number;
   /** The result of `ReentryRule.callSite`. */
   readonly stack: readonly Frame[];
@@ -21,7 +21,7 @@ export interface NestedCall {
 /** An enclosing critical section that holds a key of the call. */
 export interface Holder extends Around {
   /** Whether the critical section runs in the transaction of the call. */
-  readonly isHere: boolean;
+  readonly isSameTransaction: boolean;
   /** Whether the critical section awaits the call, and so cannot end before it. Otherwise, its function has settled. */
   readonly awaits: boolean;
 }
@@ -36,10 +36,10 @@ export interface ReentryRule {
    * Resolves with `true` if the call counts as awaited by the critical section. Otherwise, resolves with `false` once the function of the
    * critical section has settled.
    *
-   * @param isHere - whether both run in the same transaction
+   * @param isSameTransaction - whether the critical section and the call run in the same transaction
    * @throws LockTimeoutError, LockReentryError, LockTransactionError, or the reason of the call's signal
    */
-  awaits(holder: Around, call: NestedCall, isHere: boolean): Promise<boolean>;
+  awaits(holder: Around, call: NestedCall, isSameTransaction: boolean): Promise<boolean>;
   /** Whether a call that has waited for the holders stays in their transaction, because the commit waits for `caller`. */
   staysInTransaction(caller: Around, holders: readonly Holder[]): boolean | Promise<boolean>;
 }

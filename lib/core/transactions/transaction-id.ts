@@ -1,25 +1,25 @@
-/** What mappers say of their transactions. */
-interface MapperTransaction {
-  /** MikroORM: its entity manager is the same inside and outside. */
-  getTransactionContext?(): MapperTransaction | undefined;
-  /** Knex and MikroORM: of a savepoint. */
-  readonly parentTransaction?: MapperTransaction;
+/** The members of ORM transaction objects that reveal their identity and state. */
+interface OrmTransaction {
+  /** MikroORM: returns the transaction, since the entity manager is the same object inside and outside transactions. */
+  getTransactionContext?(): OrmTransaction | undefined;
+  /** Knex and MikroORM: the transaction that contains a savepoint. */
+  readonly parentTransaction?: OrmTransaction;
   /** Knex and MikroORM. */
   isCompleted?(): boolean;
-  /** Sequelize: `parent` is that of a savepoint, and `finished` is set at the end. */
+  /** Sequelize: `parent` is the transaction that contains a savepoint, and `finished` is set when the transaction ends. */
   readonly sequelize?: unknown;
-  readonly parent?: MapperTransaction | null;
+  readonly parent?: OrmTransaction | null;
   readonly finished?: string;
   /** TypeORM. */
   readonly queryRunner?: { readonly isReleased?: boolean };
-  /** Clients of pools, and TypeORM. */
+  /** Pooled clients (`pg`, `mysql2`) and TypeORM. */
   release?(): unknown;
 }
 
 const ids = new WeakMap<object, number>();
 let lastId = 0;
 
-/** A number for each object, which does not keep the object in memory. `undefined` for other values. */
+/** Returns a unique number for an object, without keeping the object in memory. Returns `undefined` for primitives. */
 export function idOf(object: unknown): number | undefined {
   if ((typeof object !== 'object' || object === null) && typeof object !== 'function') return undefined;
   let id = ids.get(object);
@@ -27,31 +27,31 @@ export function idOf(object: unknown): number | undefined {
   return id;
 }
 
-/** The same number for a transaction and its savepoints, if the mapper shows that they belong together. `undefined` outside transactions. */
+/** Returns an id that a transaction shares with its savepoints, if the ORM links them. Returns `undefined` outside transactions. */
 export function transactionId(transaction: unknown): number | undefined {
   return idOf(rootOf(transaction));
 }
 
-/** Whether later transactions have the same object, as with the clients of `pg` and `mysql2`. */
-export function isUsedAgain(transaction: unknown): boolean {
+/** Checks whether later transactions reuse this object, as with the pooled clients of `pg` and `mysql2`. */
+export function isReused(transaction: unknown): boolean {
   const { release, queryRunner } = rootOf(transaction) ?? {};
   return typeof release === 'function' && queryRunner === undefined;
 }
 
-/** Whether the mapper says that the transaction has ended, though the async context still has it. */
+/** Checks whether the ORM reports the transaction as ended. The async context can still refer to an ended transaction. */
 export function hasEnded(transaction: unknown): boolean {
   const { isCompleted, finished, sequelize, queryRunner } = rootOf(transaction) ?? {};
   if (typeof isCompleted === 'function') return isCompleted();
   return (sequelize !== undefined && finished !== undefined) || queryRunner?.isReleased === true;
 }
 
-function rootOf(transaction: unknown): MapperTransaction | undefined {
-  const given = transaction as MapperTransaction | null | undefined;
+function rootOf(transaction: unknown): OrmTransaction | undefined {
+  const given = transaction as OrmTransaction | null | undefined;
   let root = typeof given?.getTransactionContext === 'function' ? given.getTransactionContext() : given;
   for (let parent = parentOf(root); parent; parent = parentOf(parent)) root = parent;
   return root ?? undefined;
 }
 
-function parentOf(savepoint: MapperTransaction | null | undefined): MapperTransaction | null | undefined {
+function parentOf(savepoint: OrmTransaction | null | undefined): OrmTransaction | null | undefined {
   return savepoint?.sequelize ? savepoint.parent : savepoint?.parentTransaction;
 }

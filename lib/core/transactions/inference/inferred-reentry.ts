@@ -8,7 +8,7 @@ import { watchPromise } from './watch-promise';
 /** How long a critical section may keep running before it is assumed to await a call that some code awaits, in ms. */
 const JOIN_AFTER = 1_000;
 
-/** The same for a call in another transaction, which then fails. At most half of `waitTimeout`. */
+/** Like `JOIN_AFTER`, for a call in another transaction, which is then rejected. Capped at half of `waitTimeout`. */
 const REJECT_AFTER = 5_000;
 
 /** After this many consecutive joins from one call site, later calls from that site join without delay. */
@@ -17,10 +17,10 @@ const LEARN_AFTER = 3;
 /** How long a call site stays learned, in ms. Without a limit, one slow period of the database would have a permanent effect. */
 const LEARNED_FOR = 600_000;
 
-/** The pauses between two stack traces, in ms. */
-const [FIRST_PAUSE, LAST_PAUSE] = [5, 100];
+/** The shortest and the longest pause between two stack traces, in ms. */
+const [MIN_PAUSE, MAX_PAUSE] = [5, 100];
 
-/** The frames below these are unrelated to the call. Node.js also runs microtasks between two timers. */
+/** Stack frames below these functions are unrelated to the call. Node.js also runs microtasks between two timers. */
 const STACK_ROOTS: readonly (string | null)[] = [SECTION, 'processTicksAndRejections'];
 
 /**
@@ -46,7 +46,7 @@ export class InferredReentry implements ReentryRule {
     return callers();
   }
 
-  async awaits(holder: Around, call: NestedCall, isHere: boolean): Promise<boolean> {
+  async awaits(holder: Around, call: NestedCall, isSameTransaction: boolean): Promise<boolean> {
     const { clock } = this.engine;
     const { options } = call;
     const { key } = holder.hold;
@@ -56,22 +56,22 @@ export class InferredReentry implements ReentryRule {
     const start = clock.now();
     let site: string | undefined;
     let since = start;
-    for (let pause = FIRST_PAUSE; ; pause = Math.min(2 * pause, LAST_PAUSE)) {
+    for (let pause = MIN_PAUSE; ; pause = Math.min(2 * pause, MAX_PAUSE)) {
       const awaiting = await findAwaiting({ otherwise: true });
       if (awaiting.has(holder)) {
-        if (isHere && awaiting.callers.length === 0) this.#warnOfGuess(key); // the runtime has no async stack traces
+        if (isSameTransaction && awaiting.callers.length === 0) this.#warnOfGuess(key); // the runtime has no async stack traces
         return true;
       }
       options.signal?.throwIfAborted();
       const now = clock.now();
-      // Nest awaits event handlers, but only emitAsync() awaits Nest.
+      // Nest awaits event handlers, but the emitter waits for them only with emitAsync(), which uses Promise.all.
       const isAwaited = holder.isApart ? awaiting.isCombined : awaiting.isSome || call.isTaken();
       if (isAwaited) {
         if (site === undefined) [site, since] = [siteOf(awaiting.callers, call.stack), now];
-        const delay = isHere ? this.#joinDelay(site) : Math.min(REJECT_AFTER, options.waitTimeout / 2);
+        const delay = isSameTransaction ? this.#joinDelay(site) : Math.min(REJECT_AFTER, options.waitTimeout / 2);
         if (now - since >= delay) {
           if (delay > 0) this.#learn(site, since);
-          if (isHere) this.#warnOfGuess(key);
+          if (isSameTransaction) this.#warnOfGuess(key);
           void settled.then(() => call.isOver() || this.#sites.delete(site!)); // the assumption was wrong
           return true;
         }
@@ -81,7 +81,7 @@ export class InferredReentry implements ReentryRule {
       const isRunning = sleepUnref(clock, pause).then(() => true);
       if (await Promise.race([settled.then(() => false), isRunning])) continue;
       if (site !== undefined) this.#sites.delete(site);
-      if (isAwaited && within.failedAt !== undefined) throw callerFailed([key]); // it may have stopped waiting for this call
+      if (isAwaited && within.failedAt !== undefined) throw callerFailed([key]); // the critical section may have stopped awaiting this call
       if (now - start > options.waitTimeout) throw timedOut();
       return false;
     }
@@ -106,7 +106,9 @@ export class InferredReentry implements ReentryRule {
     return count >= LEARN_AFTER && this.engine.clock.now() - at < LEARNED_FOR ? 0 : JOIN_AFTER;
   }
 
-  /** Counts only calls that began after the last counted one, since one cause can slow many critical sections at once. */
+  /**
+   * Counts a join on the timer, but only if the call began after the last counted join: one cause can slow many critical sections at once.
+   */
   #learn(site: string, since: number): void {
     const { count, at } = this.#sites.get(site) ?? { count: 0, at: -Infinity };
     if (since >= at) this.#sites.set(site, { count: count + 1, at: this.engine.clock.now() });

@@ -1,6 +1,6 @@
 import { nameInTraces } from '../../sections/awaiting';
 
-/** `await` calls "then" only on a promise whose constructor is not `Promise`. Derived promises are native. */
+/** A stand-in constructor: `await` calls `then` only on a promise whose constructor is not `Promise`. Derived promises stay native. */
 class Watched extends Promise<unknown> {
   static override get [Symbol.species](): PromiseConstructor {
     return Promise;
