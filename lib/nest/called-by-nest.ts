@@ -1,12 +1,12 @@
 import 'reflect-metadata';
 
-/** Metadata of the methods of `@Cron`, `@Interval` and `@Timeout`. */
+/** The metadata key that `@Cron`, `@Interval` and `@Timeout` set on a method. */
 const SCHEDULED = 'SCHEDULER_TYPE';
 
-/** Its values for `@Cron` and `@Interval`. */
+/** The values of that metadata for `@Cron` and `@Interval`. */
 const REPEATED: readonly unknown[] = [1, 3];
 
-/** Metadata of methods that Nest calls without awaiting them. The packages that define it are not imported. */
+/** Metadata keys of methods that Nest calls without awaiting them. Copied here, since nestlock does not import those packages. */
 const METHOD_METADATA = [
   'EVENT_LISTENER_METADATA', // @OnEvent
   SCHEDULED,
@@ -14,27 +14,27 @@ const METHOD_METADATA = [
   'bull:module_on_queue_event', // @OnQueueProgress etc.
 ];
 
-/** Metadata of classes whose method `handle` Nest calls without awaiting it. */
+/** The metadata key of CQRS event handlers, whose `handle` method Nest calls without awaiting it. */
 const EVENTS_HANDLER_METADATA = '__eventsHandler__';
 
-/** The answers by class and method, since metadata lookups are slow. */
-const known = new WeakMap<object, Map<PropertyKey, boolean>>();
+/** Caches the results of `isCalledByNest` by class and method, since metadata lookups are slow. */
+const cache = new WeakMap<object, Map<PropertyKey, boolean>>();
 
 /** Whether Nest itself calls the method, without awaiting it: an event handler or a scheduled job. */
 export function isCalledByNest(instance: object, property: PropertyKey): boolean {
   const prototype = Object.getPrototypeOf(instance) as object; // not instance.constructor, which a Proxy may have bound
-  let ofClass = known.get(prototype);
-  if (!ofClass) known.set(prototype, (ofClass = new Map<PropertyKey, boolean>()));
-  let answer = ofClass.get(property);
-  if (answer === undefined) {
+  let classCache = cache.get(prototype);
+  if (!classCache) cache.set(prototype, (classCache = new Map<PropertyKey, boolean>()));
+  let result = classCache.get(property);
+  if (result === undefined) {
     // Read from the prototype, since a test may have put a spy on the instance.
     const method: unknown = Reflect.get(prototype, property);
-    answer =
+    result =
       (typeof method === 'function' && METHOD_METADATA.some((key) => Reflect.hasMetadata(key, method))) ||
       (property === 'handle' && Reflect.hasMetadata(EVENTS_HANDLER_METADATA, prototype.constructor));
-    ofClass.set(property, answer);
+    classCache.set(property, result);
   }
-  return answer;
+  return result;
 }
 
 /** Whether the function is a job of `@Cron` or `@Interval`. */

@@ -21,8 +21,8 @@ export function checkMethods(modules: ModulesContainer, config: ApplicationConfi
   const logger = loggerOf('LockModule');
   const globals = config.getGlobalInterceptors();
   const [outermost] = [...globals, ...config.getGlobalRequestInterceptors()];
-  const isOfAnyCopy = outermost?.constructor.name === LockInterceptor.name; // each copy of nestlock has its own class
-  const areGlobalsOutside = outermost !== undefined && !isOfAnyCopy && !(outermost instanceof LockInterceptor);
+  const hasInterceptorName = outermost?.constructor.name === LockInterceptor.name; // each copy of nestlock has its own class
+  const areGlobalsOutside = outermost !== undefined && !hasInterceptorName && !(outermost instanceof LockInterceptor);
   const uncovered: string[] = [];
   for (const prototype of classesWith(modules, ref)) {
     for (const each of lockedMethodsOf(prototype)) {
@@ -43,17 +43,17 @@ export function checkMethods(modules: ModulesContainer, config: ApplicationConfi
     }
   }
   if (uncovered.length === 0) return;
-  const [cause, cure] = globals.some((each) => each instanceof LockInterceptor)
+  const [cause, remedy] = globals.some((each) => each instanceof LockInterceptor)
     ? ['Since @nestjs/core runs another interceptor before LockInterceptor', '']
     : ['With globalInterceptor: false', 'remove the option or '];
   logger.warn(
     `${cause}, the locks of ${uncovered.join(', ')} do not cover the global interceptors. If one of those commits ` +
-      `a transaction, ${cure}move that interceptor to the controller. Otherwise, set scope: 'method' on these locks.`,
+      `a transaction, ${remedy}move that interceptor to the controller. Otherwise, set scope: 'method' on these locks.`,
   );
 }
 
-/** Warns about methods with `once` whose backend remembers nothing, since each call of them fails. */
-export function warnOfForgetfulBackend(modules: ModulesContainer, ref: LockServiceRef): void {
+/** Warns about methods with `once` if the backend cannot record successes, since every call of those methods would fail. */
+export function warnIfOnceUnsupported(modules: ModulesContainer, ref: LockServiceRef): void {
   const token = getLockBackendToken(ref.instance);
   const backend = [...modules.values()]
     .map(({ providers }) => providers.get(token)?.instance as LockBackend | undefined)
@@ -81,7 +81,7 @@ function adviceForJob({ method, locks }: MethodLocks): string | undefined {
   );
 }
 
-/** `@GrpcStreamMethod` emits the client's messages as soon as the method below it returns, even if that is still waiting for its lock. */
+/** Warns of lost messages: `@GrpcStreamMethod` emits them as soon as the decorated method returns, even if it still waits for its lock. */
 function adviceForClientStream({ method, locks }: MethodLocks): string | undefined {
   const patterns = [Reflect.getMetadata(PATTERNS, method)].flat() as readonly ({ streaming?: unknown } | undefined)[];
   const isClientStream = patterns.some((pattern) => pattern?.streaming === 'rx_stream');

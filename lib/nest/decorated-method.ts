@@ -2,7 +2,7 @@ import { show, warnOfSurplus } from '../core/input/checks';
 import { LockConfigError } from '../core/errors';
 import type { AnyMethod } from './method-key';
 
-/** The method under a decorator; `where` names it in messages. @throws LockConfigError if it is not an instance method */
+/** Returns the decorated method, and its name for messages (`where`). @throws LockConfigError if the target is not an instance method */
 export function methodOf(
   decorator: string,
   target: unknown,
@@ -14,7 +14,7 @@ export function methodOf(
   }
   if (property === undefined || typeof descriptor === 'number')
     throw new LockConfigError(
-      `${decorator} is for methods, and stands before ${className(target)} or a parameter of its methods.`,
+      `${decorator} is for methods, but was applied to ${className(target)} or a parameter of its methods.`,
     );
   const where = `${className(target)}.${String(property)}`;
   if (typeof target === 'function') {
@@ -31,7 +31,7 @@ export function methodOf(
   return { method: descriptor.value as AnyMethod, where };
 }
 
-/** Refuses a decorator without its parentheses: then its arguments are those of the decoration. @throws LockConfigError */
+/** Rejects a decorator written without parentheses, which receives its target instead of a key. @throws LockConfigError */
 export function checkCalled(decorator: string, args: ArrayLike<unknown>): void {
   const { 0: target, 1: property } = args;
   const isClass = typeof target === 'function' && /^class\b/.test(String(target));

@@ -19,16 +19,17 @@ export interface LeaderOptions extends LeadOptions {
   instance?: string | undefined;
 }
 
-interface Led {
+/** The metadata that `@Leader` stores on a method. */
+interface LeaderMetadata {
   readonly key: string;
   readonly instance: string | undefined;
   readonly options: LeadOptions;
 }
 
 /** A method that `@Leader` can decorate. */
-type Work = (lock: Lock) => unknown;
+type LeaderMethod = (lock: Lock) => unknown;
 
-const LED = Symbol.for('nestlock: leader');
+const LEADER_METADATA = Symbol.for('nestlock: leader');
 
 /**
  * Runs the method only in the elected leader among all instances that use this key: see `LockService.lead`. The election starts after the
@@ -47,40 +48,44 @@ export function Leader(key: string, input: LeaderOptions = {}) {
   const { instance, ...options } = checkNames('@Leader', input, { ...CALL_OPTIONS.lead, instance: 1 });
   checkInstance(instance);
   resolveCall('lead', options, defaultsOf(SERVICE_OPTIONS));
-  return <T extends Work>(target: object, property: string | symbol, descriptor: TypedPropertyDescriptor<T>): void => {
+  return <T extends LeaderMethod>(
+    target: object,
+    property: string | symbol,
+    descriptor: TypedPropertyDescriptor<T>,
+  ): void => {
     const { where } = methodOf('@Leader', target, property, descriptor);
-    if (Reflect.hasOwnMetadata(LED, target, property))
+    if (Reflect.hasOwnMetadata(LEADER_METADATA, target, property))
       warnOfMistake('ARGUMENT', `${where} has @Leader twice. Only the upper one counts.`);
-    Reflect.defineMetadata(LED, { key, instance, options } satisfies Led, target, property);
+    Reflect.defineMetadata(LEADER_METADATA, { key, instance, options } satisfies LeaderMetadata, target, property);
     injectRef(target, instance);
     checkSetup(where, instance, { needsModule: true })(target, property, descriptor);
   };
 }
 
-/** Starts the elections for the methods of all instances with this ref. @throws LockConfigError if one can never run */
-export function lead(modules: ModulesContainer, ref: LockServiceRef): void {
-  const known = new Map<string, string>();
+/** Starts an election for each `@Leader` method that uses this ref. @throws LockConfigError if such a method could never run */
+export function startElections(modules: ModulesContainer, ref: LockServiceRef): void {
+  const methodsByKey = new Map<string, string>();
   const started = new Set<object>();
   for (const { instance, isSingleton } of instancesWith(modules, ref)) {
     if (started.has(instance)) continue;
     started.add(instance);
-    for (const [property, { key, instance: setup, options }] of ledMethods(parent(instance)!)) {
-      if (setup !== ref.instance) continue;
+    for (const [property, { key, instance: moduleName, options }] of leaderMethodsOf(parent(instance)!)) {
+      if (moduleName !== ref.instance) continue;
       const where = `${instance.constructor.name}.${String(property)}`;
       if (!isSingleton) {
         throw new LockConfigError(
           `@Leader cannot run ${where}: its class is transient or request-scoped. Move the method to another class.`,
         );
       }
-      const other = known.get(key) ?? where;
+      const other = methodsByKey.get(key) ?? where;
       if (other !== where) {
         throw new LockConfigError(
           `${other} and ${where} have the same key "${key}" for @Leader, so only one of them would run. ` +
             'Use different keys, or call both from one method.',
         );
       }
-      known.set(key, where);
-      const body = Object.assign((lock: Lock) => work(instance, property, lock, where), {
+      methodsByKey.set(key, where);
+      const body = Object.assign((lock: Lock) => runLeaderMethod(instance, property, lock, where), {
         method: { where, template: key },
       });
       ref.service?.lead?.(key, body, options); // a mock may have no lead()
@@ -88,19 +93,20 @@ export function lead(modules: ModulesContainer, ref: LockServiceRef): void {
   }
 }
 
-async function work(instance: object, property: PropertyKey, lock: Lock, where: string): Promise<void> {
-  const result = await (instance as Record<PropertyKey, Work>)[property]!(lock);
+async function runLeaderMethod(instance: object, property: PropertyKey, lock: Lock, where: string): Promise<void> {
+  const result = await (instance as Record<PropertyKey, LeaderMethod>)[property]!(lock);
   if (!isObservable(result) && !types.isGeneratorObject(result)) return;
   throw new LockConfigError(`${where} returned an Observable or a generator, which would never run. Return a promise.`);
 }
 
-/** Includes methods that override a decorated one. */
-export function ledMethods(prototype: object): ReadonlyMap<PropertyKey, Led> {
-  const found = new Map<PropertyKey, Led>();
+/** Returns the `@Leader` methods of a class, including inherited methods and their overrides. */
+export function leaderMethodsOf(prototype: object): ReadonlyMap<PropertyKey, LeaderMetadata> {
+  const found = new Map<PropertyKey, LeaderMetadata>();
   for (let level: object | null = prototype; level; level = parent(level)) {
     for (const property of Reflect.ownKeys(level)) {
-      const led = Reflect.getMetadata(LED, prototype, property as string) as Led | undefined;
-      if (led) found.set(property, led);
+      const metadata = Reflect.getMetadata(LEADER_METADATA, prototype, property as string) as
+        LeaderMetadata | undefined;
+      if (metadata) found.set(property, metadata);
     }
   }
   return found;

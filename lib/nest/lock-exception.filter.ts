@@ -15,7 +15,7 @@ const MESSAGES: Record<string, string> = {
   LOCK_NOT_READY: 'The service is restarting. Try again later.',
 };
 
-/** When a client can retry, in seconds. */
+/** The value of the `Retry-After` header, in seconds. */
 const RETRY_AFTER = '1';
 
 /**
@@ -56,7 +56,7 @@ interface WsClient {
   emit?(event: string, data: unknown): void;
 }
 
-/** As in Nest's own filter: native WebSockets need a message, since their `emit` only calls local listeners. */
+/** Sends the error as Nest's own filter does. Native WebSockets need `send`, since their `emit` only calls local listeners. */
 function emit(client: WsClient, data: unknown): void {
   if (typeof client.readyState === 'number' && client.send) client.send(JSON.stringify({ event: 'exception', data }));
   else client.emit?.('exception', data);

@@ -54,7 +54,7 @@ export const FOR_ROOT = { ...MODULE_OPTIONS, ...EXTRAS };
 const FACTORIES = { useFactory: 1, useClass: 1, useExisting: 1 };
 const ASYNC_OPTIONS = { imports: 1, inject: 1, ...FACTORIES, provideInjectionTokensFrom: 1 };
 
-/** Checks the options of the module, and returns those of its `LockService`. @throws LockConfigError */
+/** Validates the module's options, and returns the options for its `LockService`. @throws LockConfigError */
 export function serviceOptions(given: LockModuleOptions): LockServiceOptions {
   const options = checkNamesBesideBackend('LockModule', given, MODULE_OPTIONS);
   if ('backend' in options && options.backend === undefined) {
@@ -75,7 +75,7 @@ export function serviceOptions(given: LockModuleOptions): LockServiceOptions {
   return { ...service, ...filter };
 }
 
-/** Returns the options. @throws LockConfigError */
+/** Validates and returns the options of `forRoot()`. @throws LockConfigError */
 export function checkModuleOptions<T extends LockModuleOptions & LockModuleExtras>(given: T): T {
   const all = checkNamesBesideBackend('LockModule.forRoot()', given, FOR_ROOT);
   const { instance, isGlobal, ...options } = all;

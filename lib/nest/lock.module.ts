@@ -10,9 +10,9 @@ import { checkAsyncOptions, checkModuleOptions } from './lock-module.options';
 import type { LockModuleAsyncOptions } from './lock.module-definition';
 import { getServiceRefToken } from './lock.tokens';
 import { APP_CONFIG, MODULES } from './nest-copies';
-import { ConfigurableModuleClass, SETUP_REF, SETUP_SERVICE } from './lock.module-definition';
-import { checkMethods, warnOfForgetfulBackend } from './check-methods';
-import { lead } from './leader.decorator';
+import { ConfigurableModuleClass, OWN_REF, OWN_SERVICE } from './lock.module-definition';
+import { checkMethods, warnIfOnceUnsupported } from './check-methods';
+import { startElections } from './leader.decorator';
 import { attachProvided, warnOfUnlockedOverrides } from './provided-instances';
 import { warnOfSameKeys } from './same-keys';
 
@@ -22,7 +22,7 @@ import { warnOfSameKeys } from './same-keys';
  *
  * For a second backend or other defaults, register a named module: `LockModule.forRoot({ instance: 'ledger', … })`.
  *
- * Call `app.enableShutdownHooks()`. Without it, SIGTERM ends the process at once, and its locks stay held until their `ttl` expires.
+ * Call `app.enableShutdownHooks()`. Otherwise, SIGTERM terminates the process at once, and its locks stay held until their `ttl` expires.
  */
 @Module({})
 export class LockModule
@@ -56,8 +56,8 @@ export class LockModule
 
   constructor(
     @Optional() @Inject(MODULES) private readonly modules: ModulesContainer,
-    @Optional() @Inject(SETUP_REF) ref?: LockServiceRef,
-    @Optional() @Inject(SETUP_SERVICE) private readonly locks?: Locks,
+    @Optional() @Inject(OWN_REF) ref?: LockServiceRef,
+    @Optional() @Inject(OWN_SERVICE) private readonly locks?: Locks,
     @Optional() @Inject(APP_CONFIG) private readonly config?: ApplicationConfig,
   ) {
     super();
@@ -79,7 +79,7 @@ export class LockModule
     attachProvided(this.modules, this.ref);
     warnOfUnlockedOverrides(this.modules, this.ref);
     warnOfSameKeys(this.modules, this.ref);
-    warnOfForgetfulBackend(this.modules, this.ref);
+    warnIfOnceUnsupported(this.modules, this.ref);
     checkMethods(this.modules, this.config!, this.ref);
   }
 
@@ -98,32 +98,32 @@ export class LockModule
   }
 
   /**
-   * Nest calls and awaits the hooks of one module after the other, in an order that depends on its version. So hooks that must
-   * run first or last are added to other modules.
+   * Adds the hooks that must run first or last to the application's other modules. Nest awaits the hooks of one module after another, in an
+   * order that depends on its version, so this module's own hooks could run too early or too late.
    */
   private addHooks(): void {
     const { modules, ref, locks } = this;
     const provide = Symbol('nestlock: hooks');
     const root = [...modules.values()].sort((a, b) => b.distance - a.distance).at(-1);
-    // At the first call, since a module may wait in its own hook for the work of a leader.
+    // Every module gets this hook, so that leaders resign first: a module's own hook may wait for a leader's work to end.
     const onModuleDestroy = (): void => locks?.resign?.();
-    const onApplicationBootstrap = (): void => lead(modules, ref); // when all modules have started
+    const onApplicationBootstrap = (): void => startElections(modules, ref); // runs after all modules have started
     for (const module of modules.values()) {
       const useValue = module === root ? { onApplicationBootstrap, onModuleDestroy } : { onModuleDestroy };
       module.addProvider({ provide, useValue });
-      // Within a module, Nest 12 starts the highest level last, and ends it first.
+      // Within a module, Nest 12 starts the provider with the highest `hierarchyLevel` last, and destroys it first.
       Object.assign(module.providers.get(provide)!, { hierarchyLevel: Infinity });
     }
   }
 
-  /** Refuses a second set-up with the same name, since their locks would not exclude each other. */
+  /** Rejects a second `LockModule` registration with the same name, since the locks of the two would not exclude each other. */
   private checkUnique(): void {
     const { instance } = this.ref;
     const token = getServiceRefToken(instance);
     if ([...this.modules.values()].filter(({ providers }) => providers.has(token)).length === 1) return;
     throw new LockConfigError(
       instance === undefined
-        ? 'LockModule.forRoot() was imported twice. Import it once, in the root module, or give the second set-up a name: { instance }.'
+        ? 'LockModule.forRoot() was imported twice. Import it once, in the root module, or give the second module a name: { instance }.'
         : `LockModule.forRoot({ instance: "${instance}" }) was imported twice. Import it once, in the root module.`,
     );
   }

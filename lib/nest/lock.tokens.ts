@@ -3,7 +3,7 @@ import { nonEmptyText, warnOfSurplus } from '../core/input/checks';
 import { inAllCopies } from '../core/runtime/copies';
 import { LockService } from '../core/lock-service';
 
-/** @internal Checks the `instance` option, the name of a set-up. @throws LockConfigError */
+/** @internal Checks the `instance` option, which names a `LockModule` registration. @throws LockConfigError */
 export function checkInstance(instance: unknown): void {
   if (instance !== undefined) nonEmptyText('instance', instance);
 }
@@ -33,12 +33,12 @@ export function getLockBackendToken(instance?: string): string {
   return instance === undefined ? 'LockBackend' : `LockBackend:${instance}`;
 }
 
-/** Metadata key of locked methods. The value is the key of the `LockServiceRef` that they use. */
+/** Metadata key of locked methods. Its value is the `getServiceRefKey()` of the module that they use. */
 export const LOCKED_BY = Symbol.for('nestlock: locked by');
 
 /**
- * @internal The name of the property into which Nest injects a set-up's `LockServiceRef`. Nest shows it if the ref is missing, so
- * it says what to do.
+ * @internal Returns the property key into which Nest injects a module's `LockServiceRef`. Nest prints the key if the ref is missing, so the
+ * symbol's description tells the user what to import.
  */
 export function getServiceRefKey(instance?: string): symbol {
   return Symbol.for(`nestlock: ${importAdvice(instance)}`);
@@ -54,7 +54,7 @@ type Token = new () => unknown;
 
 const tokens = inAllCopies('tokens', () => new Map<symbol, Token>());
 
-/** @internal The injection token of a set-up's `LockServiceRef`. A class, since many mockers only mock classes. */
+/** @internal Returns the injection token of a module's `LockServiceRef`. It is a class, since many auto-mockers only mock classes. */
 export function getServiceRefToken(instance?: string): Token {
   const key = getServiceRefKey(instance);
   const token = tokens.get(key) ?? class LockServiceRef {};

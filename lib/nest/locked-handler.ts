@@ -8,12 +8,15 @@ import { type LockedMethod, lockRequest } from './locked-method';
 import { loggerOf } from './nest-copies';
 import { isSse, RequestContext } from './request-context';
 
-/** Returns the locks that outlast the handler. An event stream commits nothing afterwards, and interceptors may keep it open for ever. */
+/**
+ * Returns the locks that stay held until the interceptors have finished. By default, an `@Sse` handler has none: nothing is committed after
+ * an event stream, and interceptors may keep the stream open for ever.
+ */
 export function outlastingLocks(handler: object, locks: readonly LockedMethod[]): readonly LockedMethod[] {
   return locks.filter(({ scope }) => (scope ? scope !== 'method' : !isSse(handler)));
 }
 
-/** The outermost context of each running handler. An interceptor that calls `next.handle()` from a queue loses the async context. */
+/** The outermost context of each running handler. Needed if an interceptor calls `next.handle()` from a queue, losing the async context. */
 const running = new WeakMap<ExecutionContext, RequestContext>();
 
 /** Intercepts a locked handler. The outermost `LockInterceptor` holds the locks, and the inner ones forward the result. */
@@ -30,7 +33,7 @@ export function interceptLocked(
   return holdLocks(interceptor, execution, locks, next);
 }
 
-/** Checks whether an outer interceptor has this request. Nest does not promise to pass the same object to all interceptors. */
+/** Checks whether an outer `LockInterceptor` handles the same request. Nest may pass each interceptor a different `ExecutionContext`. */
 function isSameRequest({ execution: outer, handler }: RequestContext, inner: ExecutionContext): boolean {
   if (outer === inner) return true;
   if (currentRetained() !== handler!.retained || outer.getHandler() !== inner.getHandler()) return false;
@@ -49,7 +52,7 @@ function holdLocks(
     const retained = new RetainedLocks(() => warnOnce(outlasting[0]!, RELEASED_FOR_CALL));
     const context = new RequestContext(execution, { locks, outlasting, retained, acquired: [] });
     running.set(execution, context);
-    // A value waits for one microtask. If completion follows at once, as usual, the response is sent only after the release.
+    // Buffer each value for one microtask. If completion follows at once, as usual, the response is sent only after the release.
     const pending: unknown[] = [];
     const emit = (values: readonly unknown[]): void => values.forEach((value) => subscriber.next(value));
     const observer = {
@@ -68,7 +71,7 @@ function holdLocks(
       error(error: unknown): void {
         context.cancel();
         emit(pending.splice(0));
-        const fail = (): void => subscriber.error(error); // a loss never replaces the application's error
+        const fail = (): void => subscriber.error(error); // a LockLostError never replaces the application's error
         retained.release().then(fail, fail);
       },
     };
@@ -83,14 +86,14 @@ function holdLocks(
       context.cancel();
       handling.unsubscribe();
       if (running.get(execution) === context) running.delete(execution); // saves the garbage collector work
-      if (!retained.hasEnded) retained.release().catch(() => undefined); // a loss is logged where it is detected
+      if (!retained.hasEnded) retained.release().catch(() => undefined); // a lost lock is logged where the loss is detected
     };
   });
 }
 
 /**
- * Pauses a gRPC client stream during the wait, since Nest 11 drops its messages if the client finishes before the handler runs. Resumes it
- * after Nest has replayed the messages that it has buffered, which takes one `setImmediate`.
+ * Pauses a gRPC client stream while waiting for the lock, since Nest 11 drops the messages if the client finishes before the handler
+ * runs. Resumes the stream after Nest has replayed its buffered messages, which takes one `setImmediate`.
  */
 function pausingCall<T>(execution: ExecutionContext, waiting: Promise<T>): Promise<T> {
   const [messages, , call] = execution.getArgs<unknown[]>();
@@ -99,16 +102,16 @@ function pausingCall<T>(execution: ExecutionContext, waiting: Promise<T>): Promi
   return waiting.finally(() => setImmediate(() => setImmediate(() => call.resume())));
 }
 
-/** Passes the result of the handler to the interceptors further out. */
+/** Passes the handler's result to the outer interceptors. */
 function forwardResult(outer: RequestContext, next: CallHandler): Observable<unknown> {
   const { outlasting, retained } = outer.handler!;
   return new Observable((subscriber) => {
-    // Directly inside the global interceptors, one context for each subscription: if they unsubscribe, the handler stops waiting.
+    // Directly inside the global interceptors, give each subscription a child context, so that unsubscribing cancels the wait for the lock.
     const context = outer.isOutermost ? outer.createInner() : undefined;
     const observer = {
       next(value: unknown): void {
         if (retained.hasEnded && retained.isRequested) warnOnce(outlasting[0]!, RELEASED_AFTER_END);
-        // An Observable emits from inside its critical section, where calls cannot borrow the lock.
+        // An Observable emits from inside its critical section, where calls cannot borrow the lock. Restore the context in which they can.
         runWithRetained(retained, () => subscriber.next(value));
       },
       error: (error: unknown) => subscriber.error(error),

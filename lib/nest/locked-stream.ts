@@ -5,16 +5,16 @@ import type { Clock } from '../core/runtime/clock';
 import { LockConfigError } from '../core/errors';
 import type { Lock } from '../core/lock';
 
-/** How long a stream without a subscriber keeps its lock after the client has gone, in ms. Nest does not subscribe then. */
-const GONE_TIMEOUT = 500;
+/** How long a stream without a subscriber keeps its lock after the client has disconnected, in ms. Nest will not subscribe any more. */
+const DISCONNECT_TIMEOUT = 500;
 
-/** Runs a section under the lock of one subscription. A mock of `LockService` may pass no lock. */
-type RunStream = (section: (lock?: Lock) => unknown, ending: AbortController) => Promise<unknown>;
+/** Runs a critical section under the lock of one subscription. A mock of `LockService` may pass no lock. */
+type RunStream = (section: (lock?: Lock) => unknown, cancellation: AbortController) => Promise<unknown>;
 
 /**
- * For methods that return an Observable. Each subscription acquires the lock, calls the method, and holds the lock until the
- * Observable completes or fails, or the subscriber unsubscribes. The subscriber is notified of the end after the lock was
- * released. If the lock is lost, the source is unsubscribed, and the subscriber receives the `LockLostError`.
+ * Wraps a method that returns an Observable. Each subscription acquires the lock, calls the method, and holds the lock until the Observable
+ * completes or fails, or the subscriber unsubscribes. The subscriber receives the completion or error only after the release. If the lock
+ * is lost, the source is unsubscribed, and the subscriber receives the `LockLostError`.
  */
 export function lockedStream(run: RunStream, call: () => unknown, where: string): Observable<unknown> {
   return new Observable((subscriber) => {
@@ -38,10 +38,10 @@ export function lockedStream(run: RunStream, call: () => unknown, where: string)
 }
 
 /**
- * For an async method that resolves with an Observable: lets one subscriber receive its values, under the lock of the call.
+ * Wraps the Observable that an async method resolves with. A single subscriber receives its values, under the lock of the call.
  *
- * @param call - `subscribeTimeout`: how long the lock is held without a subscriber, in ms. `gone`: aborts when the client disconnects.
- * `running`: the call itself, which settles after `done`, when the lock has been released
+ * @param call - `subscribeTimeout`: how long the lock is held without a subscriber, in ms. `disconnected`: aborts when the client
+ * disconnects. `running`: the call itself, which settles after `done`, when the lock has been released
  * @returns the Observable for the caller, and `done`, which settles when the lock can be released
  */
 export function streamOnce(
@@ -51,14 +51,14 @@ export function streamOnce(
     clock: Clock;
     subscribeTimeout: number;
     lock?: Lock;
-    gone: AbortSignal | undefined;
+    disconnected: AbortSignal | undefined;
     running: () => Promise<unknown>;
   },
 ): { stream: Observable<unknown>; done: Promise<void> } {
   let state: 'open' | 'subscribed' | 'timedOut' = 'open';
   let finish!: (done: void | Promise<void>) => void;
   const done = new Promise<void>((resolve) => (finish = resolve));
-  const { clock, gone, subscribeTimeout } = call;
+  const { clock, disconnected, subscribeTimeout } = call;
   const alarm = new Alarm(clock).unref();
   let deadline = Infinity;
   const startTimer = (ms: number): void => {
@@ -68,20 +68,20 @@ export function streamOnce(
       finish();
     });
   };
-  const onGone = (): void => startTimer(Math.min(GONE_TIMEOUT, subscribeTimeout));
-  if (gone?.aborted) onGone();
+  const onDisconnect = (): void => startTimer(Math.min(DISCONNECT_TIMEOUT, subscribeTimeout));
+  if (disconnected?.aborted) onDisconnect();
   else startTimer(subscribeTimeout);
-  gone?.addEventListener('abort', onGone, { once: true });
-  const emit = AsyncResource.bind(emitAll); // runs the source within this section, wherever it is subscribed to
+  disconnected?.addEventListener('abort', onDisconnect, { once: true });
+  const emit = AsyncResource.bind(emitAll); // runs the source in this critical section's async context, whoever subscribes
   const stream = new Observable<unknown>((subscriber) => {
     if (state === 'open' && clock.now() >= deadline) state = 'timedOut'; // the timer is late
     if (state !== 'open') {
-      subscriber.error(new LockConfigError(`The Observable of ${call.where} ${REFUSED[state]}`));
+      subscriber.error(new LockConfigError(`The Observable of ${call.where} ${SUBSCRIBE_ERRORS[state]}`));
       return;
     }
     state = 'subscribed';
     alarm.stop();
-    gone?.removeEventListener('abort', onGone);
+    disconnected?.removeEventListener('abort', onDisconnect);
     finish(emit(source, subscriber, call.lock));
     call.running().then(
       () => subscriber.complete(),
@@ -91,13 +91,13 @@ export function streamOnce(
   return { stream, done };
 }
 
-const REFUSED = {
+const SUBSCRIBE_ERRORS = {
   subscribed:
     'can be subscribed to only once, since its lock is held for one subscription. Return it from a method that is not async.',
   timedOut: 'was subscribed to after its lock was released: it had no subscriber within the ttl. Subscribe earlier.',
 };
 
-/** Passes the values on until the source ends, the subscriber leaves or the lock is lost. Rejects if the source fails. */
+/** Forwards values until the source ends, the subscriber unsubscribes or the lock is lost. Rejects if the source fails. */
 function emitAll(source: Observable<unknown>, subscriber: Subscriber<unknown>, lock?: Lock): Promise<void> {
   return new Promise((resolve, reject) => {
     const stop = new Subject<void>();

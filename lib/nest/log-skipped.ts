@@ -3,16 +3,16 @@ import { inAllCopies } from '../core/runtime/copies';
 import type { Locks } from './lock-service-ref';
 import { isDebugEnabled, loggerOf } from './nest-copies';
 
-/** How many keys `named` has for each service. */
-const MAX_NAMED = 10_000;
+/** The maximum number of keys in `loggedKeys` for each service. */
+const MAX_LOGGED_KEYS = 10_000;
 
-/** The keys that `logDone` has named, the oldest first. */
-const named = new WeakMap<Locks, Set<string>>();
+/** The keys that `logAlreadyDone` has logged, oldest first. */
+const loggedKeys = new WeakMap<Locks, Set<string>>();
 
-/** The option `prefix` of each service that has one. */
+/** The `prefix` option of each service that sets it. */
 export const prefixes = inAllCopies('prefixes', () => new WeakMap<Locks, string>());
 
-/** Says at debug level that a call was skipped, and who holds its lock: otherwise a job that another instance runs looks broken. */
+/** Logs at debug level that a call was skipped, and who holds its lock. Otherwise, a job that another instance runs looks broken. */
 export async function logSkipped(where: string, key: string | undefined, locks: Locks): Promise<void> {
   if (!isDebugEnabled()) return;
   const holder = key === undefined ? undefined : await locks.whoHolds?.(key);
@@ -22,26 +22,26 @@ export async function logSkipped(where: string, key: string | undefined, locks: 
   loggerOf('DistributedLock').debug(`${where} was skipped: ${label} holds the lock "${key}"${time}.`);
 }
 
-/** Says that a call was skipped whose work was done before. The first time for each key at the level `log`, since it may surprise. */
-export function logDone(where: string, key: string, locks: Locks): void {
-  const isKnown = isNamed(key, locks);
-  if (isKnown && !isDebugEnabled()) return;
+/** Logs that `once` skipped a call. The first skip of each key may be unexpected, so it uses the level `log`; later skips use `debug`. */
+export function logAlreadyDone(where: string, key: string, locks: Locks): void {
+  const wasLogged = checkAndMarkLogged(key, locks);
+  if (wasLogged && !isDebugEnabled()) return;
   const shown = JSON.stringify(key);
   const text = `${where} was skipped: it was done before, for ${shown}.`;
   const logger = loggerOf('DistributedLock');
-  if (isKnown) logger.debug(text);
+  if (wasLogged) logger.debug(text);
   else {
     const command = forgetCommand(key, { prefix: prefixes.get(locks) });
     logger.log(`${text} To do it again, first call locks.forget(${shown}), or run: ${command}`);
   }
 }
 
-/** Whether the key was named before. */
-function isNamed(key: string, locks: Locks): boolean {
-  const keys = named.get(locks) ?? new Set<string>();
-  named.set(locks, keys);
+/** Records the key, and returns whether it had been logged before. */
+function checkAndMarkLogged(key: string, locks: Locks): boolean {
+  const keys = loggedKeys.get(locks) ?? new Set<string>();
+  loggedKeys.set(locks, keys);
   if (keys.has(key)) return true;
-  if (keys.size >= MAX_NAMED) keys.delete(keys.values().next().value!);
+  if (keys.size >= MAX_LOGGED_KEYS) keys.delete(keys.values().next().value!);
   keys.add(key);
   return false;
 }

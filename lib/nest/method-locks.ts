@@ -9,7 +9,7 @@ const NONE: readonly LockedMethod[] = [];
 
 /** A method with one or more `@DistributedLock` decorators. */
 export interface MethodLocks {
-  /** The function that Nest calls, after all decorators. */
+  /** The function that Nest calls, with all decorators applied. */
   readonly method: object;
   readonly locks: readonly LockedMethod[];
 }
@@ -24,7 +24,7 @@ export function setLocksOn(method: object, locks: readonly LockedMethod[]): void
   Reflect.defineMetadata(LOCKS, locks, method);
 }
 
-/** Records a lock that now wraps the earlier locks of its method. */
+/** Records a lock as the outermost lock of its method. */
 export function addLock(method: object, locked: LockedMethod): void {
   const { target, property } = locked;
   const locks = [locked, ...((Reflect.getOwnMetadata(LOCKS, target, property) as LockedMethod[] | undefined) ?? [])];

@@ -1,5 +1,5 @@
 export interface Parameter {
-  /** `undefined` if the parameter is destructured, or if a minifier may have given it the name of another one. */
+  /** `undefined` if the parameter is destructured, or if a minifier may have given it another parameter's name. */
   readonly name: string | undefined;
   readonly rest: boolean;
 }
@@ -11,7 +11,7 @@ const REG_EXP = /\/(?:\\.|\[(?:\\.|[^\]\\])*\]|[^/\\[\n])+\//y;
 const OPENING = '([{';
 const CLOSING = ')]}';
 
-/** Parses the parameters from the source of a function. `undefined` if there is none (native or bound functions, proxies). */
+/** Parses the parameters from a function's source. Returns `undefined` without source (native or bound functions, proxies). */
 export function parametersOf(method: (...args: never[]) => unknown): readonly Parameter[] | undefined {
   const source = Function.prototype.toString.call(method);
   if (/\{\s*\[native code\]\s*\}\s*$/.test(source)) return undefined;
@@ -21,7 +21,7 @@ export function parametersOf(method: (...args: never[]) => unknown): readonly Pa
   return open === undefined ? undefined : parametersIn(source, open);
 }
 
-/** Like `parametersOf`, for a method that another decorator has wrapped: parses the source of its class. */
+/** Parses a method's parameters from the source of its class. Needed when another decorator has wrapped the method. */
 export function declaredParametersOf(owner: object, name: string | symbol): readonly Parameter[] | undefined {
   const source = typeof owner.constructor === 'function' ? Function.prototype.toString.call(owner.constructor) : '';
   let isInBody = false;
@@ -39,7 +39,7 @@ export function declaredParametersOf(owner: object, name: string | symbol): read
   return undefined;
 }
 
-/** Parses the list that begins at `start`. Only minifiers write no space after it, and only their names have a single letter. */
+/** Parses the parameter list at `start`. Drops single-letter names if the code is minified, that is, if no space follows the list. */
 function parametersIn(source: string, start: number): Parameter[] {
   const isMinified = /^(?:\{|=>)/.test(source.slice(endOfBrackets(source, start - 1) + 1));
   return splitParameters(source, start).map((text) => {
@@ -48,7 +48,7 @@ function parametersIn(source: string, start: number): Parameter[] {
   });
 }
 
-/** The index after the opening parenthesis. Skips the method's name, which may be a string or computed (`['a(b']`). */
+/** Returns the index after the opening parenthesis. Skips the method's name, which may be a string or computed (`['a(b']`). */
 function parameterListStart(source: string): number | undefined {
   for (let at = 0; at < source.length; at = skip(source, at)) {
     if (source[at] === '(') return at + 1;
@@ -57,7 +57,7 @@ function parameterListStart(source: string): number | undefined {
   return undefined;
 }
 
-/** Splits the list at its commas, and removes comments. */
+/** Splits the parameter list at its commas, and removes comments. */
 function splitParameters(source: string, start: number): string[] {
   const parts: string[] = [];
   let part = '';
@@ -83,7 +83,7 @@ function toParameter(text: string): Parameter {
   return { name: IDENTIFIER.test(name) ? name : undefined, rest };
 }
 
-/** The index of the bracket that closes the one at `at`. */
+/** Returns the index of the closing bracket that matches the opening bracket at `at`. */
 function endOfBrackets(source: string, at: number): number {
   let depth = 0;
   for (; at < source.length; at = skip(source, at)) {
@@ -93,7 +93,7 @@ function endOfBrackets(source: string, at: number): number {
   return source.length;
 }
 
-/** The index after the token at `at`: a comment, a string, a regular expression, or a single character. */
+/** Returns the index after the token at `at`: a comment, a string, a regular expression, or a single character. */
 function skip(source: string, at: number): number {
   if (source.startsWith('//', at)) return indexAfter(source, '\n', at);
   if (source.startsWith('/*', at)) return indexAfter(source, '*/', at + 2);

@@ -22,12 +22,12 @@ export function warnOfUnlockedOverrides(modules: ModulesContainer, ref: LockServ
 }
 
 interface Provided {
-  /** If it is not a singleton, an empty instance without its dependencies. */
+  /** For a provider that is not a singleton, Nest's placeholder instance, which has no dependencies. */
   readonly instance: object;
   readonly isSingleton: boolean;
 }
 
-/** The instances that Nest has, and whose classes use this ref. */
+/** Yields the instances in Nest's container whose classes use this ref. */
 export function* instancesWith(modules: ModulesContainer, ref: LockServiceRef): Generator<Provided> {
   const token = getServiceRefKey(ref.instance);
   for (const wrapper of wrappersOf(modules)) {
@@ -37,7 +37,7 @@ export function* instancesWith(modules: ModulesContainer, ref: LockServiceRef): 
   }
 }
 
-/** Returns the prototypes of these instances, each once. Includes classes that Nest has yet to instantiate. */
+/** Returns the prototypes of the classes that use this ref, including classes that Nest has not instantiated yet. */
 export function classesWith(modules: ModulesContainer, ref: LockServiceRef): ReadonlySet<object> {
   const built = [...instancesWith(modules, ref)].map(({ instance }) => parent(instance)!);
   const declared = [...wrappersOf(modules)].map(({ metatype }) => Object(metatype?.prototype) as object);
@@ -49,7 +49,7 @@ function* wrappersOf(modules: ModulesContainer) {
     yield* [...providers.values(), ...controllers.values(), ...injectables.values()];
 }
 
-/** Undecorated methods that override a locked one, if the nearest locked one uses the `LockServiceRef` of this token. */
+/** Yields the undecorated methods that override a locked method, if the nearest locked base method uses the ref with this token. */
 function* unlockedOverrides(prototype: object, refToken: symbol): Generator<{ method: PropertyKey; base: object }> {
   const unlocked = new Set<PropertyKey>();
   const locked = new Set<PropertyKey>();

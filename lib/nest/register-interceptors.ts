@@ -15,8 +15,8 @@ const INTERCEPTORS = '__interceptors__';
 /** The global interceptor of each application, shared by its `LockModule` registrations. */
 const globals = new WeakMap<ApplicationConfig, LockInterceptor>();
 
-/** For a method whose `SetupCheck` was dropped by a decorator that wraps the method without copying its metadata. */
-const spare = new LockInterceptor();
+/** The interceptor for a method that has lost its `SetupCheck`, because another decorator wrapped it without copying its metadata. */
+const fallback = new LockInterceptor();
 
 /**
  * Makes a `LockInterceptor` the outermost interceptor of each locked handler. Runs in a provider factory: Nest adds the providers of
@@ -35,33 +35,35 @@ export function registerInterceptors(
     config.addGlobalInterceptor(interceptor);
   const prototypes = classesWith(modules, ref);
   if (prototypes.size > 0) checkMetadataKey();
-  for (const prototype of prototypes) placeInClass(prototype);
+  for (const prototype of prototypes) prependInterceptors(prototype);
   return true;
 }
 
-/** Gateways and hybrid microservices get no global interceptors, so the lists of the class and its methods also begin with ours. */
-function placeInClass(prototype: object): void {
+/**
+ * Puts a `LockInterceptor` first on the class and its locked methods, since gateways and hybrid microservices get no global interceptors.
+ */
+function prependInterceptors(prototype: object): void {
   let first: unknown;
   for (const { method, locks } of lockedMethodsOf(prototype)) {
     setLocksOn(method, locks);
     const all = interceptorsOf(method);
     const checks = [...new Set(all.filter((each) => SETUP_CHECK in Object(each)))];
-    const others = all.filter((each) => each !== spare && !checks.includes(each));
-    const own = checks.length > 0 ? checks : [spare];
+    const others = all.filter((each) => each !== fallback && !checks.includes(each));
+    const own = checks.length > 0 ? checks : [fallback];
     Reflect.defineMetadata(INTERCEPTORS, others.length > 0 ? [...own, ...others, own[0]] : own, method);
     first ??= own[0];
   }
   // An empty list stays empty, since any interceptor changes how Nest calls the unlocked handlers of the class.
-  const ofClass = interceptorsOf(prototype.constructor);
-  if (first && ofClass.length > 0 && ofClass[0] !== first)
-    Reflect.defineMetadata(INTERCEPTORS, [first, ...ofClass], prototype.constructor);
+  const classInterceptors = interceptorsOf(prototype.constructor);
+  if (first && classInterceptors.length > 0 && classInterceptors[0] !== first)
+    Reflect.defineMetadata(INTERCEPTORS, [first, ...classInterceptors], prototype.constructor);
 }
 
 /** Checks that `@UseInterceptors` writes the undocumented key `INTERCEPTORS`. @throws LockConfigError */
 function checkMetadataKey(): void {
   class Probe {}
-  UseInterceptors(spare)(Probe);
-  if (interceptorsOf(Probe)[0] !== spare)
+  UseInterceptors(fallback)(Probe);
+  if (interceptorsOf(Probe)[0] !== fallback)
     throw new LockConfigError('nestlock does not support this version of @nestjs/common. Update nestlock.');
 }
 

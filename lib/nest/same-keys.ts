@@ -1,20 +1,21 @@
 import type { ModulesContainer } from '@nestjs/core';
-import { ledMethods } from './leader.decorator';
+import { leaderMethodsOf } from './leader.decorator';
 import type { LockServiceRef } from './lock-service-ref';
 import { lockedMethodsOf } from './method-locks';
 import { loggerOf } from './nest-copies';
 import { classesWith, nameOf } from './provided-instances';
 
-interface Sharing {
+/** The methods with `once` that use the same key. */
+interface KeyUsers {
   readonly template: string;
   readonly names: string[];
-  /** Those of methods that cannot join a lock. */
+  /** The methods without `reentrant: true`, which cannot join a leader's lock and would wait for it. */
   readonly waiting: string[];
 }
 
-/** Warns about methods with `once` that share a key: what one of them has done counts as done by all. */
+/** Warns about methods with `once` that share a key with each other (one success skips them all) or with a `@Leader` method. */
 export function warnOfSameKeys(modules: ModulesContainer, ref: LockServiceRef): void {
-  const methods = new Map<string, Sharing>();
+  const methods = new Map<string, KeyUsers>();
   const leaders = new Map<string, string>();
   for (const prototype of classesWith(modules, ref)) {
     const name = (property: PropertyKey): string => `${nameOf(prototype)}.${String(property)}`;
@@ -27,7 +28,7 @@ export function warnOfSameKeys(modules: ModulesContainer, ref: LockServiceRef): 
       if (!options.reentrant) same.waiting.push(name(property));
       methods.set(shape, same);
     }
-    for (const [property, { key, instance }] of ledMethods(prototype))
+    for (const [property, { key, instance }] of leaderMethodsOf(prototype))
       if (instance === ref.instance) leaders.set(key, name(property));
   }
   const logger = loggerOf('LockModule');
@@ -40,13 +41,13 @@ export function warnOfSameKeys(modules: ModulesContainer, ref: LockServiceRef): 
     const leader = leaders.get(shape);
     if (leader !== undefined && waiting.length > 0)
       logger.warn(
-        `${leader} has the lock "${template}" as long as it leads, and ${waiting.join(' and ')} cannot run. Use different keys.`,
+        `${leader} holds the lock "${template}" while it is the leader, so ${waiting.join(' and ')} cannot run. Use different keys.`,
       );
   }
 }
 
-/** The same for templates that can give the same key, whatever their parameters are called. */
+/** Removes the placeholder names, so that templates that can produce the same key compare equal. */
 function shapeOf(template: string): string {
   const shape = template.replace(/\{[^}]*\}/g, '{}');
-  return /[\p{L}\p{N}]/u.test(shape) ? shape : template; // ids alone may be those of different things
+  return /[\p{L}\p{N}]/u.test(shape) ? shape : template; // placeholders alone may be the ids of unrelated entities
 }

@@ -4,14 +4,14 @@ import { LockInterceptor } from './lock.interceptor';
 import { injectRef, providedLocks } from './lock-service-ref';
 import { getServiceRefToken, importAdvice } from './lock.tokens';
 
-/** Marks the classes of `checkSetup`, in all copies of nestlock. */
+/** Marks the interceptor classes that `checkSetup` creates, in all copies of nestlock. */
 export const SETUP_CHECK = Symbol.for('nestlock: setup check');
 
 /**
- * Adds a `LockInterceptor` to the method. Nest creates it in each module that has the class. It fails the boot of an application that
- * lacks the `LockModule` of the method.
+ * Returns a decorator that adds a `LockInterceptor` to the method. Nest instantiates the interceptor in each module that provides the
+ * method's class. The interceptor fails the boot if the application lacks the method's `LockModule`.
  *
- * @param where - names the method in the message
+ * @param where - the method's name, for the error message
  * @param needsModule - whether a `LockService` among the providers is not enough. Only `LockModule` starts leader elections
  */
 export function checkSetup(where: string, instance: string | undefined, { needsModule = false } = {}): MethodDecorator {

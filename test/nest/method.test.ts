@@ -128,12 +128,12 @@ describe('@DistributedLock refuses, when the class is defined:', () => {
     [
       'a class',
       () => (DistributedLock('k') as any)(class Target {}),
-      '@DistributedLock is for methods, and stands before Target',
+      '@DistributedLock is for methods, but was applied to Target',
     ],
     [
       'a parameter',
       () => (DistributedLock('k') as any)(class Target {}.prototype, 'm', 0),
-      '@DistributedLock is for methods, and stands before Target or a parameter of its methods.',
+      '@DistributedLock is for methods, but was applied to Target or a parameter of its methods.',
     ],
     [
       'a method without parentheses',

@@ -145,7 +145,7 @@ describe('several set-ups', () => {
     [
       'the default one',
       undefined,
-      'LockModule.forRoot() was imported twice. Import it once, in the root module, or give the second set-up a name: { instance }.',
+      'LockModule.forRoot() was imported twice. Import it once, in the root module, or give the second module a name: { instance }.',
     ],
     ['a named one', 'ledger', 'LockModule.forRoot({ instance: "ledger" }) was imported twice.'],
   ])('fail the boot if they have the same name: %s', async (_, instance, message) => {

@@ -61,7 +61,7 @@ it('a method with the key of a leader causes a warning, since it can never run',
     lead() {}
   }
   expect(await warningsOf(Reports, Relay)).toEqual([
-    'Relay.lead has the lock "nightly-report" as long as it leads, and Reports.sales cannot run. Use different keys.',
+    'Relay.lead holds the lock "nightly-report" while it is the leader, so Reports.sales cannot run. Use different keys.',
   ]);
 });
 

@@ -1,0 +1,31 @@
+/** Placeholders that are recognisable by their syntax alone: template literals, Ruby, Handlebars, printf and SQL. */
+const UNAMBIGUOUS =
+  /\$\{[^}]*\}?|\{\{[^}]*\}*|(?<=^|[:/])#\{[^}]*\}?|(?<![\p{L}\p{N}])(?:%[sdiv](?![\p{L}\p{N}])|[$%]\d(?:\$[sd])?(?!\p{N})|\?(?=$|[:/]))/u;
+
+/**
+ * A word that may be a placeholder if it names a parameter. It follows a symbol other than a separator (`$id`, `<id>`, `[id]`, `@id`,
+ * `%(id)s`), or a separator and a colon (`/:id`, `::id`). After a single colon, only a trailing id matches: other words are common there.
+ */
+const NAMED =
+  /(?:(?<=[/:.-]):|(?<![\p{L}\p{N}])[^\p{L}\p{N}\s:/.,;|+{}_-]|:(?=(?:id|\w+Id|\w+_id)$))(?<name>[\p{L}_$][\p{L}\p{N}_$]*)/gu;
+
+/**
+ * Finds a placeholder that is not written in nestlock's `{name}` syntax. Returns its text and the parameter that it probably means.
+ *
+ * @param names - the names of the method's parameters
+ */
+export function findForeignPlaceholder(
+  template: string,
+  names: readonly string[],
+): { readonly text: string; readonly name: string } | undefined {
+  const unambiguous = UNAMBIGUOUS.exec(template)?.[0];
+  if (unambiguous !== undefined && (names.length > 0 || !/^[$%]\d/.test(unambiguous))) {
+    const named = names.find((name) => unambiguous.includes(name));
+    return { text: unambiguous, name: named ?? names[0] ?? 'id' };
+  }
+  for (const { 0: text, groups } of template.replace(/\{[^{}]*\}/g, '{}').matchAll(NAMED)) {
+    const name = groups!['name']!;
+    if (names.includes(name) && !template.includes(`{${name}`)) return { text, name };
+  }
+  return undefined;
+}
