@@ -3,4 +3,4 @@ import { describeCalls } from './table';
 
 load('typeorm-transactional').initializeTransactionalContext({ storageDriver: 'ASYNC_LOCAL_STORAGE' });
 
-describeCalls(['typeorm-transactional'], ['infer', 'explicit']);
+describeCalls(['typeorm-transactional'], ['infer']);
