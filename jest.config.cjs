@@ -19,8 +19,10 @@ const esModules = ['@nestjs', '@tokenizer', '@borewit', 'file-type', 'strtok3', 
 /** Packed releases, which test/compat unpacks into a cache. They use `import()`, which jest does not know. */
 const releases = ['\\.cache/nestlock', 'nestlock'];
 
-/** These tests need Wine or servers from conda-forge. They run only if an argument names their folder. */
-const omitted = ['matrix/failover', 'matrix/windows'].filter((name) => !process.argv.some((arg) => arg.includes(name)));
+/** These tests need Wine, servers from conda-forge or a newer Node.js. They run only if an argument names their folder. */
+const omitted = ['matrix/failover', 'matrix/git', 'matrix/windows'].filter(
+  (name) => !process.argv.some((arg) => arg.includes(name)),
+);
 
 /** @type {import('jest').Config} */
 module.exports = {

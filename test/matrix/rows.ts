@@ -176,6 +176,11 @@ export const ROWS: readonly Row[] = [
     ],
   },
   {
+    name: 'git',
+    versions: { 'Node.js': '24.24.0' },
+    suites: [{ uses: ['node:sqlite'], files: ['matrix/git/install'] }],
+  },
+  {
     name: 'windows',
     versions: {},
     suites: [{ uses: ['Wine', 'Node.js for Windows'], files: ['matrix/windows/wine'] }],
