@@ -16,7 +16,6 @@ import { HttpClient } from '../fleet/http-client';
 import { InventoryBooks } from './inventory.books';
 import { LedgerBooks } from './ledger.books';
 import { inParallel, openDoors, runBuyers } from './load';
-import { PICTURE_TICKS } from './picture';
 import type { Progress } from './progress';
 
 export interface PhaseResult {
@@ -68,6 +67,8 @@ const INVOICES = 60;
 const TICKS = 2;
 const TICK_AGE = 0.75 * REPORT_INTERVAL;
 const TICKS_TIMEOUT = 15_000;
+/** How many ticks the picture shows. */
+export const PICTURE_TICKS = 4;
 
 /** Starts a new shop, runs the buyers, and collects the results. */
 export async function runPhase(phase: Phase): Promise<PhaseResult> {

@@ -1,10 +1,7 @@
 import { writeFileSync } from 'node:fs';
 import { REPORT_INTERVAL } from '../reports/sales-report';
 import { drawTimeline, type Panel, type Theme } from './timeline';
-import type { PhaseResult } from './phase';
-
-/** How many ticks the picture shows. */
-export const PICTURE_TICKS = 4;
+import { type PhaseResult, PICTURE_TICKS } from './phase';
 
 const THEMES: Readonly<Record<string, Theme>> = {
   light: { text: '#1f2933', faint: '#5b6672', line: '#e3e6ea', good: '#2f9e62', bad: '#d64545' },
