@@ -2,7 +2,7 @@ import { parseArgs } from 'node:util';
 import { butGot, show, unwrapped, warnOfMistake } from '../core/input/checks';
 import { duration } from '../core/input/duration';
 import { LockConfigError } from '../core/errors';
-import { CALL_OPTIONS, repeatsAfter, SERVICE_OPTIONS } from '../core/input/options';
+import { CALL_OPTIONS, oncePeriod, SERVICE_OPTIONS } from '../core/input/options';
 import type { Command } from './command';
 import { type CliBackend, storeOf } from './store';
 import { rejectUnknownArguments } from './unknown-arguments';
@@ -69,7 +69,7 @@ export function readArguments(args: readonly string[], env: NodeJS.ProcessEnv): 
     wait: skip ? 0 : duration(0, Infinity)('--wait', wait ?? Infinity),
     waitsForStore: wait !== undefined,
     ttl: SERVICE_OPTIONS.ttl.check('--ttl', ttl ?? SERVICE_OPTIONS.ttl.otherwise),
-    once: once === undefined ? undefined : repeatsAfter('--once', once),
+    once: once === undefined ? undefined : oncePeriod('--once', once),
     mode: shared || permits !== undefined ? 'shared' : 'exclusive',
     permits:
       permits === undefined

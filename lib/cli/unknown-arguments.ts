@@ -1,7 +1,7 @@
 import { parseArgs } from 'node:util';
 import { butGot, show } from '../core/input/checks';
 import { LockConfigError } from '../core/errors';
-import { meantBy } from '../core/input/option-names';
+import { suggestName } from '../core/input/option-names';
 import { EXAMPLES, OPTIONS } from './usage';
 
 /** Tokenises the arguments before the first "--", including invalid ones. */
@@ -73,7 +73,7 @@ function checkValue({ name, rawName, value, inlineValue }: OptionToken): void {
 function unknownOptionError(word: string): LockConfigError {
   const names = Object.keys(OPTIONS);
   const [typed = ''] = /^-+[\w-]+/.exec(word) ?? []; // omit the rest, which can contain a password
-  const meant = meantBy(typed.replaceAll('-', ''), names);
+  const meant = suggestName(typed.replaceAll('-', ''), names);
   const hint = meant === undefined ? '' : `Did you mean --${meant}? `;
   return new LockConfigError(`Unknown option ${typed}. ${hint}Known: --${names.join(', --')}.`);
 }

@@ -89,7 +89,7 @@ export class LockTimeoutError extends LockHttpError {
   ) {
     const why = waited < 1 ? 'the call did not wait' : `the call timed out after ${Math.round(waited)} ms`;
     const message = isInside
-      ? `The lock is held by the section that made this call: ${why}. If the section awaits the call, pass ` +
+      ? `The lock is held by the critical section that made this call: ${why}. If that section awaits the call, pass ` +
         '{ reentrant: true } to join its lock. Otherwise raise "waitTimeout".'
       : `The lock is held by another caller: ${why}. Try again later, or raise "waitTimeout".`;
     super(message, { key, status });
@@ -145,7 +145,7 @@ const LOST_BECAUSE: Record<LockLostReason, string> = {
     'its ttl passed before a renewal was acknowledged. Another caller may hold it now: check what you have written',
   stolen: 'the store has granted it to another caller, or has no record of it. Check what you have written',
   session: 'the session with the store ended. Another caller may hold it now: check what you have written',
-  maxHold: '"maxHold" has passed. Make the section shorter, or raise "maxHold"',
+  maxHold: '"maxHold" has passed. Shorten the critical section, or raise "maxHold"',
   shutdown: 'the application shut down before it was released',
   stopped: 'stop() has ended the leadership',
   released: 'it was already released. Await all work under a lock before you release it',
@@ -205,12 +205,12 @@ export class LockReentryError extends LockError {
 
 const REENTRY = {
   again:
-    'is held by the section that awaits this call, which would be a deadlock. Pass { reentrant: true } to join its lock.',
+    'is held by the critical section that awaits this call, which would be a deadlock. Pass { reentrant: true } to join its lock.',
   handle:
-    'is held by the section that awaits this call, which would be a deadlock. Use run() with { reentrant: true } to join ' +
+    'is held by the critical section that awaits this call, which would be a deadlock. Use run() with { reentrant: true } to join ' +
     'its lock.',
   upgrade:
-    'is held shared by the section that awaits this call, and cannot become exclusive. Acquire it exclusively from the start.',
+    'is held shared by the critical section that awaits this call, and cannot become exclusive. Acquire it exclusively from the start.',
 };
 
 /** Thrown if a lock key is invalid, for example because it is empty, is too long or lacks an interpolated value. */

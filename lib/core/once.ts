@@ -32,7 +32,7 @@ export function warnOfRelease(service: object, { key, hasEnded, isLost }: Hold, 
 }
 
 /** Reads and writes the store's record of completed work for one key. */
-export interface Memory {
+export interface OnceRecords {
   /** Whether the work is rolled back if its record cannot be written. */
   readonly isTransactional: boolean;
   recall(holding?: Holding): Promise<Recollection>;
@@ -49,7 +49,7 @@ export class OnceCall {
 
   /** @param ms - the work is skipped if a successful call was made less than this many ms before this call */
   constructor(
-    private readonly memory: Memory,
+    private readonly memory: OnceRecords,
     private readonly ms: number,
     private readonly clock: Clock = systemClock,
   ) {}

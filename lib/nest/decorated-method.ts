@@ -1,4 +1,4 @@
-import { show, warnOfSurplus } from '../core/input/checks';
+import { show, warnOfExtraArguments } from '../core/input/checks';
 import { LockConfigError } from '../core/errors';
 import type { AnyMethod } from './method-key';
 
@@ -37,7 +37,7 @@ export function checkCalled(decorator: string, args: ArrayLike<unknown>): void {
   const isClass = typeof target === 'function' && /^class\b/.test(String(target));
   if (isClass || (args.length === 3 && typeof target === 'object' && typeof property === 'string'))
     throw new LockConfigError(`${decorator} needs a key: ${decorator}('report').`);
-  warnOfSurplus(decorator, args, 2);
+  warnOfExtraArguments(decorator, args, 2);
 }
 
 function className(target: unknown): string {

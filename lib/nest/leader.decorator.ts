@@ -2,7 +2,7 @@ import 'reflect-metadata';
 import { types } from 'node:util';
 import type { ModulesContainer } from '@nestjs/core';
 import { isObservable } from 'rxjs';
-import { checkNames, defaultsOf, nonEmptyText, warnOfMistake } from '../core/input/checks';
+import { checkNames, defaultsOf, nonEmptyString, warnOfMistake } from '../core/input/checks';
 import { LockConfigError } from '../core/errors';
 import type { Lock } from '../core/lock';
 import { CALL_OPTIONS, resolveCall, SERVICE_OPTIONS } from '../core/input/options';
@@ -44,7 +44,7 @@ const LEADER_METADATA = Symbol.for('nestlock: leader');
  */
 export function Leader(key: string, input: LeaderOptions = {}) {
   checkCalled('@Leader', arguments);
-  nonEmptyText('key', key);
+  nonEmptyString('key', key);
   const { instance, ...options } = checkNames('@Leader', input, { ...CALL_OPTIONS.lead, instance: 1 });
   checkInstance(instance);
   resolveCall('lead', options, defaultsOf(SERVICE_OPTIONS));

@@ -1,7 +1,7 @@
 import type { BeforeApplicationShutdown, DynamicModule, OnApplicationShutdown, OnModuleInit } from '@nestjs/common';
 import { Inject, Module, Optional } from '@nestjs/common';
 import type { ApplicationConfig, ModulesContainer } from '@nestjs/core';
-import { warnOfSurplus } from '../core/input/checks';
+import { warnOfExtraArguments } from '../core/input/checks';
 import { LockConfigError } from '../core/errors';
 import type { OrUndefined } from '../core/options';
 import { closeRef, type Locks, LockServiceRef, openRef } from './lock-service-ref';
@@ -37,7 +37,7 @@ export class LockModule
    * @throws LockConfigError if an option is invalid
    */
   static override forRoot(options: OrUndefined<LockModuleOptions & LockModuleExtras> = {}): DynamicModule {
-    warnOfSurplus('LockModule.forRoot()', arguments, 1);
+    warnOfExtraArguments('LockModule.forRoot()', arguments, 1);
     return super.forRoot(checkModuleOptions(options));
   }
 
@@ -49,7 +49,7 @@ export class LockModule
    * @throws LockConfigError if there is not exactly one factory
    */
   static override forRootAsync(options: OrUndefined<LockModuleAsyncOptions>): DynamicModule {
-    warnOfSurplus('LockModule.forRootAsync()', arguments, 1);
+    warnOfExtraArguments('LockModule.forRootAsync()', arguments, 1);
     checkAsyncOptions(options);
     return super.forRootAsync(options);
   }

@@ -1,11 +1,11 @@
 import { Inject } from '@nestjs/common';
-import { nonEmptyText, warnOfSurplus } from '../core/input/checks';
+import { nonEmptyString, warnOfExtraArguments } from '../core/input/checks';
 import { inAllCopies } from '../core/runtime/copies';
 import { LockService } from '../core/lock-service';
 
 /** @internal Checks the `instance` option, which names a `LockModule` registration. @throws LockConfigError */
 export function checkInstance(instance: unknown): void {
-  if (instance !== undefined) nonEmptyText('instance', instance);
+  if (instance !== undefined) nonEmptyString('instance', instance);
 }
 
 /**
@@ -17,7 +17,7 @@ export function checkInstance(instance: unknown): void {
  * constructor(@InjectLockService('ledger') private readonly locks: LockService) {}
  */
 export function InjectLockService(instance?: string): PropertyDecorator & ParameterDecorator {
-  warnOfSurplus('@InjectLockService', arguments, 1);
+  warnOfExtraArguments('@InjectLockService', arguments, 1);
   return Inject(getLockServiceToken(instance));
 }
 

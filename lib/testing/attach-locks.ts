@@ -1,4 +1,4 @@
-import { expected, warnOfSurplus } from '../core/input/checks';
+import { expected, warnOfExtraArguments } from '../core/input/checks';
 import { checkInstance } from '../nest/lock.tokens';
 import { attachRef, type Locks, LockServiceRef } from '../nest/lock-service-ref';
 
@@ -13,7 +13,7 @@ import { attachRef, type Locks, LockServiceRef } from '../nest/lock-service-ref'
  * const service = attachLocks(new TicketService(), locks);
  */
 export function attachLocks<T extends object>(object: T, locks: Locks, instance?: string): T {
-  warnOfSurplus('attachLocks()', arguments, 3);
+  warnOfExtraArguments('attachLocks()', arguments, 3);
   if (typeof object !== 'object' || object === null)
     throw expected('object', 'an instance, such as new TicketService()', object);
   if (typeof (locks as Partial<Locks> | undefined)?.run !== 'function')

@@ -1,6 +1,6 @@
 import { homedir } from 'node:os';
-import { adviseForCommand } from '../../lib/backends/kit/advice';
-import { tooSlow, unavailable as databaseUnavailable } from '../../lib/backends/kit/unavailable';
+import { useCliAdvice } from '../../lib/backends/kit/advice';
+import { timeoutDetails, unavailable as databaseUnavailable } from '../../lib/backends/kit/unavailable';
 import { configAdviceFor, unavailable } from '../../lib/backends/redis/connection/failures';
 import {
   notConnected,
@@ -9,7 +9,7 @@ import {
 } from '../../lib/backends/zookeeper/failures';
 import { readArguments } from '../../lib/cli/arguments';
 
-beforeAll(adviseForCommand);
+beforeAll(useCliAdvice);
 
 /** Only code has these. */
 const OPTIONS_OF_CODE = /\{ ?\w+|Backend\(|\boptions\b|"(ca|tls|ssl|name|connect|commandTimeout|sentinels)"/;
@@ -21,7 +21,7 @@ const ANSWERS: readonly [string, RegExp][] = [
   ['no pg_hba.conf entry for host "::1", user "me", database "app", no encryption', /"sslmode=require"/],
   ['MOVED 866 127.0.0.1:7002', /run the command again/],
   ["ERR unknown command 'sentinel', with args beginning with: 'get-master-addr-by-name'", /"sentinel="/],
-  ['ERR No such master with that name', /behind "sentinel=" in the URL/],
+  ['ERR No such master with that name', /after "sentinel=" in the URL/],
 ];
 
 test.each(ANSWERS)('after %p, the command says what its users can do', (text, advice) => {
@@ -35,7 +35,7 @@ test.each(ANSWERS)('after %p, the command says what its users can do', (text, ad
 });
 
 test('after silence too, and for a path that ZooKeeper does not have', () => {
-  expect(tooSlow(2_000, 'db:5432')).toBe(
+  expect(timeoutDetails(2_000, 'db:5432')).toBe(
     'within 2000 ms (db:5432). If it needs longer, for example to wake up, try again',
   );
   const noNode = new ZooKeeperError(-101, 'create', '/app');

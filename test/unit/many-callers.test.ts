@@ -58,7 +58,7 @@ it('the count of leading alike callers is correct after any arrivals and departu
     }
     if (randomInt(3) === 0) continue;
     const other = expected.findIndex(({ options }) => options.ttl !== expected[0]!.options.ttl);
-    expect(callers.countAlike()).toBe(other < 0 ? expected.length : other);
+    expect(callers.countCompatible()).toBe(other < 0 ? expected.length : other);
     expect(callers.toArray().map((each) => each.arrival)).toEqual(expected.map((each) => each.arrival));
   }
 });

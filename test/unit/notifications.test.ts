@@ -1,4 +1,4 @@
-import { type Line, Notifications } from '../../lib/backends/kit/notifications';
+import { type NotificationTransport, Notifications } from '../../lib/backends/kit/notifications';
 import { Timeouts } from '../../lib/backends/kit/timeouts';
 import { FakeClock } from '../../lib/testing';
 
@@ -12,7 +12,7 @@ afterEach(() => emitWarning.mockRestore());
 async function started() {
   const clock = new FakeClock();
   const scene = { hasWaiters: true, sent: [] as string[], changes: [] as boolean[] };
-  const line: Line = {
+  const line: NotificationTransport = {
     ...{ store: 'The store', times, hasWaiters: () => scene.hasWaiters, listen: async () => true },
     send: async (text) => scene.sent.push(text),
     onFailure: (_, isRepeated) => (isRepeated ? 'Mend it' : undefined),

@@ -1,6 +1,6 @@
 import { LockLostError, LockReentryError } from '../../lib/core/errors';
 import type * as heldLocks from '../../lib/core/sections/sections';
-import { runApart } from '../../lib/core/sections/sections';
+import { runOutsideSection } from '../../lib/core/sections/sections';
 import type { LockKey } from '../../lib/core/input/key';
 import type { Lock } from '../../lib/core/lock';
 import type { RunOptions } from '../../lib/core/options';
@@ -68,7 +68,10 @@ test('a call without waiting is told that the lock is held, also by its own sect
   const { locks } = withMemory();
   await locks.run('k', async () => {
     await expect(locks.tryAcquire('k')).resolves.toBeNull();
-    const busy = { code: 'LOCK_TIMEOUT', message: expect.stringContaining('held by the section that made this call') };
+    const busy = {
+      code: 'LOCK_TIMEOUT',
+      message: expect.stringContaining('held by the critical section that made this call'),
+    };
     await expect(locks.acquire('k', { waitTimeout: 0 })).rejects.toMatchObject(busy);
     await expect(locks.run(['a', 'k'], () => 'ran', { waitTimeout: 0 })).rejects.toMatchObject(busy);
   });
@@ -135,7 +138,7 @@ describe('a call that the section does not await', () => {
           setImmediate(() => queued.push(locks.run('k', () => seen.push('left behind'))));
           await locks.run('k', () => seen.push('called'), { reentrant: true });
         };
-        queued.push(runApart(() => locks.run('other', body)));
+        queued.push(runOutsideSection(() => locks.run('other', body)));
         return end.opened;
       }),
     );
@@ -170,7 +173,7 @@ describe('a section that awaits a call for its own lock', () => {
     ['then', (call) => call().then((value) => value)],
     ['Promise.all', (call) => Promise.all([call()])],
     ['new Promise', (call) => new Promise((resolve, reject) => void call().then(resolve, reject))],
-    ['runApart', (call) => runApart(call)],
+    ['runOutsideSection', (call) => runOutsideSection(call)],
   ])('gets a LockReentryError at once: %s', async (_, around) => {
     const { locks } = withMemory({ waitTimeout: Infinity });
     const inner = () => locks.run('other', () => locks.run('k', () => 'ran'));
@@ -180,7 +183,9 @@ describe('a section that awaits a call for its own lock', () => {
 
   test('gets an error when the call times out, if the await cannot be detected', async () => {
     const { clock, locks } = withMemory({ waitTimeout: 500 });
-    const message = expect.stringMatching(/is held by the section that made this call: .*500 ms.*reentrant: true/);
+    const message = expect.stringMatching(
+      /is held by the critical section that made this call: .*500 ms.*reentrant: true/,
+    );
     const hidden = (call: Promise<unknown>) =>
       new Promise((resolve, reject) => {
         call.then(
@@ -188,7 +193,9 @@ describe('a section that awaits a call for its own lock', () => {
           (error: Error) => reject(error),
         );
       });
-    const outer = track(locks.run('k', () => hidden(runApart(() => locks.run('other', () => locks.acquire('k'))))));
+    const outer = track(
+      locks.run('k', () => hidden(runOutsideSection(() => locks.run('other', () => locks.acquire('k'))))),
+    );
     while (outer.state === 'pending') await clock.advance(100);
     expect(outer.error).toMatchObject({ code: 'LOCK_TIMEOUT', message });
   });

@@ -4,12 +4,12 @@ export type Advice = string | { readonly inCode: string; readonly inCommand: str
 let isCli = false;
 
 /** Switches all advice to the CLI variant. The CLI calls this before it creates a backend. */
-export function adviseForCommand(): void {
+export function useCliAdvice(): void {
   isCli = true;
 }
 
 /** Returns the variant of the advice for the CLI or for code. Call it when building a message: at import time, the mode is not set yet. */
-export function worded(advice: Advice): string {
+export function adviceText(advice: Advice): string {
   if (typeof advice === 'string') return advice;
   return isCli ? advice.inCommand : advice.inCode;
 }

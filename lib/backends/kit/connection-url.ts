@@ -1,6 +1,6 @@
 import { butGot, type Check, expected, unwrapped } from '../../core/input/checks';
 import { LockConfigError } from '../../core/errors';
-import { type Advice, worded } from './advice';
+import { type Advice, adviceText } from './advice';
 
 /** The format of a store's connection URLs. */
 export interface UrlFormat {
@@ -37,7 +37,7 @@ export function withoutPassword(value: unknown): unknown {
  */
 export function connectionUrl(format: UrlFormat): Check<string> {
   return (name, value) => {
-    const severalHosts = format.severalHosts && worded(format.severalHosts);
+    const severalHosts = format.severalHosts && adviceText(format.severalHosts);
     const fail = (why: string): never => {
       throw new LockConfigError(`The URL in "${name}" ${why}`);
     };

@@ -1,5 +1,5 @@
 import { LockConfigError } from '../../core/errors';
-import { type Advice, worded } from './advice';
+import { type Advice, adviceText } from './advice';
 import { messageOf } from './unavailable';
 
 /** An optional package that a backend needs. */
@@ -23,7 +23,7 @@ interface DriverPackage {
 
 /** @throws LockConfigError if the package is missing or broken, or has an unsupported version */
 export function loadDriver<T>({ caller, name, versions, load, alternative = '', advice = '' }: DriverPackage): T {
-  const user = worded({ inCode: `${caller}()`, inCommand: 'nestlock' });
+  const user = adviceText({ inCode: `${caller}()`, inCommand: 'nestlock' });
   // Check the version first, since an unsupported version may fail to load. A bundle may have no package.json.
   const { version } = load('manifest', () => ({})) as { version?: string };
   if (version !== undefined && !versions.includes(version.split('.')[0]!)) {
@@ -35,7 +35,7 @@ export function loadDriver<T>({ caller, name, versions, load, alternative = '', 
     const { reason, isMissing } = loadFailure(name, cause);
     throw new LockConfigError(
       isMissing
-        ? `${user} needs the package "${name}". Run: npm install ${name}${worded(alternative)}`
+        ? `${user} needs the package "${name}". Run: npm install ${name}${adviceText(alternative)}`
         : `${user} cannot load the package "${name}" (${reason}). ${advice}`.trimEnd(),
       { cause },
     );

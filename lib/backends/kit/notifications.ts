@@ -6,7 +6,7 @@ import { messageOf } from './unavailable';
 import type { Timeouts } from './timeouts';
 
 /** The store-specific transport that delivers notifications to this process. */
-export interface Line {
+export interface NotificationTransport {
   /** The name of the store, for the warning. */
   readonly store: string;
   /** In ms: the timeout for `listen` and for a test notification, and the delays before the next test after a success or a failure. */
@@ -27,10 +27,10 @@ export interface Line {
 }
 
 /** The store did not respond in time, or the connection closed before the response arrived. */
-export class Silence extends Error {}
+export class NoResponseError extends Error {}
 
 /** This process is subscribed, but did not receive its own test notification. */
-export class NoEcho extends Silence {}
+export class NoEchoError extends NoResponseError {}
 
 /**
  * Monitors whether notifications arrive. While there are waiters, it subscribes, sends itself a test notification and waits for it. A
@@ -50,7 +50,7 @@ export class Notifications {
   #isClosed = false;
 
   constructor(
-    private readonly transport: Line,
+    private readonly transport: NotificationTransport,
     clock: Clock,
     private readonly timeouts: Timeouts,
   ) {
@@ -71,14 +71,14 @@ export class Notifications {
     try {
       const canTest = await this.#withTimeout(
         transport.listen(isRetry),
-        () => new Silence(`there was no answer ${late}`),
+        () => new NoResponseError(`there was no answer ${late}`),
       );
       if (canTest && this.#test === test) {
         const echo = Promise.all([
           new Promise<void>((resolve) => (this.#test!.onEcho = resolve)),
           transport.send(test.text),
         ]);
-        await this.#withTimeout(echo, () => new NoEcho(`a test notification did not arrive ${late}`));
+        await this.#withTimeout(echo, () => new NoEchoError(`a test notification did not arrive ${late}`));
       }
       if (this.#test === test) this.#scheduleNextTest(canTest);
     } catch (error) {
@@ -94,7 +94,7 @@ export class Notifications {
 
   /** Discards the last test result. Call it when a connection closes. */
   onDisconnect(): void {
-    if (this.#test) this.#fail(new Silence('the connection has ended during a test'));
+    if (this.#test) this.#fail(new NoResponseError('the connection has ended during a test'));
     else if (this.#nextTest.isSet) this.#scheduleNextTest(false);
   }
 
@@ -129,7 +129,7 @@ export class Notifications {
     transport.onChange();
   }
 
-  #withTimeout<T>(answer: Promise<T>, late: () => Silence): Promise<T> {
+  #withTimeout<T>(answer: Promise<T>, late: () => NoResponseError): Promise<T> {
     // Cancels the timeout, which would keep the process alive.
     const aborted = new Promise<never>((_, reject) => (this.#test!.abort = reject));
     return this.timeouts.limit(this.transport.times.timeout, Promise.race([answer, aborted]), late);

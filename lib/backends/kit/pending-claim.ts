@@ -1,6 +1,6 @@
 import type { Claim, Grant } from '../../core/backend';
 import { OwnClaim } from '../../core/claim';
-import { apart } from '../../core/runtime/clock';
+import { withoutAsyncContext } from '../../core/runtime/clock';
 
 /** A claim that awaits the store's reply. It settles once: when the backend resolves or rejects it, or when it is withdrawn. */
 export class PendingClaim {
@@ -12,7 +12,7 @@ export class PendingClaim {
   /** @param onWithdraw - called when the claim was withdrawn and `result` has been rejected */
   constructor(claim: Claim, onWithdraw: () => void) {
     // Create the promise outside the caller's async context, because a grant may keep it alive for as long as the lock is held.
-    this.result = apart(
+    this.result = withoutAsyncContext(
       () =>
         new Promise((resolve, reject) => {
           this.#resolve = resolve;

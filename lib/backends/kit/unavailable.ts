@@ -1,5 +1,5 @@
 import { LockUnavailableError } from '../../core/errors';
-import { type Advice, worded } from './advice';
+import { type Advice, adviceText } from './advice';
 
 /** Advice on enabling TLS for a SQL database. */
 export const USE_TLS = {
@@ -46,7 +46,7 @@ export function unavailable(what: string, cause?: unknown, advice = adviceForTls
 export function adviceForTls(error: unknown): string | undefined {
   const message = messageOf(error);
   const [, advice] = TLS.find(([text]) => text.test(message)) ?? [];
-  return advice && worded(advice);
+  return advice && adviceText(advice);
 }
 
 /** Adds a hint to a connection error if `options.host` is present but empty, because drivers then fall back to localhost. */
@@ -63,20 +63,22 @@ const TIMEOUT_ADVICE: Advice = {
 };
 
 /** Appends the address to a connection error, unless the message has the host. @param address - `host:port`, or `''` if unknown */
-export function located(error: unknown, address: string): unknown {
+export function withAddress(error: unknown, address: string): unknown {
   const { message } = (error ?? {}) as Partial<Error>;
   if (!message || message.includes(address.replace(/:\d+\b.*/s, ''))) return error;
   return Object.assign(error as Error, { message: `${message} (${address})` });
 }
 
 /** Returns the end of a timeout message: "within … ms", the address and advice. @param address - `host:port`, if known */
-export function tooSlow(ms: number, address = ''): string {
-  return `within ${ms} ms${address && ` (${address})`}. ${worded(TIMEOUT_ADVICE)}`;
+export function timeoutDetails(ms: number, address = ''): string {
+  return `within ${ms} ms${address && ` (${address})`}. ${adviceText(TIMEOUT_ADVICE)}`;
 }
 
 /** Returns advice if the error is a driver's connection timeout, which is as long as nestlock's own timeout. */
 export function adviceForTimeout(error: unknown): string | undefined {
-  return /connection timeout|trying to connect|ETIMEDOUT/.test(messageOf(error)) ? worded(TIMEOUT_ADVICE) : undefined;
+  return /connection timeout|trying to connect|ETIMEDOUT/.test(messageOf(error))
+    ? adviceText(TIMEOUT_ADVICE)
+    : undefined;
 }
 
 export function capitalized(text: string): string {

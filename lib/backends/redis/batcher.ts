@@ -2,7 +2,7 @@ import { createHash, randomInt } from 'node:crypto';
 import { types } from 'node:util';
 import { nextTick, setImmediate, systemClock } from '../../core/runtime/clock';
 import { type Timeout, Timeouts } from '../kit/timeouts';
-import { explainHost, located, messageOf } from '../kit/unavailable';
+import { explainHost, withAddress, messageOf } from '../kit/unavailable';
 import { isCluster, type OwnRedisClient, statusOf } from './connection/client';
 import {
   backendClosed,
@@ -148,7 +148,7 @@ export class Batcher {
     this.#probe = new ConnectionProbe(client, settings.commandTimeout / PARTS);
     client.on(
       'error',
-      (error: unknown) => (this.connectionError = located(explainHost(error, settings.options), addressOf(client))),
+      (error: unknown) => (this.connectionError = withAddress(explainHost(error, settings.options), addressOf(client))),
     );
     client.on('close', () => this.#disconnects++);
     client.on('ready', () => {

@@ -1,6 +1,6 @@
 import { systemClock } from '../../core/runtime/clock';
 import { LockConfigError } from '../../core/errors';
-import { worded } from '../kit/advice';
+import { adviceText } from '../kit/advice';
 import { Timeouts } from '../kit/timeouts';
 import { isCluster, type OwnRedisClient, type RedisClient, statusOf } from './connection/client';
 import { messageOf, notAvailableYet } from '../kit/unavailable';
@@ -59,7 +59,7 @@ function* warningsFor(info: string, client: RedisClient, { replicas, grace }: Re
   }
   if ((field('redis_mode') ?? field('server_mode')) === 'sentinel') {
     throw new LockConfigError(
-      `This server is a sentinel. ${worded({
+      `This server is a sentinel. ${adviceText({
         inCode: 'Connect with redisBackend({ sentinels: [{ host, port }], name }).',
         inCommand: 'Add the name of the primary to the URL: "redis://s1,s2?sentinel=mymaster".',
       })}`,

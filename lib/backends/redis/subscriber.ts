@@ -1,7 +1,7 @@
 import { randomUUID } from 'node:crypto';
 import { systemClock } from '../../core/runtime/clock';
-import { worded } from '../kit/advice';
-import { type Line, NoEcho, Notifications, Silence } from '../kit/notifications';
+import { adviceText } from '../kit/advice';
+import { type NotificationTransport, NoEchoError, Notifications, NoResponseError } from '../kit/notifications';
 import { Timeouts } from '../kit/timeouts';
 import { isCluster, type OwnRedisClient, type RedisClient, statusOf } from './connection/client';
 import { createSubscriber } from './connection/connect';
@@ -9,7 +9,7 @@ import { ConnectionProbe } from './connection/probe';
 
 const WITHOUT = { inCode: 'pass { notifications: false }', inCommand: 'this is expected' };
 
-interface SubscriberSettings extends Pick<Line, 'hasWaiters' | 'onChange'> {
+interface SubscriberSettings extends Pick<NotificationTransport, 'hasWaiters' | 'onChange'> {
   /** The main client. It publishes the test notifications, and the subscriber connection copies its settings. */
   readonly client: RedisClient;
   /** How long a subscription or a test notification may take, in ms. */
@@ -26,7 +26,7 @@ export class Subscriber {
 
   constructor(private readonly settings: SubscriberSettings) {
     const { client, timeout, hasWaiters, onChange } = settings;
-    const line: Line = {
+    const line: NotificationTransport = {
       ...{ store: 'Redis', times: { timeout, afterSuccess: 5_000, afterFailure: 1_000 }, hasWaiters, onChange },
       listen: (isRetry) => this.#subscribe(isRetry),
       send: (text) => this.#publish(text),
@@ -69,13 +69,13 @@ export class Subscriber {
     const { client } = this.settings;
     const subscribers = await client.publish(this.channel, text);
     // A subscriber that is connected to a replica would receive messages, but the script on the primary would not count it.
-    if (Number(subscribers) === 0 && !isCluster(client)) throw new NoEcho('a test notification did not arrive');
+    if (Number(subscribers) === 0 && !isCluster(client)) throw new NoEchoError('a test notification did not arrive');
   }
 
   #onFailure(error: unknown, isRepeated: boolean): string | undefined {
-    const isSilent = error instanceof Silence;
+    const isSilent = error instanceof NoResponseError;
     if (isSilent) this.#client!.disconnect(true); // after a failover, the subscriber may be on the wrong server
     if ((isSilent && !isRepeated) || statusOf(this.settings.client) !== 'ready') return undefined;
-    return `Allow the user to SUBSCRIBE and PUBLISH to "nestlock:wake:*". Behind a proxy without pub/sub, ${worded(WITHOUT)}`;
+    return `Allow the user to SUBSCRIBE and PUBLISH to "nestlock:wake:*". Behind a proxy without pub/sub, ${adviceText(WITHOUT)}`;
   }
 }

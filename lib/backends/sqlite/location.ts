@@ -1,7 +1,7 @@
 import { existsSync, lstatSync, readFileSync, readlinkSync, realpathSync, statfsSync, statSync } from 'node:fs';
 import { basename, dirname, isAbsolute, join, resolve } from 'node:path';
 import { LockConfigError } from '../../core/errors';
-import { worded } from '../kit/advice';
+import { adviceText } from '../kit/advice';
 
 // File system types, as statfs(2) reports them on Linux.
 /** ext2 to ext4, XFS, Btrfs, ZFS, tmpfs, ramfs, F2FS, bcachefs, JFS, ReiserFS, UBIFS and eCryptfs. */
@@ -60,7 +60,7 @@ export function checkLocation(file: string): void {
  */
 export function locationWarning(path: string, file: string): string | undefined {
   const type = fileSystemOf(file);
-  const optOut = worded({ inCode: ' If the location is intended, set "locationWarning" to false.', inCommand: '' });
+  const optOut = adviceText({ inCode: ' If the location is intended, set "locationWarning" to false.', inCommand: '' });
   const warning = (problem: string, advice: string): string => `The lock file ${file} ${problem}. ${advice}.${optOut}`;
   if (isOn(CONTAINER, file) || isInEmptyDir(file)) {
     const advice = 'On one machine, put the file on a shared volume. For several machines or pods, use another backend';

@@ -2,7 +2,15 @@ import { homedir } from 'node:os';
 import { resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import type { LockBackend } from '../../core/backend';
-import { type Check, expected, flag, option, resolveOptions, unwrapped, warnOfSecond } from '../../core/input/checks';
+import {
+  type Check,
+  expected,
+  flag,
+  option,
+  resolveOptions,
+  unwrapped,
+  warnOfSecondArgument,
+} from '../../core/input/checks';
 import { duration } from '../../core/input/duration';
 import type { Duration, OrUndefined } from '../../core/options';
 import { ConnectingBackend, EVERY_FEATURE } from '../kit/connecting-backend';
@@ -50,7 +58,7 @@ const OPTIONS = {
  * @throws LockConfigError if an option is invalid
  */
 export function sqliteBackend(target: string | URL | OrUndefined<SqliteBackendOptions>): LockBackend {
-  warnOfSecond('sqliteBackend', arguments, 'file');
+  warnOfSecondArgument('sqliteBackend', arguments, 'file');
   const isFile = typeof target !== 'object' || target instanceof URL;
   const given = resolveOptions('sqliteBackend', isFile ? { file: target } : target, OPTIONS);
   const path = given.file ?? fileOf('file', undefined);

@@ -1,7 +1,7 @@
 import { randomInt } from 'node:crypto';
 import { type FSWatcher, readdirSync, unlinkSync, utimesSync, watch, writeFileSync } from 'node:fs';
 import { basename, dirname } from 'node:path';
-import { apart, epochMicros } from '../../core/runtime/clock';
+import { withoutAsyncContext, epochMicros } from '../../core/runtime/clock';
 
 /** An empty file beside the lock file, which a process watches while it waits, so that a release can wake this process alone. */
 export class WakeFile {
@@ -40,7 +40,9 @@ export class WakeFile {
 
 /** Watches a file without keeping the process alive. Returns `undefined` if the system has reached its limit of watchers. */
 export function watchFile(path: string, listener: (event: string) => void): FSWatcher | undefined {
-  return tryTo(() => apart(() => watch(path, { persistent: false }, listener)).on('error', () => undefined));
+  return tryTo(() =>
+    withoutAsyncContext(() => watch(path, { persistent: false }, listener)).on('error', () => undefined),
+  );
 }
 
 /** Notifies the watchers of a file. Returns whether that succeeded. */

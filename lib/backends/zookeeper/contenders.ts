@@ -1,6 +1,6 @@
 import type { LockMode } from '../../core/backend';
 import { LockConfigError } from '../../core/errors';
-import { worded } from '../kit/advice';
+import { adviceText } from '../kit/advice';
 
 export interface Recipe {
   readonly name: 'readWrite' | 'mutex';
@@ -109,7 +109,7 @@ function parse(name: string, recipe: Recipe): Contender {
   if (contender) return contender;
   const known = Object.values(recipe.tags).map((tag) => `"…${tag}0000000001"`);
   throw new LockConfigError(
-    `The node of this lock has a child "${name}", but ${worded({
+    `The node of this lock has a child "${name}", but ${adviceText({
       inCode: `{ curator: '${recipe.name}' }`,
       inCommand: `"curator=${recipe.name}"`,
     })} only supports ${known.join(' and ')}. The ` +

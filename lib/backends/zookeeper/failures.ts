@@ -1,5 +1,5 @@
 import type { LockUnavailableError } from '../../core/errors';
-import { type Advice, worded } from '../kit/advice';
+import { type Advice, adviceText } from '../kit/advice';
 import { unavailable as describe } from '../kit/unavailable';
 import { Code } from './client';
 
@@ -65,14 +65,14 @@ const NOT_ZOOKEEPER = {
 
 /** Creates the error for a request that had no connection for `ms`. @param problem - the session's error, if known */
 export function notConnected(connect: string, ms: number, problem: unknown): LockUnavailableError {
-  const advice = adviceFor(problem) ?? (worded(NOT_ZOOKEEPER) || undefined);
+  const advice = adviceFor(problem) ?? (adviceText(NOT_ZOOKEEPER) || undefined);
   return describe(`There was no connection to ZooKeeper within ${ms} ms (${connect})`, problem, advice);
 }
 
 /** Returns advice on fixing a permanent error, or `undefined` if the error may be temporary. */
 export function adviceFor(error: unknown): string | undefined {
   const answer = error instanceof ZooKeeperError ? ERROR_CODES[error.code] : undefined;
-  return typeof answer === 'object' ? worded(answer.advice) : undefined;
+  return typeof answer === 'object' ? adviceText(answer.advice) : undefined;
 }
 
 function nameOf(code: number): string {

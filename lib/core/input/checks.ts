@@ -107,7 +107,7 @@ export function emitWarning(code: string, message: string): void {
 }
 
 /** Warns about extra arguments, which only JavaScript callers can pass. Ignores the index and array that `Array.map()` adds. */
-export function warnOfSurplus(call: string, args: ArrayLike<unknown>, known: 1 | 2 | 3, advice = ''): void {
+export function warnOfExtraArguments(call: string, args: ArrayLike<unknown>, known: 1 | 2 | 3, advice = ''): void {
   if (args.length <= known) return;
   const { 0: value, 1: index, 2: list } = args;
   const isByMap = Array.isArray(list) && list[index as number] === value;
@@ -117,8 +117,8 @@ export function warnOfSurplus(call: string, args: ArrayLike<unknown>, known: 1 |
 }
 
 /** Warns about a second argument to a backend factory. @param option - the name of the first argument in the options object */
-export function warnOfSecond(call: string, args: ArrayLike<unknown>, option: string): void {
-  warnOfSurplus(`${call}()`, args, 1, `Write ${call}({ ${option}, … }).`);
+export function warnOfSecondArgument(call: string, args: ArrayLike<unknown>, option: string): void {
+  warnOfExtraArguments(`${call}()`, args, 1, `Write ${call}({ ${option}, … }).`);
 }
 
 /** Whitespace, including zero-width characters. */
@@ -164,7 +164,7 @@ export function text(maxLength: number): Check<string> {
   };
 }
 
-export const nonEmptyText: Check<string> = (name, value) => {
+export const nonEmptyString: Check<string> = (name, value) => {
   if (typeof value === 'string' && value !== '') return value;
   throw expected(name, 'a non-empty string', value);
 };

@@ -39,13 +39,13 @@ const MALFORMED = /^\s|[\s:|,]$|(?<=^|[\s:/|#,=])\$[A-Z_]{2}/;
 const SUSPICIOUS = /undefined|null|NaN|Invalid Date|\[object |\{|^\s|[\s:|,]$|\$/;
 
 /** Returns the part of the string that shows a failed interpolation, such as `undefined` or `[object Object]`. */
-export function mistakeIn(text: string): string | undefined {
+export function failedInterpolationIn(text: string): string | undefined {
   return SUSPICIOUS.test(text) ? FAILED_INTERPOLATION.exec(text)?.[0] : undefined;
 }
 
 /** Warns about a key that is probably malformed: a caller that spells it correctly would get a different lock. */
-export function warnOfDoubt(key: string): void {
-  const found = MALFORMED.exec(key)?.[0] ?? mistakeIn(key);
+export function warnOfMalformedKey(key: string): void {
+  const found = MALFORMED.exec(key)?.[0] ?? failedInterpolationIn(key);
   if (found === undefined) return;
   const problem = found.trim() === '' ? 'has leading or trailing whitespace' : 'seems to be missing a value';
   warnOfMistake('KEY', `The lock key ${show(key)} ${problem}. It is used unchanged.`, found); // a name may really end with a space
@@ -55,12 +55,12 @@ export function warnOfDoubt(key: string): void {
  * Rejects a key with a failed interpolation, because all callers would share its lock. Not used for decorator templates, which check their
  * values themselves. @throws LockKeyError
  */
-export function refuseMistakes(keys: readonly string[]): readonly string[] {
+export function rejectFailedInterpolation(keys: readonly string[]): readonly string[] {
   for (const key of keys) {
     if (!SUSPICIOUS.test(key)) continue;
     const found = FAILED_INTERPOLATION.exec(key)?.[0];
     if (found === undefined) {
-      warnOfDoubt(key);
+      warnOfMalformedKey(key);
       continue;
     }
     const why = found.startsWith('{')

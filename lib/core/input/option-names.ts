@@ -41,7 +41,7 @@ const ACCEPTED_BY: readonly (readonly [names: RegExp, owner: string])[] = [
 /** Returns a hint for an unknown option, or an empty string if there is none. */
 export function adviceOn(name: string, known: object): string {
   const names = Object.keys(known);
-  const other = meantBy(name, names);
+  const other = suggestName(name, names);
   if (other !== undefined) return `Did you mean "${other}"?`;
   const owner = ACCEPTED_BY.find(([each]) => each.test(name))?.[1];
   if (owner !== undefined) return `It is an option of ${owner}.`;
@@ -49,7 +49,7 @@ export function adviceOn(name: string, known: object): string {
 }
 
 /** Returns the known name with the closest spelling or, if none is close, a known name with the same meaning. */
-export function meantBy(name: string, known: readonly string[]): string | undefined {
+export function suggestName(name: string, known: readonly string[]): string | undefined {
   const isNegated = (text: string): boolean => /^no(?!t)/i.test(text);
   const [best] = known
     .filter((candidate) => isNegated(candidate) === isNegated(name))

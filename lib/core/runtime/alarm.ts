@@ -1,4 +1,4 @@
-import { apart, type Clock, MAX_TIMER_MS, type Timer } from './clock';
+import { withoutAsyncContext, type Clock, MAX_TIMER_MS, type Timer } from './clock';
 
 /**
  * A reusable one-shot timer. It keeps the process alive unless `unref` was called. It does not capture the async context of the call that
@@ -25,7 +25,7 @@ export class Alarm {
       callback();
     };
     const delay = Math.min(MAX_TIMER_MS, Math.max(0, Math.ceil(ms)));
-    this.#timer = apart(() => this.clock.setTimeout(onTime, delay));
+    this.#timer = withoutAsyncContext(() => this.clock.setTimeout(onTime, delay));
     if (!this.#hasRef) this.#timer.unref?.();
   }
 

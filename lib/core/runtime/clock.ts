@@ -43,7 +43,7 @@ const wallNow = original('Date', Date).now;
  * Calls the function outside the current async context, so that a timer or promise that it creates does not keep the current request's
  * context in memory.
  */
-export const apart = AsyncResource.bind(<T>(create: () => T): T => create());
+export const withoutAsyncContext = AsyncResource.bind(<T>(create: () => T): T => create());
 
 /** Resolves after `ms`. */
 export function sleep(clock: Clock, ms: number): Promise<void> {

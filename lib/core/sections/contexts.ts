@@ -17,7 +17,7 @@ export function contextOf<T>(name: string): AsyncLocalStorage<T> {
  * It uses a promise callback, which always runs in the context in which `then` was called. `AsyncResource.bind` is not enough, because it
  * would not leave the caller's `cls-hooked` contexts.
  */
-export class HomeContext {
+export class CapturedContext {
   #calls: (() => void)[] = [];
   #wake!: () => void;
 
@@ -55,4 +55,4 @@ export class HomeContext {
 }
 
 /** The async context in which nestlock was loaded, which is outside all requests and transactions. */
-export const home = new HomeContext();
+export const rootContext = new CapturedContext();

@@ -1,6 +1,6 @@
 import { LockReentryError } from '../errors';
 import type { LockEngine } from '../lock-engine';
-import { type Around, findAwaiting } from '../sections/sections';
+import { type EnclosingSection, findAwaiting } from '../sections/sections';
 import { until } from '../waiting/turns';
 import type { Holder, NestedCall, ReentryRule } from './reentry-rule';
 
@@ -19,7 +19,11 @@ export class ExplicitReentry implements ReentryRule {
     return [];
   }
 
-  async awaits(holder: Around, { kind, options, since }: NestedCall, isSameTransaction: boolean): Promise<boolean> {
+  async awaits(
+    holder: EnclosingSection,
+    { kind, options, since }: NestedCall,
+    isSameTransaction: boolean,
+  ): Promise<boolean> {
     if (kind === 'handle' && isSameTransaction) return true; // the transaction passed to acquireWithin() already holds the lock
     const { key } = holder.hold;
     const { settled } = holder.section.within!;
@@ -33,7 +37,7 @@ export class ExplicitReentry implements ReentryRule {
    * Keeps the call in the transaction if its caller still runs inside the holders. The commit waits for that caller, so a call that waited
    * for the commit would deadlock.
    */
-  staysInTransaction({ section, depth, isApart }: Around, holders: readonly Holder[]): boolean {
+  staysInTransaction({ section, depth, isApart }: EnclosingSection, holders: readonly Holder[]): boolean {
     return (
       !isApart &&
       section.holds.length > 0 &&

@@ -1,7 +1,7 @@
 import { LockTransactionError } from '../errors';
 import type { ResolvedOptions } from '../input/options';
 import type { Frame } from '../sections/awaiting';
-import type { Around } from '../sections/sections';
+import type { EnclosingSection } from '../sections/sections';
 
 /** A call for a key that an enclosing critical section holds. */
 export interface NestedCall {
@@ -19,7 +19,7 @@ export interface NestedCall {
 }
 
 /** An enclosing critical section that holds a key of the call. */
-export interface Holder extends Around {
+export interface Holder extends EnclosingSection {
   /** Whether the critical section runs in the transaction of the call. */
   readonly isSameTransaction: boolean;
   /** Whether the critical section awaits the call, and so cannot end before it. Otherwise, its function has settled. */
@@ -39,9 +39,9 @@ export interface ReentryRule {
    * @param isSameTransaction - whether the critical section and the call run in the same transaction
    * @throws LockTimeoutError, LockReentryError, LockTransactionError, or the reason of the call's signal
    */
-  awaits(holder: Around, call: NestedCall, isSameTransaction: boolean): Promise<boolean>;
+  awaits(holder: EnclosingSection, call: NestedCall, isSameTransaction: boolean): Promise<boolean>;
   /** Whether a call that has waited for the holders stays in their transaction, because the commit waits for `caller`. */
-  staysInTransaction(caller: Around, holders: readonly Holder[]): boolean | Promise<boolean>;
+  staysInTransaction(caller: EnclosingSection, holders: readonly Holder[]): boolean | Promise<boolean>;
 }
 
 /** Creates the error for a call that is not run because the critical section that made it has failed. */

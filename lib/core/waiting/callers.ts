@@ -1,10 +1,10 @@
-import { areAlike } from '../input/options';
+import { canShareGrant } from '../input/options';
 import { LinkedList } from '../runtime/linked-list';
 import type { Caller } from './caller';
 
 /** The waiting callers of one key, in the order of their arrival. */
 export class Callers extends LinkedList<Caller> {
-  /** The last caller that `countAlike` has counted, and the count up to that caller. */
+  /** The last caller that `countCompatible` has counted, and the count up to that caller. */
   #lastAlike: Caller | undefined;
   #alike = 0;
   /** The callers to process once the lock is known to be held: their contention is not announced yet, or their `waitTimeout` expired. */
@@ -28,9 +28,9 @@ export class Callers extends LinkedList<Caller> {
   }
 
   /** Counts the leading callers that have the same mode, permits and ttl. Takes amortised constant time. */
-  countAlike(): number {
+  countCompatible(): number {
     let next = this.#lastAlike ? this.#lastAlike.next : this.first;
-    for (; next && areAlike(next.options, this.first!.options); next = next.next) {
+    for (; next && canShareGrant(next.options, this.first!.options); next = next.next) {
       this.#lastAlike = next;
       this.#alike++;
     }

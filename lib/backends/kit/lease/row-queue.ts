@@ -2,7 +2,7 @@ import { randomInt } from 'node:crypto';
 import { Alarm } from '../../../core/runtime/alarm';
 import { TURN } from './row';
 import type { LeaseContext } from './statements';
-import { NAMED, type Wake } from './wakeups';
+import { NOTIFIED_WAITERS, type Wake } from './wakeups';
 
 /** The range of the random delay between attempts when there are no notifications, in ms. The upper bound is exclusive. */
 const POLL_INTERVAL = [25, 75] as const;
@@ -60,7 +60,7 @@ export class RowQueue {
     const rank = next && first?.markId !== undefined ? next.indexOf(first.markId) : 0;
     this.#isNotified ||= rank === 0;
     if (rank > 0) this.#wakeWithin(rank * TURN);
-    else if (rank === 0 || next!.length < NAMED) this.#wake(); // a short list has every mark, so ours is missing
+    else if (rank === 0 || next!.length < NOTIFIED_WAITERS) this.#wake(); // a short list has every mark, so ours is missing
   };
 
   #wake(): void {

@@ -1,5 +1,5 @@
 /** How many marked claims a release notification lists. The first takes the lock, and the rest are fallbacks in case it does not. */
-export const NAMED = 3;
+export const NOTIFIED_WAITERS = 3;
 
 /** Wakes a row's waiters. @param next - the IDs of the first marked claims in queue order, if the notification lists them */
 export type Wake = (next?: readonly string[]) => void;

@@ -1,7 +1,7 @@
 import { isFake } from '../../../core/runtime/clock';
 import { LockUnavailableError } from '../../../core/errors';
-import { type Advice, worded } from '../../kit/advice';
-import { adviceForTls, capitalized, messageOf, tooSlow, unavailable as describe } from '../../kit/unavailable';
+import { type Advice, adviceText } from '../../kit/advice';
+import { adviceForTls, capitalized, messageOf, timeoutDetails, unavailable as describe } from '../../kit/unavailable';
 import { type RedisClient, statusOf } from './client';
 import { addressOf } from './location';
 
@@ -63,7 +63,7 @@ const KNOWN_ERRORS: readonly (readonly [text: RegExp, reaction: Reaction, advice
     'refuse',
     {
       inCode: 'set "name" to the name of the primary in your sentinels',
-      inCommand: 'write the name of the primary in your sentinels behind "sentinel=" in the URL',
+      inCommand: 'write the name of the primary in your sentinels after "sentinel=" in the URL',
     },
   ],
   [/cluster support disabled/i, 'refuse', 'for a single server, use redisBackend({ url }) instead of { cluster }'],
@@ -121,13 +121,13 @@ export function isUnknownCommand(error: unknown): boolean {
 /** Returns advice for the user, if the error is known. */
 export function adviceFor(error: unknown): string | undefined {
   const advice = knownErrorOf(error)?.[2];
-  return advice === undefined ? adviceForTls(error) : capitalized(worded(advice));
+  return advice === undefined ? adviceForTls(error) : capitalized(adviceText(advice));
 }
 
 /** Returns advice for an error that only a change of the options can fix, and `undefined` for any other error. */
 export function configAdviceFor(error: unknown): string | undefined {
   const [, reaction, advice] = knownErrorOf(error) ?? [];
-  return advice !== undefined && reaction === 'refuse' ? worded(advice) : undefined;
+  return advice !== undefined && reaction === 'refuse' ? adviceText(advice) : undefined;
 }
 
 /** Describes a timeout of `ms` for an error message. Hints at TLS, since a server without TLS never replies to a TLS handshake. */
@@ -139,7 +139,7 @@ export function describeTimeout(client: RedisClient, ms: number): string {
   const isStarting = Boolean(tls ?? socket?.tls) && statusOf(client) !== 'ready';
   return isStarting
     ? `did not complete the TLS handshake within ${ms} ms. If the server has no TLS, write "redis://" instead of "rediss://"`
-    : `did not answer ${tooSlow(ms, addressOf(client))}`;
+    : `did not answer ${timeoutDetails(ms, addressOf(client))}`;
 }
 
 export function backendClosed(): LockUnavailableError {

@@ -1,4 +1,4 @@
-import { type Check, nonEmptyText, option, resolveOptions, show, unwrapped } from '../../../core/input/checks';
+import { type Check, nonEmptyString, option, resolveOptions, show, unwrapped } from '../../../core/input/checks';
 import { duration } from '../../../core/input/duration';
 import { LockConfigError } from '../../../core/errors';
 import { connectionUrl, takeParameters } from '../../kit/connection-url';
@@ -44,7 +44,7 @@ export const plainUrl: Check<string> = (name, value) => {
 };
 
 /** The query parameters that nestlock reads. ioredis reads all others, such as `keyPrefix` and `sentinelPassword`. */
-const PARAMETERS = { sentinel: option(nonEmptyText), grace: option(duration(1_000)) };
+const PARAMETERS = { sentinel: option(nonEmptyString), grace: option(duration(1_000)) };
 
 /** Matches nestlock's parameters, and likely mistakes for them such as `masterName`, so that the mistakes are reported. */
 const OWN_PARAMETER = /^(?:sentinel(?![A-Z])|master|grace)/;

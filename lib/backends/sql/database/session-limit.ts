@@ -5,7 +5,7 @@
 // tell a blocked statement from a dead connection, whose slot must become available again after a failover.
 import { type Clock, sleepUnref } from '../../../core/runtime/clock';
 import type { Timeouts } from '../../kit/timeouts';
-import { tooSlow } from '../../kit/unavailable';
+import { timeoutDetails } from '../../kit/unavailable';
 import type { Connection } from './database';
 
 /** The pause before the next check while abandoned statements are still running, in ms. */
@@ -106,7 +106,7 @@ export class SessionLimit {
   }
 
   #timeoutError(ms: number): Error {
-    if (this.#running === 0) return new Error(`no connection became available ${tooSlow(ms)}`);
+    if (this.#running === 0) return new Error(`no connection became available ${timeoutDetails(ms)}`);
     return new Error(
       `the server is still running ${this.#running} statements that have timed out, so nestlock opens no further connections. ` +
         'Check whether a backup, a table lock or an unavailable synchronous standby blocks writes',

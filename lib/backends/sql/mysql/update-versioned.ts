@@ -1,4 +1,4 @@
-import { warnOfSurplus } from '../../../core/input/checks';
+import { warnOfExtraArguments } from '../../../core/input/checks';
 import { changesIn } from '../within/application-transaction';
 import { checkUpdated, type Notation, versionedUpdate, type VersionedUpdate } from '../within/update-versioned';
 
@@ -19,7 +19,7 @@ const NOTATION: Notation = { quote: '`', parameter: () => '?' };
  * @throws LockConfigError if `update` is invalid, or if several rows were changed. Roll back in that case
  */
 export async function updateVersioned(client: unknown, update: VersionedUpdate): Promise<void> {
-  warnOfSurplus('updateVersioned()', arguments, 2);
+  warnOfExtraArguments('updateVersioned()', arguments, 2);
   const { sql, values } = versionedUpdate(update, NOTATION);
   checkUpdated(await changesIn(client, 'updateVersioned()')(sql, values.map(asParameter)), update);
 }

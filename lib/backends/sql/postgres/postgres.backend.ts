@@ -1,5 +1,5 @@
 import type { LockBackend } from '../../../core/backend';
-import { flag, option, warnOfSecond } from '../../../core/input/checks';
+import { flag, option, warnOfSecondArgument } from '../../../core/input/checks';
 import { systemClock } from '../../../core/runtime/clock';
 import { LockConfigError } from '../../../core/errors';
 import type { OrUndefined } from '../../../core/options';
@@ -57,7 +57,7 @@ const FAMILY: SqlFamily<PostgresPool | TypeOrmDataSource> = {
 export function postgresBackend(
   target: string | PostgresPool | TypeOrmDataSource | OrUndefined<PostgresBackendOptions>,
 ): LockBackend {
-  warnOfSecond('postgresBackend', arguments, 'url');
+  warnOfSecondArgument('postgresBackend', arguments, 'url');
   const settings = resolveSqlOptions(target, FAMILY, { notifications: option(flag) });
   const { strategy, notifications } = settings;
   if (notifications !== undefined && strategy !== 'lease')

@@ -1,4 +1,4 @@
-import { warnOfSurplus } from '../../../core/input/checks';
+import { warnOfExtraArguments } from '../../../core/input/checks';
 import { statementsIn } from '../within/application-transaction';
 import { checkUpdated, type Notation, versionedUpdate, type VersionedUpdate } from '../within/update-versioned';
 
@@ -19,7 +19,7 @@ const NOTATION: Notation = { quote: '"', parameter: (position) => `$${position}`
  * @throws LockConfigError if `update` is invalid, or if several rows were changed. Roll back in that case
  */
 export async function updateVersioned(client: unknown, update: VersionedUpdate): Promise<void> {
-  warnOfSurplus('updateVersioned()', arguments, 2);
+  warnOfExtraArguments('updateVersioned()', arguments, 2);
   const { sql, values } = versionedUpdate(update, NOTATION);
   const rows = await statementsIn(client, 'updateVersioned()')(`${sql} RETURNING 1 AS updated`, values);
   checkUpdated(rows.length, update);

@@ -1,4 +1,4 @@
-import { expected, warnOfSurplus } from '../../../core/input/checks';
+import { expected, warnOfExtraArguments } from '../../../core/input/checks';
 import { LockConfigError } from '../../../core/errors';
 import type { Lock } from '../../../core/lock';
 import { isDataSource } from '../database/data-source';
@@ -22,7 +22,7 @@ export function managerOf<Manager>(
   lock: Lock,
   dataSource?: { createQueryRunner(): { readonly manager: Manager } },
 ): Manager {
-  warnOfSurplus('managerOf()', arguments, 2);
+  warnOfExtraArguments('managerOf()', arguments, 2);
   const grant = transactionGrantOf(lock, 'managerOf()');
   const source = dataSource ?? grant.pool;
   if (!isDataSource(source)) {

@@ -86,8 +86,8 @@ function refusalOf(sql: string): string {
     ? `Expected one transaction at a time in the transaction of the lock, without options, got "${statement}". Use the ` +
         'transaction that is already open, or savepoints.'
     : `"${statement}" would end the transaction of the lock, and later statements would run without the lock. The transaction ` +
-        'commits when the section returns, and rolls back when it throws. Use a savepoint to undo a part of it.';
+        'commits when the critical section returns, and rolls back when it throws. Use a savepoint to undo a part of it.';
 }
 
 const SECTION_ENDED =
-  'This statement was not sent, since its section and the transaction of the lock have ended. Await all statements in the section.';
+  'This statement was not sent, since its critical section and the transaction of the lock have ended. Await all statements.';

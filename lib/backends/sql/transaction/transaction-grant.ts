@@ -242,7 +242,8 @@ export class TransactionGrant implements Grant {
     const { database, statements } = context;
     try {
       if (this.#pinging) await withTimeout(context, this.#pinging);
-      if (this.connection.failure ?? this.connection.isBusy) throw new Error('A statement of the section is running');
+      if (this.connection.failure ?? this.connection.isBusy)
+        throw new Error('A statement of the critical section is running');
       if (canReuse) await withTimeout(context, statements.rollback(this.connection));
       this.#returnConnection(canReuse);
     } catch {
@@ -304,7 +305,7 @@ export function renewTransactions(grants: readonly Grant[]): ReturnType<LockBack
 
 function unknownOutcome(cause: unknown): LockTransactionError {
   return new LockTransactionError(
-    `The connection was lost during COMMIT (${messageOf(cause)}), so the section's writes may or may not have been committed. ` +
+    `The connection was lost during COMMIT (${messageOf(cause)}), so the critical section's writes may or may not have been committed. ` +
       'Check them before you run it again.',
     { outcome: 'unknown', cause },
   );
@@ -312,7 +313,7 @@ function unknownOutcome(cause: unknown): LockTransactionError {
 
 function hiddenFailure(database: string): LockTransactionError {
   return new LockTransactionError(
-    `${database} rolled back the section's writes, because a statement failed and its error was caught. Rethrow such errors, ` +
+    `${database} rolled back the critical section's writes, because a statement failed and its error was caught. Rethrow such errors, ` +
       'or use a savepoint.',
     { outcome: 'rolledBack' },
   );
@@ -320,7 +321,7 @@ function hiddenFailure(database: string): LockTransactionError {
 
 function endedBySection(database: string): LockTransactionError {
   return new LockTransactionError(
-    'The transaction of the lock ended before its section (by COMMIT or ROLLBACK; in MySQL also by a DDL statement or a ' +
+    'The transaction of the lock ended before its critical section (by COMMIT or ROLLBACK; in MySQL also by a DDL statement or a ' +
       `deadlock), so ${database} committed or rolled back too early, and later statements ran without the lock.`,
     { outcome: 'unknown' },
   );

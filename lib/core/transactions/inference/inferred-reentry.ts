@@ -1,7 +1,7 @@
 import type { LockEngine } from '../../lock-engine';
 import { sleepUnref } from '../../runtime/clock';
 import { callers, type Frame, SECTION } from '../../sections/awaiting';
-import { type Around, findAwaiting, isInSection } from '../../sections/sections';
+import { type EnclosingSection, findAwaiting, isInSection } from '../../sections/sections';
 import { callerFailed, type NestedCall, type ReentryRule } from '../reentry-rule';
 import { watchPromise } from './watch-promise';
 
@@ -46,7 +46,7 @@ export class InferredReentry implements ReentryRule {
     return callers();
   }
 
-  async awaits(holder: Around, call: NestedCall, isSameTransaction: boolean): Promise<boolean> {
+  async awaits(holder: EnclosingSection, call: NestedCall, isSameTransaction: boolean): Promise<boolean> {
     const { clock } = this.engine;
     const { options } = call;
     const { key } = holder.hold;
@@ -65,7 +65,7 @@ export class InferredReentry implements ReentryRule {
       options.signal?.throwIfAborted();
       const now = clock.now();
       // Nest awaits event handlers, but the emitter waits for them only with emitAsync(), which uses Promise.all.
-      const isAwaited = holder.isApart ? awaiting.isCombined : awaiting.isSome || call.isTaken();
+      const isAwaited = holder.isApart ? awaiting.isCombined : awaiting.hasAwaiter || call.isTaken();
       if (isAwaited) {
         if (site === undefined) [site, since] = [siteOf(awaiting.callers, call.stack), now];
         const delay = isSameTransaction ? this.#joinDelay(site) : Math.min(REJECT_AFTER, options.waitTimeout / 2);
@@ -87,7 +87,7 @@ export class InferredReentry implements ReentryRule {
     }
   }
 
-  async staysInTransaction(caller: Around): Promise<boolean> {
+  async staysInTransaction(caller: EnclosingSection): Promise<boolean> {
     return (await findAwaiting({ otherwise: true })).has(caller);
   }
 

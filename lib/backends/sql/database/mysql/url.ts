@@ -1,6 +1,6 @@
 import { show } from '../../../../core/input/checks';
 import { LockConfigError } from '../../../../core/errors';
-import { worded } from '../../../kit/advice';
+import { adviceText } from '../../../kit/advice';
 import { takeTls } from '../../../kit/url-tls';
 
 /** The value of mysql2's `ssl` option for each TLS mode. */
@@ -17,7 +17,7 @@ export function resolveTls(text: string): { readonly uri: string; readonly ssl?:
   for (const [name, value] of new URL(url).searchParams) {
     if (!/ssl|tls/i.test(name) || name === 'ssl') continue; // mysql2 parses "ssl" itself, as JSON or a profile name
     throw new LockConfigError(
-      `The URL asks for TLS with ${show(`${name}=${value}`)}, which ${worded({
+      `The URL asks for TLS with ${show(`${name}=${value}`)}, which ${adviceText({
         inCode: "mysqlBackend() does not know. Pass mysql2's option: mysqlBackend({ url, options: { ssl: { … } } }).",
         inCommand:
           'nestlock does not know. Write "sslmode=require", or "sslmode=verify-full" to check the certificate.',
