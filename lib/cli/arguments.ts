@@ -90,7 +90,7 @@ function splitAtDashes(
 ): { words: readonly string[]; command: readonly string[] } {
   if (before[0] !== 'run') return { words: [...before, ...after], command: [] };
   const isKeyAfterDashes = before.length === 1 && (after[1] === '--' || (hasScript && after.length === 1));
-  // "--" was written twice for npm exec, but both were passed on.
+  // Users write "--" twice because npm exec removes the first one. If it was not removed, skip the duplicate.
   if (before.length > 1 && after[0] === '--') return { words: before, command: after.slice(1) };
   return isKeyAfterDashes ? { words: ['run', after[0]!], command: after.slice(2) } : { words: before, command: after };
 }

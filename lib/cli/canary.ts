@@ -3,17 +3,17 @@ import { once } from 'node:events';
 import { stdioFor } from './files';
 
 /**
- * A child process in the CLI's process group that handles no signals. If a signal terminates the canary, the signal was sent to the whole
- * group, as Ctrl+C is. The command has then received it too, so the CLI must not forward it.
+ * Detects signals that were sent to the CLI's whole process group, such as Ctrl+C. It runs an idle child process (`cat`) in that group.
+ * If a signal terminates this child, the user's command has received the signal too, so the CLI must not forward it.
  */
 export class Canary {
   #process = start();
 
-  /** Checks whether the signal has terminated the canary, and starts a new canary for the next signal. */
+  /** Checks whether the signal has terminated the idle child process, and starts a new child to detect the next signal. */
   async hasDiedOf(name: NodeJS.Signals): Promise<boolean> {
     const old = this.#process;
     this.#process = start();
-    // Without `cat`, assume that these two came from the keyboard.
+    // `cat` could not be started. Assume that SIGINT and SIGQUIT came from the keyboard, which signals the whole process group.
     if (old.pid === undefined) return name === 'SIGINT' || name === 'SIGQUIT';
     old.kill('SIGCONT');
     old.stdin!.end();

@@ -20,7 +20,7 @@ export interface Command {
  * Runs a command under its lock. Resolves with its shell-style exit code when it exits. If the command was asked to terminate, also waits
  * until all its descendants have exited.
  *
- * @param guard - must be ready: see `Guard.ready()`
+ * @param guard - the watchdog process that terminates the command. Await `guard.ready()` first
  * @param onRemaining - called periodically while descendants are still running
  * @throws StoppedError if the lock ends first, or Node's spawn error if the command cannot be run
  */
@@ -57,8 +57,8 @@ export async function runCommand(
 }
 
 /**
- * For signals that do not terminate the canary: whether to assume that the CLI's process group has received them. SIGTSTP and SIGCONT are
- * always forwarded, at the risk of a duplicate, because the CLI is about to be suspended.
+ * Whether to assume that a signal was sent to the CLI's whole process group. `Canary` cannot detect these signals, because they terminate
+ * no process. SIGTSTP and SIGCONT are always forwarded, at the risk of a duplicate, because the CLI is about to be suspended.
  */
 const ASSUME_GROUP_RECEIVED: { readonly [name in NodeJS.Signals]?: boolean } = {
   SIGTSTP: false,

@@ -46,7 +46,8 @@ export class Deadline {
     if (this.stopped) return;
     const left = this.lock.remainingTime();
     this.guard.send({ until: machineNow() + left - Math.min(MARGIN, left / 6) });
-    // If the store's session is shorter than the TTL, up to three quarters of the remaining time pass before the next renewal.
+    // If the store's session timeout is shorter than the TTL, up to three quarters of the remaining time can pass before the next renewal.
+    // In that case, schedule SIGTERM closer to the expiry.
     this.#expectRenewal(left, Math.min(GRACE_PERIOD, left / (left > 0.9 * this.ttl ? 3 : 8)));
   };
 
@@ -64,7 +65,7 @@ export class Deadline {
   };
 
   readonly #onLoss = (): void => {
-    // On expiry, the guard has killed the command, unless it had already exited. The exit event shows which: see `onKill()`.
+    // An expiry is handled in `onKill()`: only the exit event shows whether the watchdog killed the command or it had already finished.
     if (!this.isClosed && this.#loss.reason !== 'expired') this.#lose();
   };
 
@@ -83,7 +84,7 @@ export class Deadline {
     this.stopped ??= error;
   }
 
-  /** Treats a killed command as a lock loss if the lock is no longer held. Otherwise, someone other than the guard killed it. */
+  /** Handles a killed command. Reports a lock loss only if the lock is no longer held: otherwise the watchdog did not cause the kill. */
   onKill(): void {
     if (!this.lock.held) this.#lose();
   }

@@ -2,7 +2,7 @@ import type { StdioOptions } from 'node:child_process';
 import { fstatSync, openSync, readdirSync, readFileSync, readlinkSync } from 'node:fs';
 import { devNull } from 'node:os';
 
-/** The file descriptors that the CLI inherited for the command, such as `<(zcat dump.gz)` or `3<file`. Read before a driver opens any. */
+/** Inherited file descriptors to pass on to the command, as in `3<file`. They are listed at startup, before a driver opens its own. */
 export const INHERITED_FDS: readonly number[] = inheritedFds();
 
 type FileType = 'inherit' | 'ignore' | 'pipe' | 'ipc';
@@ -65,7 +65,7 @@ function targetsOf(process: number | 'self'): ReadonlyMap<number, string> {
   }
 }
 
-/** Resolves the link of a file descriptor. Returns an empty array for the descriptor that listed the directory, which is closed. */
+/** Returns what a file descriptor points to, or an empty array if it has been closed, like the one used to list /proc/<pid>/fd. */
 function targetOf(path: string): [string] | [] {
   try {
     return [readlinkSync(path)];

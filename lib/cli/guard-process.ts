@@ -23,12 +23,12 @@ function killAt(time: number): void {
 
 function kill(): void {
   tree.signal('SIGKILL');
-  if (tree.find().length > 0) alarm.set(100, kill); // a process may have been spawning a child
+  if (tree.find().length > 0) alarm.set(100, kill); // repeat, in case a process spawned a child just before it was killed
 }
 
 /**
- * When each signal was last forwarded or received. The guard has its own process group, so a signal that it receives was sent to all
- * processes and needs no forwarding.
+ * When this watchdog process last forwarded or received each signal. The watchdog has its own process group, so a signal that reaches it
+ * directly was sent to all processes, including the command, and needs no forwarding.
  */
 const lastSignalAt = new Map<string, number>();
 
@@ -43,10 +43,10 @@ async function forwardSignal(name: NodeJS.Signals, hasGroupHeard: boolean): Prom
   const now = machineNow();
   if (name !== 'SIGCONT' && now - (lastSignalAt.get(name) ?? -Infinity) < DUPLICATE_WINDOW) return;
   lastSignalAt.set(name, now);
-  tree.signal(isStop ? 'SIGSTOP' : name, hasGroupHeard ? process.ppid : undefined); // processes without a terminal ignore SIGTSTP
+  tree.signal(isStop ? 'SIGSTOP' : name, hasGroupHeard ? process.ppid : undefined); // SIGSTOP, as detached processes ignore SIGTSTP
 }
 
-/** Sends a report to the CLI. Ignores errors: if the CLI has just died, the guard must survive to terminate the command. */
+/** Sends a report to the CLI. Ignores errors: if the CLI has just died, this watchdog process must survive to terminate the command. */
 function sendReport(report: Report): void {
   if (process.connected) process.send!(report, () => undefined);
 }
@@ -82,11 +82,11 @@ async function onCliKilled(): Promise<void> {
   tree.signal('SIGTERM');
   killAt(Math.min(until, machineNow() + GRACE_PERIOD));
   await reportUntilExited();
-  if (wasRunning) printError(killedMessage); // last, because writing to a terminal can block
+  if (wasRunning) printError(killedMessage); // logged last, because writing to a terminal can block
   process.kill(process.pid, 'SIGKILL'); // on a normal exit, Node would reset the terminal modes
 }
 
-process.title = 'lock-guard'; // so that `pkill -f nestlock` does not also kill the guard
+process.title = 'lock-guard'; // so that `pkill -f nestlock` does not also kill this watchdog process
 signals.onSignal = (name) => void lastSignalAt.set(name, machineNow());
 process.on('message', onInstruction);
 process.on('disconnect', () => void onCliKilled());

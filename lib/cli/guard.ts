@@ -6,10 +6,10 @@ import { stdioFor } from './files';
 
 /** How long a command has to exit after the CLI was killed or lost the lock, in ms. After that, the command is killed. */
 export const GRACE_PERIOD = 10_000;
-/** How long the guard may take to start, in ms. */
+/** How long the watchdog process may take to start, in ms. */
 const START_TIMEOUT = 20_000;
 
-/** An IPC message from the CLI to the guard. */
+/** An IPC message from the CLI to its watchdog process. */
 export interface Instruction {
   /** The pid of the command. */
   readonly first?: number | undefined;
@@ -17,33 +17,33 @@ export interface Instruction {
   readonly until?: number | undefined;
   /** A signal to send to the process tree. */
   readonly tell?: NodeJS.Signals;
-  /** A signal that the CLI received. The guard forwards it, unless the process tree has already received it. */
+  /** A signal that the CLI received. The watchdog forwards it, unless the command's processes have already received it. */
   readonly pass?: NodeJS.Signals;
-  /** With `pass`: whether the CLI's process group has already received the signal. */
+  /** Whether the CLI's whole process group has already received the signal in `pass`. */
   readonly hasGroupHeard?: boolean;
-  /** Asks the guard to report the remaining processes periodically, until none remain. */
+  /** Asks the watchdog to list the command's running processes periodically, until all have exited. */
   readonly report?: true | undefined;
 }
 
-/** An IPC message from the guard to the CLI. The first message says whether the guard is ready. Later ones list the remaining processes. */
+/** An IPC message from the watchdog to the CLI. The first says whether the watchdog is ready. Later ones list the command's processes. */
 export interface Report {
   readonly left?: readonly string[];
-  /** In the first report: the time on the guard's clock, or why the guard cannot work. */
+  /** The first report has either `now`, the time on the watchdog's clock, or `failure`, the reason why the watchdog cannot work. */
   readonly now?: number;
   readonly failure?: string;
 }
 
-/** The guard could not be started, for example because the process limit was reached. */
+/** The watchdog process could not be started, for example because the process limit was reached. */
 export class GuardError extends Error {}
 
-/** Controls the guard process, which terminates the command if the CLI cannot. Restarts a guard that is killed. See guard-process.ts. */
+/** Controls the watchdog process (guard-process.ts), which terminates the command if the CLI cannot. Restarts a killed watchdog. */
 export class Guard {
-  /** The id of this run. The guard recognises the command's descendants by this id in their environment. */
+  /** The id of this run. The watchdog recognises the command's descendants by this id in their environment. */
   readonly run = randomUUID();
   #process!: ChildProcess;
-  /** The state that every restarted guard needs, plus any instructions that have not been delivered yet. */
+  /** The instructions to send when the watchdog starts or restarts: the lasting ones, such as the deadline, and any undelivered ones. */
   #state: Instruction = {};
-  /** How far the guard's clock is ahead, in ms. The estimate is never too high, so the guard is never late. */
+  /** How far the watchdog's clock is ahead of the CLI's, in ms. It is never overestimated, so the command is never killed late. */
   #offset = 0;
   #isReady = false;
   #onReady: (() => void) | undefined;
@@ -52,7 +52,7 @@ export class Guard {
   #onRemaining: ((left: readonly string[]) => void) | undefined;
   #isClosed = false;
 
-  /** @param killedMessage - the line that the guard logs if the CLI is killed */
+  /** @param killedMessage - the line that the watchdog logs if the CLI is killed */
   constructor(private readonly killedMessage: string) {
     this.#start();
   }
@@ -61,14 +61,14 @@ export class Guard {
     if (this.#isClosed) return;
     const args = [...process.execArgv, require.resolve('./guard-process'), this.run, this.killedMessage];
     const stdio = stdioFor(['ignore', 'ignore', 'inherit', 'ipc'], []);
-    // The guard gets its own session, so that it outlives the CLI's process group.
+    // The watchdog gets its own session, so that it outlives the CLI's process group.
     this.#process = spawn(process.execPath, args, { stdio, detached: true, windowsHide: true });
     this.#process.on('message', (report: Report) => this.#onReport(report));
     this.#process.on('error', (error) => this.#fail(error));
     this.#process.on('close', (code) => {
       this.#isReady = false;
       if (code) this.#fail(new Error(`it exited with code ${code}`));
-      else if (!this.#isClosed) setTimeout(() => this.#start(), 100); // the guard was killed by a signal
+      else if (!this.#isClosed) setTimeout(() => this.#start(), 100); // the watchdog was killed by a signal
     });
   }
 
@@ -86,7 +86,7 @@ export class Guard {
     this.#onReady?.();
   }
 
-  /** Resolves when the guard is ready to terminate a command. @throws GuardError, or the abort reason of `signal` */
+  /** Resolves when the watchdog is ready to terminate a command. @throws GuardError, or the abort reason of `signal` */
   async ready(signal: AbortSignal): Promise<void> {
     const abortOrTimeout = AbortSignal.any([signal, AbortSignal.timeout(START_TIMEOUT)]);
     await new Promise<void>((resolve, reject) => {
@@ -108,7 +108,7 @@ export class Guard {
   }
 
   #deliver(instruction: Instruction): void {
-    // If sending fails, the guard has just died. Keep the instruction for the restarted guard.
+    // If sending fails, the watchdog process has just died. Keep the instruction and resend it after the restart.
     const message = { ...instruction, until: instruction.until && instruction.until + this.#offset };
     this.#process.send(message, (error) => error && (this.#state = { ...instruction, ...this.#state }));
     const { first, until, report } = this.#state;
@@ -118,7 +118,7 @@ export class Guard {
   /** Resolves when the command's whole process tree has exited. Until then, calls `onRemaining` periodically. */
   allEnded(onRemaining: (left: readonly string[]) => void): Promise<void> {
     return new Promise((resolve) => {
-      this.#onFailure = () => resolve(); // the guard cannot restart: the command may have deleted nestlock's files
+      this.#onFailure = () => resolve(); // the watchdog cannot restart: the command may have deleted nestlock's files
       this.#onRemaining = (left) => (left.length === 0 ? resolve() : onRemaining(left));
       this.send({ report: true });
     });

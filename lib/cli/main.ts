@@ -50,12 +50,12 @@ function versionOf(path: string): string {
   return (JSON.parse(readFileSync(path, 'utf8')) as { version: string }).version;
 }
 
-/** Logs nestlock's warnings, and with `--json` all warnings, like the CLI's other messages. */
+/** Sends nestlock's process warnings to the CLI's log. With `--json`, sends all other process warnings there too. */
 function onWarnings(warn: (message: string) => void, json: boolean): void {
   const nodeListeners = process.listeners('warning');
   process.removeAllListeners('warning');
   process.on('warning', (warning) => {
-    if (warning.name === 'ExperimentalWarning' && warning.message.includes('SQLite')) return; // cron would mail every run
+    if (warning.name === 'ExperimentalWarning' && warning.message.includes('SQLite')) return; // cron would email it on every run
     if (warning.name === 'NestlockWarning' || (json && nodeListeners.length > 0)) warn(warning.message);
     else for (const listener of nodeListeners) listener(warning);
   });

@@ -6,7 +6,7 @@ import { visible } from '../core/input/visible';
 /** The delay before retrying a write to a full pipe, in ms. */
 const RETRY_DELAY = 10;
 
-/** Writes synchronously. Node's own streams would make a pipe non-blocking, so that other writers to it fail when it is full. */
+/** Writes synchronously. Node's streams would make a pipe non-blocking, and writes by other processes would then fail on a full pipe. */
 function write(fd: number, data: Buffer): void {
   for (let rest = data; rest.length > 0;)
     try {
@@ -17,7 +17,7 @@ function write(fd: number, data: Buffer): void {
     }
 }
 
-/** Replaces `process.stdout` and `process.stderr`, so that drivers cannot create Node's own streams by logging or checking for a TTY. */
+/** Replaces `process.stdout` and `process.stderr`. Node's versions make a pipe non-blocking as soon as a driver accesses them. */
 export function replaceStreams(): void {
   for (const [name, fd] of Object.entries({ stdout: 1, stderr: 2 })) {
     const stream = new Writable({

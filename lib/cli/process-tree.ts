@@ -2,7 +2,7 @@ import { execFileSync, spawnSync } from 'node:child_process';
 import { readdirSync, readFileSync } from 'node:fs';
 import { TERMINATING, IS_WINDOWS } from './signals';
 
-/** The environment variable that lists the ids of the enclosing runs. All descendants of a command inherit it. */
+/** The environment variable that lists the ids of all enclosing `nestlock run` calls. All descendants of a command inherit it. */
 export const RUNS = 'NESTLOCK_RUNS';
 
 interface Process {
@@ -21,7 +21,7 @@ interface Process {
 /** A command and all its descendants, including orphans. */
 export class ProcessTree {
   #members: readonly Process[] = [];
-  /** The pid of the command, while the session or process group that it created still has processes. */
+  /** The pid of the command. It is cleared when the command's session or process group is empty, because the pid can then be reused. */
   #rootPid: number | undefined;
   /** Caches the ids of processes that are known to be outside the tree. */
   readonly #unrelated = new Set<string>();
@@ -47,7 +47,7 @@ export class ProcessTree {
     return this.#members;
   }
 
-  /** Works like `find()`, but returns the previous result while its first process is still running, which avoids a full scan. */
+  /** Returns the last result of `find()` if the first process in that result is still running. Otherwise, scans all processes again. */
   findCached(): readonly Process[] {
     const [first] = this.#members;
     const isRunning = process.platform === 'linux' && first && processOf(first.pid)[0]?.started === first.started;
@@ -71,7 +71,7 @@ export class ProcessTree {
     const left = members.filter(({ group }) => group !== known);
     // Signal whole groups where possible, so that no member can spawn a child between two signals.
     const groups = new Set(left.map(({ group }) => group).filter((group) => members.some(({ pid }) => pid === group)));
-    const names = TERMINATING.includes(name) ? [name, 'SIGCONT' as const] : [name]; // a stopped process handles no signals
+    const names = TERMINATING.includes(name) ? [name, 'SIGCONT' as const] : [name]; // resume stopped processes to handle it
     for (const each of names) {
       for (const group of groups) kill(-group, each);
       for (const { pid, group } of left) if (!groups.has(group)) kill(pid, each);

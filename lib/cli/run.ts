@@ -20,7 +20,7 @@ export const ExitCode = { notRun: 75, lost: 76, usage: 2, notExecutable: 126, no
 /** The delay before a retry while the store is unavailable, in ms. */
 const RETRY_DELAY = 500;
 
-/** The command failed or was asked to terminate. In the second case, its exit code can be 0. */
+/** The command failed or was asked to terminate. A command that was asked to terminate may still exit with code 0. */
 class CommandError extends Error {
   constructor(readonly code: number) {
     super(`The command ended with the exit code ${code}`);
@@ -34,7 +34,7 @@ export function run(locks: LockService, args: CliOptions, log: Log): Promise<num
 }
 
 /**
- * Makes every `recall()` report the store's time from the first reply, so that the `--once` period counts from the first attempt.
+ * Patches `backend.recall()` to always return the store time of its first reply, so that the `--once` period counts from the first attempt.
  * Otherwise, a retry could repeat work that another process did while the store was unavailable to this one.
  */
 function countFromFirstAttempt(backend: LockBackend): void {
@@ -53,7 +53,7 @@ class Run {
   #hasAnswered = false;
   #isRunning = false;
   #hasSucceeded = false;
-  /** The guard, started early while the CLI connects. It is terminated if the CLI has to wait for the lock, because it uses about 40 MB. */
+  /** The watchdog process, started while the CLI connects. It uses about 40 MB, so it is terminated if the CLI has to wait for the lock. */
   #guard: Guard | undefined;
 
   constructor(
@@ -134,7 +134,7 @@ class Run {
     this.#hasAnswered = true;
     this.#info('acquired', `has the lock ${this.#quotedKey}`);
     const guard = this.#guard ?? this.#startGuard();
-    this.#guard = undefined; // this method owns the guard from now on
+    this.#guard = undefined; // from now on, only this method terminates the watchdog process
     try {
       await guard.ready(signals.waiting);
       signals.waiting.throwIfAborted(); // a signal may have arrived since the lock was granted

@@ -1,14 +1,14 @@
 import type { LockBackend } from '../core/backend';
 
 /**
- * An optional feature of a backend. If a backend lacks a feature, other cases check that it rejects such claims or provides the
- * weaker guarantee.
+ * An optional feature of a backend. If a backend lacks a feature, the conformance cases check the behaviour that is described
+ * under "Without it".
  *
  * - `'acquire'`: a grant excludes other holders. Without it, the backend is optimistic, and `release()` detects conflicts.
  * - `'shared'`: the backend grants shared claims. Without it, they reject with `LockConfigError`.
  * - `'permits'`: the backend limits the number of shared holders. Without it, such claims reject with `LockConfigError`.
  * - `'fifo'`: waiters from different processes are served in order. Without it, all waiters are served, in any order.
- * - `'handoff'`: a grant can contain a block of fencing tokens. Without it, every grant has exactly one token.
+ * - `'handoff'`: a grant can reserve several consecutive fencing tokens. Without it, every grant has exactly one token.
  * - `'leases'`: a grant that is not renewed expires after its TTL, even if its process is alive. Without it, a grant lasts as long
  *   as the session of its process.
  * - `'fair'`: shared claims wait behind earlier exclusive claims. Implied by `'fifo'`. Without it, readers can starve a writer.
@@ -22,7 +22,7 @@ export type LockBackendCapability =
 export interface LockBackendHarness {
   /**
    * The TTL of locks that expire during a case, in ms. Choose it as short as the store allows, but much longer than any stall of
-   * the test machine: 2,000 to 3,000 for a server, or a third of the session timeout for a store with sessions.
+   * the test machine: 2,000 to 3,000 for a database server, or a third of the session timeout for a store with sessions.
    */
   readonly ttl: number;
 

@@ -45,7 +45,7 @@ export class FakeClock implements Clock {
       timer.callback();
       await settle();
     }
-    this.#now = Math.max(this.#now, until); // a callback may have called stall()
+    this.#now = Math.max(this.#now, until); // a callback may have moved the clock past `until` with stall()
   }
 
   /** Advances the clock by `ms` milliseconds without firing timers, to simulate a paused process. */

@@ -80,7 +80,7 @@ export class TestLockBackend implements LockBackend {
   }
 
   /**
-   * Acquires the lock on behalf of a simulated other process. Waits if the lock is held.
+   * Acquires the lock as if another process had acquired it. Waits if the lock is held.
    *
    * @returns a function that releases the lock
    * @throws LockKeyError if the key is invalid
@@ -154,7 +154,7 @@ export class TestLockBackend implements LockBackend {
     return grant;
   }
 
-  /** Waits until each lock is available, but does not keep it held, because this backend cannot detect the end of a transaction. */
+  /** Acquires each lock and releases it immediately, because this backend cannot detect the end of a transaction. */
   async acquireWithin(
     _transaction: unknown,
     keys: readonly string[],

@@ -60,7 +60,7 @@ export const abortCases: readonly CaseDefinition[] = [
       }
     },
   },
-  // If a waiter is aborted during the hand-off, the backend must either return the grant or release it.
+  // If a waiter is aborted just as the lock is granted to it, the backend must either return the grant or release it.
   {
     name: 'an abort that races with the grant is put back',
     needs: ['acquire'],
@@ -94,7 +94,7 @@ export const abortCases: readonly CaseDefinition[] = [
       }
     },
   },
-  // The signal aborts synchronously inside `contended()`.
+  // The signal aborts synchronously inside `contended()`, the callback with which the backend reports that the claim has to wait.
   {
     name: 'a claim that is aborted while it is told that it waits neither waits nor holds',
     needs: ['acquire'],
@@ -151,7 +151,7 @@ async function expectAborted(t: CaseContext, claim: ObservedClaim, reason: unkno
   assert.equal(await t.settle(result, `${claim}, aborted,`, 1), reason);
 }
 
-/** Aborts a claim that the store may have answered just before. If it was granted, releases the lock. */
+/** Aborts a claim. If the store granted the claim before the abort took effect, releases the lock. */
 async function abortOrRelease(t: CaseContext, claim: ObservedClaim): Promise<void> {
   const reason = new Error('cancelled');
   claim.abort(reason);

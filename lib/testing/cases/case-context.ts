@@ -83,7 +83,7 @@ export class CaseContext extends TimedExpectations {
     const { backend = await this.connect(), ...others } = options;
     const { name, clock, attempts } = backend;
     const service = new LockService({
-      // Without `close`: the backend must stay open until the case has checked what is left in the store.
+      // This wrapper omits `close()`, because the backend must stay open until the case has checked what is left in the store.
       backend: {
         name,
         clock,
@@ -168,7 +168,7 @@ export class CaseContext extends TimedExpectations {
     return claims.find((each) => each.isSettled)!;
   }
 
-  /** Releases locks, one after the other, and expects that each was still held. Waits for claims to be granted first. */
+  /** Releases the locks in order, and expects that each was still held. If an argument is a claim, first waits for its grant. */
   async release(...held: readonly (Grant | ObservedClaim)[]): Promise<void> {
     for (const each of held) {
       const grant = each instanceof ObservedClaim ? await this.granted(each) : each;
@@ -188,7 +188,7 @@ export class CaseContext extends TimedExpectations {
     return answers.map((answer) => (answer === undefined ? late.shift()! : answer));
   }
 
-  /** Expects the lock to be lost, according to a renewal and a release. The release may also fail as unavailable. */
+  /** Expects both a renewal and a release to report the lock as lost. The release may instead reject with `LockUnavailableError`. */
   async expectLost(backend: LockBackend, grant: Grant, outcome: Outcome = { ok: true }): Promise<void> {
     assert.deepEqual(await this.renew(backend, [grant]), [null]);
     const release = grant.release(outcome).catch((error: unknown) => error);
@@ -198,7 +198,7 @@ export class CaseContext extends TimedExpectations {
 
   /**
    * Runs a scenario that renews a lease. The scenario resolves with `false` if the machine stalled and the lease expired before its
-   * renewal. It is then retried with twice the TTL, up to three attempts in total.
+   * renewal. The scenario is then retried with twice the TTL, up to three attempts in total.
    */
   async renewing(scenario: (ttl: number) => Promise<boolean>): Promise<void> {
     for (const times of [1, 2, 4]) if (await scenario(this.renewedTtl * times)) return;

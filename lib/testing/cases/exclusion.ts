@@ -54,7 +54,6 @@ export const exclusionCases: readonly CaseDefinition[] = [
       await t.release(await t.acquire(b!));
     },
   },
-  // A repeated release must not release the lock of the next holder.
   {
     name: 'release is idempotent, and a second one does not free the next holder',
     needs: ['acquire'],
@@ -115,7 +114,7 @@ export const exclusionCases: readonly CaseDefinition[] = [
       await countTogether(t, services, 15, (service, body) => service.run(t.key, body));
     },
   },
-  // Repeats the counter case above, with every caller acquiring the lock from the store.
+  // Checks for lost counter updates when every caller acquires the lock from the store, never from another caller in its process.
   {
     name: 'the same without local hand-off',
     needs: ['acquire'],

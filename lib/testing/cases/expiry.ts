@@ -66,7 +66,7 @@ export const expiryCases: readonly CaseDefinition[] = [
       await t.release(await t.acquire(c!));
     },
   },
-  // Repeats the case above, with the old and new holders on the same backend.
+  // A holder whose lock has expired must not affect the new holder, even if the two holders use the same backend object.
   {
     name: 'the same within one process',
     needs: ['acquire', 'leases'],
@@ -116,7 +116,7 @@ export const expiryCases: readonly CaseDefinition[] = [
       const next = await t.connect();
       await t.acquire(await t.open(backend), { ttl: t.ttl });
       const waiting = t.claim(next);
-      await t.harness.advance(t.ttl / 10); // not `enqueue`: a slow machine may take longer than the ttl to get here
+      await t.harness.advance(t.ttl / 10); // `enqueue()` would fail if the TTL has already passed on a slow machine
       await cut();
       await t.release(waiting);
     },
@@ -159,7 +159,7 @@ export const expiryCases: readonly CaseDefinition[] = [
       await t.settle(lock.release(), 'the release of a lost lock');
     },
   },
-  // Without leases, the lock outlives its TTL, and each renewal confirms that the session is alive.
+  // If a backend ties locks to a session instead of a lease, a lock outlives its TTL. A renewal only confirms that the session is alive.
   {
     name: 'a lock of a session lasts as long as the session does',
     needs: ['acquire'],

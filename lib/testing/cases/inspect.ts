@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import type { CaseDefinition } from './case-context';
 
-/** @internal Cases for `inspect()`. A backend without that method passes them. */
+/** @internal Cases for `inspect()`. They pass automatically if the backend lacks that method. */
 export const inspectCases: readonly CaseDefinition[] = [
   {
     name: 'inspect tells who holds a lock, and how many wait',

@@ -14,7 +14,7 @@ async function warmedUpServices(t: CaseContext): Promise<readonly LockService[]>
   return services;
 }
 
-/** @internal Cases for `once()`. A backend that does not store `once` records passes them. */
+/** @internal Cases for `once()`. They pass automatically if the backend does not support `once()`. */
 export const onceCases: readonly CaseDefinition[] = [
   {
     name: 'work that was done is not repeated by any process, until its time is over',
@@ -36,7 +36,7 @@ export const onceCases: readonly CaseDefinition[] = [
       assert.deepEqual(await once(b), { ran: true, result: 'done' });
     },
   },
-  // Concurrent calls run the work successfully once. If the first call fails, another call runs the work.
+  // Among concurrent `once()` calls, exactly one completes the work. If the first call fails, another call runs the work.
   {
     name: 'of many calls at once, one does the work, and one that fails is replaced',
     needs: ['acquire'],
@@ -57,7 +57,7 @@ export const onceCases: readonly CaseDefinition[] = [
       assert.equal(attempts, 2);
     },
   },
-  // The `remember` period is measured at the start of the call, so it cannot run out while the call waits for the lock.
+  // `once()` compares the `remember` period with the time at which it was called, so time spent waiting for the lock does not count.
   {
     name: 'a call that came in time does not repeat work that took longer than its time',
     needs: ['acquire'],
@@ -77,7 +77,7 @@ export const onceCases: readonly CaseDefinition[] = [
       assert.deepEqual(await t.settle(waiting, 'the second call'), { ran: false });
     },
   },
-  // Work whose lock was force-released must not be recorded, even if the holder has not noticed the loss yet.
+  // Work whose lock was force-released must not be recorded as done, even if the holder has not noticed the loss yet.
   {
     name: 'work whose lock an operator has ended does not count, though its holder has not heard of it',
     needs: ['acquire'],

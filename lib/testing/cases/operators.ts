@@ -4,7 +4,7 @@ import type { Grant, LockBackend } from '../../core/backend';
 import { LockLostError } from '../../core/errors';
 import type { CaseDefinition } from './case-context';
 
-/** @internal Cases for `list()`, `free()` and `resume()`. A backend that lacks a method passes the cases for it. */
+/** @internal Cases for `list()`, `free()` and `resume()`. A case passes automatically if the backend lacks its method. */
 export const operatorCases: readonly CaseDefinition[] = [
   {
     name: 'list finds each lock that is held, by the beginning of its key',
@@ -81,7 +81,7 @@ export const operatorCases: readonly CaseDefinition[] = [
       await t.settle(next.release(), 'release()');
     },
   },
-  // Resuming with the same holder id issues no new fencing token. Between two retries, the higher fencing token wins.
+  // Resuming with the same holder id issues no new fencing token. If two retries compete, the one with the higher token holds the lock.
   {
     name: 'a holder that resumes its own lock keeps its token, and of two tries that with the greater token has the lock',
     needs: ['acquire'],

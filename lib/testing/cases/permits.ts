@@ -72,7 +72,7 @@ export const permitCases: readonly CaseDefinition[] = [
       const claim = t.claim(a!, { permits: 2, wait: false });
       await t.granted(claim);
       const again = await t.acquire(a!, { permits: 2, holder: claim.holder });
-      const other = await t.granted(t.claim(b!, { permits: 2 })); // waits: the store may still hold the first claim too
+      const other = await t.granted(t.claim(b!, { permits: 2 })); // may wait until the store drops the first claim
       await t.expectRefused(b!, { permits: 2 });
       await t.release(again);
       await t.release(await t.acquire(b!, { permits: 2 }), other);
@@ -123,7 +123,7 @@ export const permitCases: readonly CaseDefinition[] = [
       await t.settleAll(calls, 'all callers');
     },
   },
-  // The backend must reject the claim without contacting the store.
+  // A backend without semaphores must reject a claim with `permits` without contacting the store.
   {
     name: 'a claim with permits is refused with LockConfigError before anything is asked',
     lacks: 'permits',

@@ -59,7 +59,7 @@ export const sharedCases: readonly CaseDefinition[] = [
         await t.expectRefused(a!, { mode: 'shared' });
         const late = await t.enqueue(c!, { mode: 'shared' });
         await t.release(holder);
-        // On a busy machine, the waiting writer can be silent for so long that the store treats it as dead.
+        // On a busy machine, the waiting writer may not contact the store for so long that the store treats it as crashed.
         if ((await t.firstSettled([writer, late])) === late && systemClock.now() - since > t.ttl) {
           await t.release(late, writer);
           continue;
@@ -95,7 +95,7 @@ export const sharedCases: readonly CaseDefinition[] = [
         let lock = await readers[0]!.acquire(t.key, { mode: 'shared' });
         for (let i = 1; !isWritten; i++) {
           const next = readers[i % 2]!.acquire(t.key, { mode: 'shared' });
-          await Promise.race([next, t.harness.advance(t.ttl / 10)]); // until the next reader has the lock or has to wait
+          await Promise.race([next, t.harness.advance(t.ttl / 10)]); // wait until the next reader has the lock or has to wait
           await lock.release();
           lock = await next;
           await t.pause();
@@ -173,7 +173,7 @@ export const sharedCases: readonly CaseDefinition[] = [
       await t.release(grant);
     },
   },
-  // The backend must reject the claim without contacting the store.
+  // A backend without shared locks must reject a shared claim without contacting the store.
   {
     name: 'a shared claim is refused with LockConfigError before anything is asked',
     lacks: 'shared',

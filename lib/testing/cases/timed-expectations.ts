@@ -17,7 +17,7 @@ export class TimedExpectations {
     this.ttl = harness.ttl;
   }
 
-  /** Suppresses the unhandled rejection of a promise that the case awaits later, or never if the case fails first. */
+  /** Prevents an unhandled rejection if the promise rejects before the case awaits it, or if the case fails first. */
   background<T>(promise: Promise<T>): Promise<T> {
     promise.catch(() => undefined);
     return promise;
@@ -64,7 +64,7 @@ export class TimedExpectations {
   /** Lets time pass until the condition is met. */
   async until(isMet: () => boolean, what: string, maxWait = MAX_WAIT): Promise<void> {
     for (let i = 0; i < 10 && !isMet(); i++) await this.pause();
-    let step = this.ttl / 2_000; // most stores answer at once
+    let step = this.ttl / 2_000; // start with a small step, because most stores reply immediately
     for (let waited = 0; !isMet() && waited < maxWait * this.ttl; waited += step) {
       step = Math.min(step * 2, this.ttl / 50);
       await this.harness.advance(step);

@@ -4,7 +4,7 @@ import type { CaseDefinition } from './case-context';
 
 /** @internal Cases for fencing tokens, which must strictly increase from one exclusive holder to the next. */
 export const tokenCases: readonly CaseDefinition[] = [
-  // "Start to start" means across restarts: each round uses newly opened backends.
+  // Fencing tokens must also increase across restarts, so each round uses newly opened backends.
   {
     name: 'tokens increase from holder to holder, process to process and start to start',
     needs: ['acquire'],
@@ -97,7 +97,7 @@ export const tokenCases: readonly CaseDefinition[] = [
       assertIncreasing([first, second]);
     },
   },
-  // The next holder's fencing token must exceed every token of both the first and the repeated claim.
+  // If a holder acquires its lock a second time, the next holder's fencing token must exceed all tokens of those two grants.
   {
     name: 'a holder that asks again gets tokens that nobody else gets',
     needs: ['acquire'],

@@ -78,7 +78,7 @@ export const unavailableCases: readonly CaseDefinition[] = [
           'renew()',
         );
       let answers = await renew();
-      if (answers.some((answer) => typeof answer === 'number')) answers = await renew(); // a reply had arrived before the cut
+      if (answers.some((answer) => typeof answer === 'number')) answers = await renew(); // the reply predates the disconnect
       assert.equal(answers.length, grants.length);
       for (const [i, answer] of answers.entries()) {
         // The backend may know already that the session has ended.

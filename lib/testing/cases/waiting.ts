@@ -60,7 +60,7 @@ export const waitingCases: readonly CaseDefinition[] = [
       await t.release(grant);
     },
   },
-  // Without FIFO, new claims may overtake a waiter, but the waiter must get the lock once they stop.
+  // Without FIFO order, new claims may overtake a waiter, but the waiter must get the lock once no new claims arrive.
   {
     name: 'without an order between processes, whoever waits is served once nobody else comes',
     needs: ['acquire'],
@@ -77,7 +77,7 @@ export const waitingCases: readonly CaseDefinition[] = [
       await t.release(waiting);
     },
   },
-  // Aborting a waiter in the middle of the queue must neither grant nor block the other waiters.
+  // Aborting a waiter in the middle of the queue must not give the lock to another waiter early, or block the waiters behind it.
   {
     name: 'one who gives up in the middle of the line costs the others nothing',
     needs: ['acquire'],
