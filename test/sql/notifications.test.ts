@@ -102,7 +102,7 @@ class Scene {
     let asked = 0;
     let before = 0;
     const waiter = {
-      ask: async () => {
+      tryAcquire: async () => {
         asked++;
         return 3_600_000;
       },
