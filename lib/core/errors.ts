@@ -259,7 +259,7 @@ const CLASSES = {
   LockNotReadyError,
 };
 for (const [name, type] of Object.entries(CLASSES)) {
-  // Minifiers rename classes. The first line of `stack` uses the prototype's name, because it is captured before the instance's is set.
+  // Restore the names, because minifiers rename classes. The prototype needs one too: `stack` is captured before `this.name` is set.
   Object.defineProperty(type, 'name', { value: name, configurable: true });
   Object.defineProperty(type.prototype, 'name', { value: name, writable: true, configurable: true });
   sameInAllCopies(name, type);

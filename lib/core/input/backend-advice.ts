@@ -18,14 +18,14 @@ const BACKENDS: readonly Row[] = [
 const STORE =
   /^(url|uri|dsn|host|port|connection|client|store|type|driver|redis|valkey|postgres|mysql|mongo|zookeeper|sqlite)/i;
 
-/** Suggests the backend factory call for a store's URL, name or client. Returns `undefined` for any other value. */
+/** Suggests how to create the backend when the user has passed a store's URL, name or client instead. Otherwise returns `undefined`. */
 export function backendFor(value: unknown): string | undefined {
   const shown = 'evalsha' in Object(value) ? 'a client of Redis' : show(value);
   const [, call, entry] = BACKENDS.find(([words]) => words.test(shown)) ?? [];
   return call && `${call}, from "nestlock/${entry}"`;
 }
 
-/** Suggests the backend factory call for an unknown option such as `url` or `host`. Defaults to Redis. */
+/** Suggests how to create the backend when the user has passed an unknown option such as `url` or `host`. Assumes Redis if in doubt. */
 export function backendForOption(name: string, value: unknown): string | undefined {
   if (!STORE.test(name)) return undefined;
   return backendFor(value) ?? backendFor(name) ?? `${REDIS[1]}, from "nestlock/${REDIS[2]}"`;

@@ -44,7 +44,7 @@ export function resolveOptions<T extends object>(
   return resolved as T;
 }
 
-/** Returns the options as own properties, so that they can be spread. A class instance may have getters or inherited properties. */
+/** Copies the options into a plain object, because spreading a class instance would lose its getters and inherited properties. */
 function ownOptions<T extends object>(given: T, known: object): T {
   if (Object.getPrototypeOf(given) === Object.prototype) return given;
   const names = Object.keys(known).filter((name) => name in given) as (keyof T)[];
@@ -66,7 +66,7 @@ export function checkNames<T extends object>(caller: string, given: T, known: ob
   return fail(`Unknown option "${name}" of ${caller}. ${advice}`.trimEnd());
 }
 
-/** Checks that the work is a function. A promise would already be running before the lock is acquired. @throws LockConfigError */
+/** Checks that the critical section is a function. A promise would already be running before the lock is held. @throws LockConfigError */
 export function checkFunction(call: string, name: string, value: unknown): void {
   if (typeof value === 'function') return;
   throw new LockConfigError(
@@ -92,7 +92,7 @@ const warnings = new Map<string, number>();
 /**
  * Warns about input that is valid but probably a mistake. Emits each warning at most five times, because the call may be frequent.
  *
- * @param kind - identifies the warning for that limit. Default: the message
+ * @param kind - warnings of the same kind share the limit of five. Default: the message
  */
 export function warnOfMistake(code: 'ARGUMENT' | 'KEY' | 'RESULT', message: string, kind = message): void {
   const times = warnings.get(kind) ?? 0;
@@ -116,7 +116,7 @@ export function warnOfExtraArguments(call: string, args: ArrayLike<unknown>, kno
   warnOfMistake('ARGUMENT', `${call} has ${has}, and ignores any further arguments. ${advice}`.trimEnd());
 }
 
-/** Warns about a second argument to a backend factory. @param option - the name of the first argument in the options object */
+/** Warns about a second argument to a backend factory. @param option - the option name under which to pass the first argument instead */
 export function warnOfSecondArgument(call: string, args: ArrayLike<unknown>, option: string): void {
   warnOfExtraArguments(`${call}()`, args, 1, `Write ${call}({ ${option}, … }).`);
 }
@@ -147,7 +147,7 @@ export function expected(name: string, what: string, got: unknown): LockConfigEr
   return new LockConfigError(`Expected "${name}" to be ${what}, ${butGot(got)}`);
 }
 
-/** Returns a hint for a string value, which probably comes from an environment variable. */
+/** Returns a suffix for the error message if the value is a string, which probably comes from an environment variable. */
 const stringHint = (value: unknown): string => (typeof value === 'string' ? ', not a string' : '');
 
 export function integer(min: number, max: number): Check<number> {
@@ -199,7 +199,7 @@ export function plainObject(what: string): Check<object> {
   };
 }
 
-/** Checks for an options object. Rejects a class instance without own properties, such as a promise, because it would be ignored. */
+/** Checks for an options object. A class instance without own properties, such as a promise, fails: it would pass as empty options. */
 function isPlainObject(value: unknown): value is Record<string, unknown> {
   return isObject(value) && (Object.keys(value).length > 0 || show(value) === 'an object');
 }

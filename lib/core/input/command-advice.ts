@@ -1,7 +1,7 @@
 import { visible } from './visible';
 
 /**
- * Builds the `nestlock forget` command line that lets the work of `once` run again.
+ * Builds the `nestlock forget` command line, which deletes the record that makes `once` skip completed work.
  *
  * @param options - the CLI options that locate the application's keys in the store, such as `prefix`
  */

@@ -3,7 +3,7 @@ import { type Check, emitWarning, expected, show, unwrapped } from './checks';
 import { MAX_TIMER_MS } from '../runtime/clock';
 import { LockConfigError } from '../errors';
 
-/** A string without a unit is rejected below this many ms, because a user who writes `'10'` means seconds. */
+/** A string without a unit is read as ms. Below this value it is rejected, because a user who writes `'10'` means seconds. */
 const MIN_WITHOUT_UNIT = 30;
 
 const DAY = 86_400_000;
@@ -30,7 +30,7 @@ export function duration(min: number, max: number = MAX_TIMER_MS): Check<number>
 /** Caches parsed strings, because most are constants that every call passes again. */
 const parseCache = new Map<string, number>();
 
-/** Maps each cached string whose unit is ambiguous to the options for which a warning was already emitted. */
+/** Maps each duration string with an ambiguous unit to the names of the options that have already caused a warning about it. */
 const ambiguous = new Map<unknown, Set<string>>();
 
 /** Matches a number without a unit (read as ms, perhaps meant as seconds) or with "M" (read as minutes, perhaps meant as months). */
@@ -47,7 +47,7 @@ function parse(given: string): number | undefined {
   return ms;
 }
 
-/** Warns how an ambiguous string is interpreted, and suggests the other interpretation if it is within the option's range. */
+/** Warns that a duration's unit is ambiguous, and says how it is read. Suggests the other unit too, if that value is at most `max`. */
 function warn(name: string, given: string, time: number, max: number): void {
   ambiguous.get(given)!.add(name);
   const [, number, isMonths] = AMBIGUOUS_UNIT.exec(unwrapped(given))!;

@@ -18,24 +18,24 @@ export function checkKey(key: unknown): string {
   return key;
 }
 
-/** Half of a surrogate pair. Rejected, since stores would convert all of them to the same replacement character. */
+/** Matches an unpaired surrogate. Keys with one are rejected, since stores would turn every such surrogate into the same character. */
 const LONE_SURROGATE = /\p{Surrogate}/u;
 
-/** Returns the keys without duplicates, sorted: a common order prevents deadlocks. @throws LockKeyError */
+/** Returns the keys sorted and without duplicates. Acquiring keys in the same order everywhere prevents deadlocks. @throws LockKeyError */
 export function checkKeys(key: unknown): readonly string[] {
   if (!Array.isArray(key)) return [checkKey(key)];
   if (key.length === 0) throw expected('a string or a non-empty array of strings', '[]');
   return [...new Set(Array.from(key, (each) => checkKey(each)))].sort(); // map() would skip holes
 }
 
-/** Matches a missing value or an object interpolated into a template literal, or a placeholder like `{id}` that only decorators replace. */
+/** Matches the traces of a failed interpolation: `undefined`, `[object Object]`, or a placeholder like `{id}` outside a decorator. */
 const FAILED_INTERPOLATION =
   /(?<=^|[\s:/|#,=])(?:undefined|null|NaN|Invalid Date)(?=$|[\s:/|#,=])|(?<=^\w+[-_.])(?:undefined|NaN)$|\[object \w+\]|\{(?:\w+\.)*(?:id|\w+(?:Id|_id))\}/;
 
 /** Matches leading or trailing whitespace, a trailing separator left by an empty variable, or an unexpanded shell variable. */
 const MALFORMED = /^\s|[\s:|,]$|(?<=^|[\s:/|#,=])\$[A-Z_]{2}/;
 
-/** A pre-filter for both patterns above. It is five times as fast, which matters because every call checks its key. */
+/** A pre-filter for `FAILED_INTERPOLATION` and `MALFORMED`. It is five times as fast, which matters because every call checks its key. */
 const SUSPICIOUS = /undefined|null|NaN|Invalid Date|\[object |\{|^\s|[\s:|,]$|\$/;
 
 /** Returns the part of the string that shows a failed interpolation, such as `undefined` or `[object Object]`. */
@@ -48,12 +48,12 @@ export function warnOfMalformedKey(key: string): void {
   const found = MALFORMED.exec(key)?.[0] ?? failedInterpolationIn(key);
   if (found === undefined) return;
   const problem = found.trim() === '' ? 'has leading or trailing whitespace' : 'seems to be missing a value';
-  warnOfMistake('KEY', `The lock key ${show(key)} ${problem}. It is used unchanged.`, found); // a name may really end with a space
+  warnOfMistake('KEY', `The lock key ${show(key)} ${problem}. It is used unchanged.`, found); // only a warning: the space may be intended
 }
 
 /**
- * Rejects a key with a failed interpolation, because all callers would share its lock. Not used for decorator templates, which check their
- * values themselves. @throws LockKeyError
+ * Rejects a key such as `order:undefined`, because all callers would share its lock. Not used for the key templates of decorators, whose
+ * values are checked separately. @throws LockKeyError
  */
 export function rejectFailedInterpolation(keys: readonly string[]): readonly string[] {
   for (const key of keys) {

@@ -24,7 +24,7 @@ const SYNONYMS: readonly (readonly [words: RegExp, names: readonly string[]])[] 
   [/^(client|datasource)$/i, ['pool']],
 ];
 
-/** Maps option names to the API that accepts them, for options that were passed to the wrong one. */
+/** Maps option names to the API that accepts them, so that the error for a misplaced option can say where it belongs. */
 const ACCEPTED_BY: readonly (readonly [names: RegExp, owner: string])[] = [
   [/^(onBusy|returns|once)$/, '@DistributedLock'],
   [/^remember$/, 'once()'],
@@ -56,7 +56,7 @@ export function suggestName(name: string, known: readonly string[]): string | un
     .map((candidate) => ({ candidate, edits: editDistance(name.toLowerCase(), candidate.toLowerCase()) }))
     .sort((a, b) => a.edits - b.edits);
   const isClose = (best?.edits ?? Infinity) <= Math.max(2, name.length / 3);
-  // Two edits can turn a short name into a different word. Accept them only if the first letter matches, as with swapped letters.
+  // Two edits can turn a short name into an unrelated word, so the first letter must then match. It does if later letters are swapped.
   if (best && isClose && (best.edits < 2 || name.length > 5 || best.candidate[0] === name[0])) return best.candidate;
   const names = SYNONYMS.flatMap(([words, ours]) => (words.test(name) ? ours : []));
   return names.find((each) => known.includes(each));

@@ -2,14 +2,14 @@ import { show } from './checks';
 import { epochMicros } from '../runtime/clock';
 import { LockConfigError } from '../errors';
 
-/** A ticket's entry for one lock. */
+/** One lock in a ticket, which is the string that `detach()` returns and `resume()` accepts. */
 export interface Detached {
   readonly key: string;
-  /** The common prefix of the ids of the lock's successive holders. */
+  /** The prefix that the lock's holder ID keeps, however often the lock is resumed. */
   readonly holderPrefix: string;
   /** The lock's fencing token when it was detached. */
   readonly fence?: bigint | undefined;
-  /** How long the store keeps the lock after `detach`, and after the last renewal by a process that has resumed it, in ms. */
+  /** How long the store keeps the lock without a renewal, in ms. Applies after `detach()`, and also once the lock has been resumed. */
   readonly ttl?: number | undefined;
   /** When `minHold` ends, as a Unix timestamp in ms. */
   readonly heldUntil?: number | undefined;
@@ -17,9 +17,9 @@ export interface Detached {
 
 const VERSION = 1;
 
-/** Encodes the locks as a ticket. */
+/** Encodes the locks as a ticket: the string that `detach()` returns. */
 export function ticketFor(detached: readonly Detached[]): string {
-  // Keep the order of the values: the oldest releases read only the first two.
+  // Keep the order of the values: the oldest versions of nestlock read only the first two.
   const locks = detached.map(({ key, holderPrefix, fence, ttl, heldUntil }) => [
     key,
     holderPrefix,

@@ -29,7 +29,9 @@ export class Alarm {
     if (!this.#hasRef) this.#timer.unref?.();
   }
 
-  /** Schedules the callback for this clock time, unless an earlier time is scheduled. It receives `time`, but may run later than that. */
+  /**
+   * Schedules the callback for this clock time, unless the alarm is set for an earlier one. The callback gets `time` even if it is late.
+   */
   setBy(time: number, callback: (time: number) => void): void {
     if (time >= this.time) return;
     this.set(time - this.clock.now(), () => callback(time));

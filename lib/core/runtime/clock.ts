@@ -20,7 +20,7 @@ export interface Clock {
   clearTimeout(timer: Timer): void;
 }
 
-/** Returns the real function behind a Jest or Sinon fake that was installed before this module was loaded, or else `value`. */
+/** Unwraps a Jest or Sinon fake that was installed before this module was loaded. Returns `value` unchanged if it is not a fake. */
 function original<T>(name: string, value: T): T {
   return (value as { readonly clock?: Readonly<Record<string, T>> }).clock?.[`_${name}`] ?? value;
 }
@@ -64,9 +64,9 @@ const STEP_BACK_MS = 50;
 /**
  * Creates a monotonic clock that also counts the time while the machine is suspended.
  *
- * The monotonic clock of the operating system may stop during a suspend, but leases continue to expire in the store. So any
- * time that the wall clock gains on the monotonic clock is added permanently. If the wall clock is set forward, leases expire too
- * early, which is safe. If it is set back, nothing changes.
+ * The monotonic clock of the operating system may stop during a suspend, but leases continue to expire in the store. So whenever
+ * the wall clock advances further than the monotonic clock, the difference is added permanently. If the wall clock is set forward,
+ * leases expire too early, which is safe. If it is set back, nothing changes.
  */
 export function createClock(monotonic = monotonicNow, wall = wallNow): Clock {
   let base: number | undefined;
@@ -116,12 +116,15 @@ export const callerClock: Clock = {
   },
 };
 
-/** Returns the wall-clock time in µs since 1970. Stores that can lose their token counter seed it with this, so tokens keep growing. */
+/**
+ * Returns the wall-clock time in µs since 1970. A store that can lose its counter of fencing tokens initialises the counter with this
+ * value, so that tokens keep growing after a loss.
+ */
 export function epochMicros(): number {
   return wallNow() * 1_000;
 }
 
-/** Whether `machineNow` is comparable between processes. On Bun and Deno, it counts from the start of the process. */
+/** Whether `machineNow()` is comparable between processes. It is not on Bun and Deno, where it counts from the start of the process. */
 export const HAS_MACHINE_CLOCK = !('bun' in process.versions || 'deno' in process.versions);
 
 /** Returns the ms since boot, which is the same in all processes of the machine. This clock cannot be set, and stops during a suspend. */

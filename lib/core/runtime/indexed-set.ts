@@ -9,7 +9,7 @@ export interface Indexed {
  *
  * Why not a `Set`: when V8 resizes the table of a `Set` or `Map`, the old table keeps a pointer to the new one. Once an old
  * table has reached the old generation, it keeps all later tables and their items alive until a full garbage collection.
- * In a busy process, this cost a third of the run time.
+ * In a busy process, using a `Set` cost a third of the run time.
  */
 export class IndexedSet<T extends Indexed> {
   readonly #items: T[] = [];

@@ -1,7 +1,7 @@
 // V8's async stack traces show which functions await a call. They follow `await`, `Promise.all` and `then`, but not a promise that two
 // callers await, nor code compiled to ES2016 or older.
 
-/** How many microtasks `awaiting()` waits. An async function takes three to adopt a promise that it returns, and such calls can nest. */
+/** How many microtasks `awaiting()` waits for callers to reach their `await`. Each async function that returns a promise needs three. */
 const MICROTASKS = 100;
 
 /** A function in a stack trace. */
@@ -18,7 +18,7 @@ export interface Frame {
 /** The name, in stack traces, of the nestlock function that awaits a critical section. */
 export const SECTION = 'lockedSection';
 
-/** The name, in stack traces, of nestlock's outermost async functions. The frames after such a function belong to the application. */
+/** The name, in stack traces, of nestlock's async entry points. The frames that follow such a frame are the application's callers. */
 export const OUTERMOST = 'lockedCall';
 
 /** Returns the current stack, innermost first: the synchronous callers, and then the async functions that await them. */

@@ -14,8 +14,8 @@ export function contextOf<T>(name: string): AsyncLocalStorage<T> {
 /**
  * Captures the async context in which it is constructed, and runs functions in that context later.
  *
- * It uses a promise callback, which always runs in the context in which `then` was called. `AsyncResource.bind` is not enough, because it
- * would not leave the caller's `cls-hooked` contexts.
+ * It uses a promise callback, which always runs in the context in which `then` was called. `AsyncResource.bind` is not enough: with it,
+ * the caller's `cls-hooked` contexts would stay active.
  */
 export class CapturedContext {
   #calls: (() => void)[] = [];
@@ -33,7 +33,7 @@ export class CapturedContext {
     });
   }
 
-  /** Runs the function in the captured context, but keeps nestlock's own context: the caller's critical sections and request. */
+  /** Runs the function in the captured context, except that nestlock's own `AsyncLocalStorage`s keep the values of the caller. */
   runInside<T>(work: () => T | PromiseLike<T>): Promise<T> {
     let inside = work;
     for (const storage of own) {

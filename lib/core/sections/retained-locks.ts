@@ -2,35 +2,34 @@ import type { LockMode, Outcome } from '../backend';
 import type { Hold } from '../holding/hold';
 import type { ResolvedOptions } from '../input/options';
 
-/** One key that the handler has requested. */
+/** The state of one key that the request handler has asked to lock. */
 interface Slot {
   /** Identifies the `LockService`. */
   readonly owner: object;
   readonly key: string;
   readonly mode: LockMode;
-  /** Absent until the first critical section has ended. */
+  /** The retained lock. Absent until the first critical section for the key has ended. */
   hold: Hold | undefined;
   outcome: Outcome | undefined;
   /** Whether a call is acquiring the lock, or running under it. */
   isInUse: boolean;
 }
 
-/** The use of retained locks by one call. */
+/** One call's temporary use of locks that its request already holds. See `RetainedLocks`. */
 export interface Loan {
   /** The locks that the call borrows. It acquires its other keys itself. */
   readonly holds: readonly Hold[];
-  /** The releases of retained locks that the call cannot borrow. It must await them before it acquires these keys. */
+  /** The pending releases of retained locks that the call cannot borrow. The call must await them before it acquires those keys. */
   readonly releases: readonly Promise<unknown>[];
-  /** Ends the loan. Takes all locks of the call, and returns those that the caller must release because they are not retained. */
+  /** Gives the borrowed locks back. Receives all locks of the call, and returns the ones that are not retained and must be released. */
   end(holds: readonly Hold[], outcome: Outcome): readonly Hold[];
 }
 
 /**
- * Retains the leases of one request's handler outside its critical section, until the interceptors have finished. Calls that the
- * interceptors and pipes make for the same keys, including retries of the handler, borrow the leases one at a time.
+ * Keeps the leases of a request handler after the handler has returned, until the request's interceptors have finished. If an interceptor
+ * or a pipe locks one of the same keys, or retries the handler, that call borrows the lease. Only one call can borrow a lease at a time.
  */
 export class RetainedLocks {
-  /** Usually has one element. */
   #slots: readonly Slot[] = [];
   readonly #onReturn: (() => void)[] = [];
   hasEnded = false;
@@ -47,12 +46,12 @@ export class RetainedLocks {
     );
   }
 
-  /** Resolves when the next loan ends. */
+  /** Resolves the next time that a call gives its borrowed locks back. */
   nextReturn(): Promise<void> {
     return new Promise((resolve) => this.#onReturn.push(resolve));
   }
 
-  /** Lends the retained locks with these keys. With `retains`, also retains the other keys when the loan ends. */
+  /** Lends the retained locks with these keys to a call. With `retains`, the locks that the call acquires itself are retained too. */
   lend(owner: object, keys: readonly string[], { mode, minHold }: ResolvedOptions, retains: boolean): Loan {
     this.isRequested ||= retains;
     const lent: Slot[] = [];
@@ -86,7 +85,7 @@ export class RetainedLocks {
   /**
    * Releases all locks. Does not wait for a critical section that is still running: its locks are released when it ends.
    *
-   * @throws LockLostError if a retained lock was lost. The error carries `result`
+   * @throws LockLostError if a retained lock was lost. The error carries the `result` argument
    */
   release(result?: unknown): Promise<void> {
     this.hasEnded = true;
@@ -103,7 +102,7 @@ export class RetainedLocks {
     return ends.length === 1 ? ends[0]! : Promise.all(ends);
   }
 
-  /** Ends a loan and returns the holds to release. A lost lock is not retained: the call reports the loss, and a retry reacquires it. */
+  /** Takes back a call's locks and returns those to release. A lost lock is not retained: the call reports it, and a retry reacquires it. */
   #takeBack(lent: readonly Slot[], holds: readonly Hold[], outcome: Outcome): readonly Hold[] {
     const retained: Hold[] = [];
     for (const slot of lent) {
@@ -128,7 +127,7 @@ export class RetainedLocks {
   }
 }
 
-/** Returns the slots that no call is using, in the order of their release. */
+/** Returns the slots that no call is using, newest first, which is the order in which to release them. */
 function idleOf(slots: readonly Slot[]): readonly Slot[] {
   return slots.filter(({ isInUse }) => !isInUse).reverse();
 }

@@ -13,8 +13,8 @@ interface BackendState {
 const backends = inAllCopies('backends', () => new WeakMap<LockBackend, BackendState>());
 
 /**
- * One service's use of its backend. The backend is opened for its first user and closed after its last one. A service whose
- * `open()` failed does not count, since it may never call `leave()`; it counts again as soon as it acquires a lock.
+ * Registers one service as a user of a backend. The backend is opened for its first user and closed when its last user leaves. A service
+ * whose `open()` failed is unregistered, since it may never call `leave()`. It is registered again as soon as it acquires a lock.
  */
 export class BackendUse {
   readonly #state: BackendState;

@@ -10,7 +10,7 @@ const services = new Set<WeakRef<IndexedSet<Hold>>>();
 const alarm = new Alarm(systemClock);
 
 /**
- * Keeps the process alive while work runs under one of these locks, even if that work only waits for the signal of its lock.
+ * Keeps the process alive while work runs under one of these locks, even if that work only waits for `lock.signal` to abort.
  * Otherwise the process would exit, and the lock would block other processes until its ttl passes.
  */
 export function stayAliveFor(holds: IndexedSet<Hold>): void {
@@ -29,7 +29,7 @@ export async function stayAliveUntil(work: Promise<void>): Promise<void> {
   }
 }
 
-/** Lets the process exit if no more work runs under a lock. Call it whenever a hold may have settled. */
+/** Lets the process exit if no more work runs under a lock. Call it whenever `Hold.isSettled` may have become true. */
 export function onWorkEnded(): void {
   if (alarm.isSet) check();
 }

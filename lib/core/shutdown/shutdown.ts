@@ -3,7 +3,7 @@ import type { Clock } from '../runtime/clock';
 import type { Hold } from '../holding/hold';
 import type { IndexedSet } from '../runtime/indexed-set';
 
-/** For how long after `shutdownTimeout` a critical section can still end and have its lock released, in ms. */
+/** The grace period after `shutdownTimeout`, in ms. A critical section that ends within it still has its lock released. */
 const GRACE_MS = 1_000;
 
 /** A call that requests a lock. */
@@ -19,24 +19,24 @@ interface ShutdownContext {
   /** `shutdownTimeout`, in ms. */
   readonly timeout: number;
   readonly warn: (message: string) => void;
-  /** Rejects the queued callers for which `isRefused` is true. */
+  /** Rejects each caller that waits for a lock and for which `Shutdown.isRefused` returns true. */
   readonly refuseCallers: () => void;
 }
 
 /**
  * The graceful shutdown of a service:
  *
- * 1. `begin` starts `shutdownTimeout`. Locks work as before, since open requests still need them.
+ * 1. `begin` starts the timer for `shutdownTimeout`. Locks work as before, since requests in progress still need them.
  * 2. `end` rejects all callers except those inside a running critical section, and waits for the critical sections.
- * 3. When `shutdownTimeout` expires, in either step, all callers are rejected and the signals of critical sections abort.
- * 4. Finally, all locks are released, except that the locks of critical sections that still run expire after their ttl.
+ * 3. When `shutdownTimeout` expires, during step 1 or 2, all callers are rejected and the signals of critical sections abort.
+ * 4. Finally, the locks are released. If a critical section is still running, its lock is left to expire after its ttl.
  */
 export class Shutdown {
   /** Whether `end` was called. Written only by this class. */
   hasEnded = false;
-  /** The calls that wait for something other than a `KeyQueue`. */
+  /** The waiting calls that are not in a key's queue (`KeyQueue`), so that the shutdown must reject them itself. */
   readonly calls = new Set<Call & { refuse(): void }>();
-  /** The number of calls, claims and releases of unused grants that are waiting for the store's reply. */
+  /** The number of requests that await the store's reply: calls, claims, and releases of grants that no caller used. */
   #unanswered = 0;
   /** Fires after `shutdownTimeout`. */
   readonly #alarm: Alarm;
@@ -62,14 +62,14 @@ export class Shutdown {
     this.#check?.();
   };
 
-  /** Rechecks whether the shutdown can continue. Call it whenever a hold has settled. */
+  /** Rechecks whether the shutdown can continue. Call it whenever `Hold.isSettled` has become true. */
   onSettled(): void {
     this.#check?.();
   }
 
   begin(): void {
     if (this.#alarm.isSet || this.#hasTimedOut) return;
-    // The timeout starts here rather than in end(), because Nest waits indefinitely for open requests between the two calls.
+    // The timeout starts here rather than in end(), because Nest waits indefinitely for open requests before end() is called.
     this.#alarm.set(this.context.timeout, this.#endSections);
   }
 
