@@ -8,8 +8,8 @@ const FIRST_DELAY = 250;
 const MAX_DELAY = 2_000;
 
 /**
- * How many releases are repeated after a failover, and how much older than the latest release they may be, in ms. The release of a resumed
- * lock is repeated for its whole TTL: with `grace`, the process that detached the lock would otherwise restore it.
+ * After a failover, up to `MAX_REPEATED` recent releases are repeated, if they were within `MAX_AGE` ms of the latest release. The release
+ * of a resumed lock also qualifies until its TTL has elapsed: with `grace`, the process that detached the lock would otherwise restore it.
  */
 const MAX_REPEATED = 1_024;
 const MAX_AGE = 5_000;
@@ -20,13 +20,13 @@ export interface Released {
   /** The claim's id in Redis. */
   readonly id: string;
   readonly ttl: number;
-  /** The fencing token, if the lock was resumed: a failover may also lose the transfer to this holder. */
+  /** The holder's fencing token. Set only for a resumed lock, because a failover may also lose the takeover from the previous holder. */
   readonly last?: bigint;
   /** Whether the lock was force-released. A holder that has not noticed this may restore the lock after a failover. */
   readonly isForced?: boolean;
 }
 
-/** Removes cancelled claims from Redis, retries failed releases, and repeats those that a failover may have lost. */
+/** Removes cancelled claims from Redis, retries failed releases, and repeats the releases that a failover may have lost. */
 export class BackgroundReleases {
   readonly #tasks = new PendingTasks();
   #isClosed = false;
@@ -82,7 +82,7 @@ export class BackgroundReleases {
   /** Sends a release, and retries after any error until the claim must have expired. */
   async #release({ key, id, ttl, last, isForced }: Released, request?: Promise<unknown>): Promise<void> {
     if (request) await request.catch(() => undefined); // a claim that arrives after its release would acquire the lock
-    const until = this.clock.now() + 2 * Math.max(ttl, isForced ? 10_000 : 1_000); // with `grace`, a new server blocks `free` at first
+    const until = this.clock.now() + 2 * Math.max(ttl, isForced ? 10_000 : 1_000); // after a failover, `grace` delays a force-release
     for (let delay = FIRST_DELAY; !this.#isClosed && this.clock.now() < until; delay = Math.min(2 * delay, MAX_DELAY)) {
       try {
         if (last !== undefined) await this.batcher.request(keysOf(key), ['outdate', id, String(last)]);

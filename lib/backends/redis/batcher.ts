@@ -21,34 +21,34 @@ import { SCRIPT } from './script';
 
 const SHA = createHash('sha1').update(SCRIPT).digest('hex');
 
-/** The maximum number of operations in one command. They block Redis for less than a millisecond. */
+/** The maximum number of operations in one command. A full batch blocks Redis for less than a millisecond. */
 const MAX_BATCH = 128;
 
 /** A large queue is split into this many commands, so that the server runs one command while the client prepares the next. */
 const BATCHES = 4;
 const MIN_BATCH = 32;
 
-/** A Cluster client may send a command again without reporting it, but not earlier than this, in ms. */
+/** The minimum delay before a Cluster client silently resends a command, in ms. A slower reply may mean that the command ran twice. */
 const RESEND_DELAY = 100;
 
 /** While an operation has no reply, the connection is probed every `commandTimeout / PARTS` ms. */
 const PARTS = 4;
 
-/** Exactly one callback is called, once, unless the operation is cancelled. Promises would be measurably slower. */
+/** Receives an operation's outcome exactly once, unless the operation is cancelled. Callbacks are measurably faster than promises. */
 export interface OperationCallbacks {
   onReply(operation: Operation): void;
   /** Called with a LockUnavailableError, within `commandTimeout`. */
   onError(error: Error): void;
 }
 
-/** One operation of the script on one lock. Idempotent, so it is retried until `commandTimeout` is over. */
+/** One operation of the Lua script on one lock. Operations are idempotent, so they are retried until `commandTimeout` has elapsed. */
 export class Operation implements Timeout {
   readonly isRelease: boolean;
-  /** The last request that contained this operation, or an earlier operation of the same claim. */
+  /** The last Redis command that carried this operation. Until this operation is sent, the command of the claim's previous operation. */
   request: Promise<unknown> | undefined;
   /** The local time just before `request` was sent. */
   sentAt = 0;
-  /** The reply, once there is one. */
+  /** The script's reply, once it has arrived. */
   value: unknown;
   /** Whether the server may have run the operation twice, because it was resent after a failure. */
   mayBeRepeated = false;
@@ -56,7 +56,7 @@ export class Operation implements Timeout {
   unconfirmed: Error | undefined;
   /** Whether the operation has succeeded, failed or been cancelled. */
   isDone = false;
-  /** Whether the operation is held back until the client is connected and `Membership` admits it. */
+  /** Whether the operation is held back because the client is disconnected, or because `Membership` blocks it after a failover. */
   isWaiting = false;
   // The fields that `Timeouts` manages: see the `Timeout` interface.
   setIndex = -1;
@@ -117,7 +117,7 @@ export class Operation implements Timeout {
 }
 
 /**
- * Sends all operations of one turn of the event loop together, unless the server has several slots.
+ * Batches the operations of one event loop iteration into shared script calls. On a sharded server, each operation is sent separately.
  * Sends nothing before the client is ready, since the client would queue commands for as long as the server is down.
  */
 export class Batcher {
@@ -127,10 +127,10 @@ export class Batcher {
   /** The timeouts of all pending operations. */
   readonly #timeouts = new Timeouts<Operation>(systemClock);
   readonly #probe: ConnectionProbe;
-  /** The releases that were sent as `drop`, which grants nothing to waiters, because the locks were not all restored yet. */
+  /** The releases that were sent while a failover blocked new locks. They were sent as `drop`, which does not pass the lock to a waiter. */
   readonly #dropped: Operation[] = [];
   #onIdle: (() => void) | undefined;
-  /** The number of lost connections. After each, the client may send the requests in flight again. */
+  /** The number of lost connections. After a reconnection, the client may resend the requests that were in flight. */
   #disconnects = 0;
   #isClosed = false;
   /** The last connection error. Cleared when the client connects. */
@@ -141,7 +141,7 @@ export class Batcher {
   constructor(
     private readonly client: OwnRedisClient,
     readonly settings: Pick<RedisSettings, 'commandTimeout' | 'replicas' | 'options'>,
-    /** Decides which operations may be sent after a failover. Without it, all may be sent. */
+    /** Decides which operations may be sent after a failover. If undefined, no operation is blocked. */
     readonly membership?: Membership,
   ) {
     this.hasSeveralSlots = this.#isCluster = isCluster(client);
@@ -163,7 +163,7 @@ export class Batcher {
     this.#grantDropped();
   }
 
-  /** Resolves when no operation is pending; `undefined` if none is. */
+  /** A promise that resolves once all pending operations have finished, or `undefined` if no operation is pending. */
   get idle(): Promise<void> | undefined {
     return this.#timeouts.pending.size === 0 ? undefined : new Promise((resolve) => (this.#onIdle = resolve));
   }
@@ -173,7 +173,7 @@ export class Batcher {
     return this.membership?.blockReason ?? describeTimeout(this.client, this.settings.commandTimeout);
   }
 
-  /** The error that explains why the server grants no new locks although it is reachable, if that is the case. */
+  /** If the server is reachable but `Membership` blocks new locks, an error that explains why. Otherwise `undefined`. */
   get refusal(): Error | undefined {
     const blockReason = this.membership?.blockReason;
     return blockReason === undefined ? undefined : unavailable(`Redis ${blockReason}`);
@@ -209,7 +209,7 @@ export class Batcher {
     const isConnected = status === 'ready' || status === 'wait';
     operation.isWaiting = !isConnected;
     if (operation.isWaiting) return;
-    // Each HTTP request runs in its own tick. While other operations are pending, `setImmediate` batches operations across these ticks.
+    // Under load, flush with `setImmediate`: each incoming HTTP request runs in its own tick, so `nextTick` would not batch across them.
     if (this.#queue.push(operation) === 1) (this.#timeouts.pending.size > 1 ? setImmediate : nextTick)(this.#flush);
   }
 
@@ -251,13 +251,13 @@ export class Batcher {
     const dropped: Operation[] = [];
     for (const operation of batch) {
       keys.push(...operation.keys);
-      // Until all locks are restored, a release must not grant the lock to a waiter: another process may hold the lock.
+      // After a failover, a release must not grant the lock to a waiter until all locks are restored: another process may hold the lock.
       const isDropped = operation.isRelease && this.membership?.blockReason !== undefined;
       args.push(...(isDropped ? ['drop', operation.args[1]!] : operation.args));
       if (isDropped) dropped.push(operation);
     }
     const script = command === 'eval' ? SCRIPT : SHA;
-    // A single `release` or `inspect` need not be confirmed: if a failover loses a release, the lock only lasts longer.
+    // Skip WAIT for a single short operation such as `release` or `inspect`: if a failover loses a release, the lock only lasts longer.
     const request =
       replicas && args.length > 2
         ? this.#replicate(replicas, [command, script, keys.length, ...keys, ...args], batch)
@@ -282,14 +282,14 @@ export class Batcher {
     });
   }
 
-  /** Sends each operation in its own command from now on. The server has run none of this batch. */
+  /** Disables batching after a CROSSSLOT error, and requeues the rejected operations, none of which has run. */
   #split(batch: readonly Operation[]): void {
     if (!this.hasSeveralSlots) this.membership?.warnOfShards();
     this.hasSeveralSlots = true;
     for (const operation of batch) this.enqueue(operation);
   }
 
-  /** Resends the dropped releases once the server grants new locks again, so that waiters get the released locks. */
+  /** Repeats each `drop` as a normal `release` once new locks are no longer blocked, so that waiters get the released locks. */
   #grantDropped(): void {
     if (this.#dropped.length === 0 || this.membership?.blockReason) return;
     for (const { keys, args } of this.#dropped.splice(0)) this.request(keys, args).catch(() => undefined);

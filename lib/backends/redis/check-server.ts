@@ -8,9 +8,9 @@ import { adviceFor, isUnknownCommand, configAdviceFor, describeTimeout, withoutP
 import type { RedisSettings } from './connection/options';
 import { majorityOf } from './failover/replicas';
 
-/** Checks the server at boot. Resolves with warnings, if any. @throws LockConfigError if it cannot be used with these options */
+/** Checks the server at boot. Resolves with any warnings. @throws LockConfigError if the server cannot be used with these options */
 export async function checkServer(client: OwnRedisClient, settings: RedisSettings): Promise<string | undefined> {
-  const timeouts = new Timeouts(systemClock); // tolerates a blocked event loop, which is common at boot
+  const timeouts = new Timeouts(systemClock); // these timeouts allow for a blocked event loop, which is common at boot
   try {
     const { commandTimeout } = settings;
     await untilReady(client, commandTimeout, timeouts);
@@ -37,7 +37,7 @@ export async function checkServer(client: OwnRedisClient, settings: RedisSetting
   }
 }
 
-/** Sends INFO. Returns `''` if the command is unknown, as on some managed servers and proxies: locks work there, but unchecked. */
+/** Sends INFO. Returns `''` if the command is unknown, as on some managed servers and proxies. The boot checks are then skipped. */
 async function infoOf(node: RedisClient): Promise<string> {
   try {
     return await node.info();

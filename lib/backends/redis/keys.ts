@@ -14,7 +14,7 @@ export function doneKeyOf(key: string): string {
   return `${nameOf(key)}:done`;
 }
 
-/** Precedes a lock key that begins with `}`, whose own hash tag would be empty. */
+/** The prefix for a lock key that begins with `}`. Wrapping such a key in braces would give an empty Cluster hash tag. */
 const FALLBACK_TAG = '}{lock}';
 
 function nameOf(key: string): string {
@@ -41,13 +41,13 @@ export function patternsFor(prefix: string, before: string): readonly string[] {
 /** The format of nestlock's holder ids: a UUID, and an optional label. */
 const OWN_ID = /^[\da-f-]{36}(?::(.*))?$/s;
 
-/** Returns the label in a holder id, if any. Never returns another lock library's id, which may be a secret. */
+/** Returns the label in a holder id, if any. Returns `undefined` for another lock library's id, which may be a secret. */
 export function labelOf(id: string): string | undefined {
   const [, label] = OWN_ID.exec(id) ?? [];
   try {
     return label && decodeURIComponent(label);
   } catch {
-    return label; // from an older release, which wrote a space as "_" and did not escape "%"
+    return label; // written by an older nestlock version, which stored a space as "_" and did not escape "%"
   }
 }
 
@@ -62,7 +62,7 @@ export function isOwnId(id: string): boolean {
   return OWN_ID.test(id);
 }
 
-/** Returns the limit of shared holders for the script. 0 means unlimited, and replaces limits too high ever to be reached. */
+/** Returns the maximum number of shared holders for the Lua script, or 0 for no limit. A billion or more counts as no limit. */
 export function limitOf({ permits }: Claim): number {
   return permits < 1e9 ? permits : 0;
 }

@@ -21,7 +21,7 @@ export async function* lockKeys(
   commandTimeout: number,
 ): AsyncGenerator<readonly string[]> {
   const send = createSender(client, commandTimeout);
-  const [known] = keysOf(prefix) as [string]; // a key under the prefix, which a restricted Redis user may access
+  const [known] = keysOf(prefix) as [string]; // an ACL may restrict the Redis user to keys with this prefix
   let echo: unknown;
   while (echo === undefined) echo = await send(() => client.eval(ECHO, 1, known));
   const before = String(echo).slice(0, -known.length);
@@ -31,7 +31,7 @@ export async function* lockKeys(
       for (let cursor = ''; cursor !== '0';) {
         const page = (await send(() => scan(node, cursor || '0', pattern))) as
           [next: unknown, names: string[]] | undefined;
-        const [next, names] = page ?? ['', []]; // after an error, restart the scan: another server may reply now
+        const [next, names] = page ?? ['', []]; // after an error, restart the scan: the cursor may belong to another server
         const keys = names.map((name) => lockKeyIn(name.slice(before.length))).filter((key) => key !== undefined);
         const found = [...new Set(keys)].filter((key) => !seen.has(key));
         for (const key of found) seen.add(key);

@@ -6,22 +6,22 @@
  * 3. Both end with the grant step, which removes expired holders and dead waiters. If the lock is then free, the first waiter
  *    gets it, and is notified. So a free lock never has a live waiter.
  * 4. Notifications may be lost, so waiters also retry `acquire`. If the caller already holds the lock, it is granted again. A
- *    waiter that may be dead gets a trial grant of two seconds: see `grantTo`.
+ *    waiter that may be dead gets the lock for only two seconds (a trial grant), and must retry to keep it: see `grantTo`.
  *
  * One call runs several operations, and returns one reply for each.
  *
  * KEYS of each operation (see keys.ts):
  * - the exclusive holder, a string with an expiry, as other Redis lock libraries write it
- * - `:shared`: shared holder -> expiry, and `max holder` -> its limit, if any
+ * - `:shared`: shared holder -> expiry, and `max <holder>` -> that holder's limit (its `permits`), if any
  * - `:queue`: waiter -> arrival
  * - `:claims`: waiter -> its claim
  * - `:fence`: the last fencing token
  * - `:permits`: shared holder -> its limit, if any
- * A renewal gets only the first, second or last key: while a Cluster migrates a slot, it rejects a multi-key command if a key is missing.
+ * A renewal gets only the key that it extends: while a Cluster migrates a slot, it rejects a multi-key command if a key is missing.
  * `recall` and `forget` get only `:done`, the start time of the last successful `once` call in µs. `remember` also gets the holder key.
  *
- * Limits are stored in two keys, because processes of older releases may use the same locks and know only one of the keys. The oldest
- * release mistakes the limits in `:shared` for expired holders, and removes them.
+ * Limits are stored in both `:shared` and `:permits`, because older nestlock versions may use the same locks and know only one of these
+ * keys. The oldest version mistakes the limits in `:shared` for expired holders, and removes them.
  *
  * ARGV of each operation:
  * - `release id`, or `drop id` for a release without the grant step
@@ -34,7 +34,8 @@
  *
  * The Redis user needs an ACL permission for each command in the script: see docs/backends/redis.md.
  *
- * The functions of the slow path are only created when needed, since that takes longer than the fast path itself.
+ * The fast path handles uncontended exclusive locks. The other Lua functions are created on demand, since creating them takes longer than
+ * the whole fast path.
  *
  * All times are the server's. Numbers are written with %.0f, since tostring() loses digits of microseconds.
  */

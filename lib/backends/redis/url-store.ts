@@ -12,7 +12,7 @@ import { RedisStore } from './store';
 /** Creates the CLI's backend from a URL. Unlike in `redisBackend`, the URL may name a Cluster node. @throws LockConfigError */
 export function redisAt(url: string): LockBackend {
   const settings = resolveRedisOptions(url);
-  const [, misspelt = 'keyPrefix'] = /[?&]((?:key[-_]?)?prefix)=/i.exec(url) ?? []; // ioredis would ignore it, and use other keys
+  const [, misspelt = 'keyPrefix'] = /[?&]((?:key[-_]?)?prefix)=/i.exec(url) ?? []; // ioredis would silently ignore a misspelt name
   if (misspelt !== 'keyPrefix') throw new LockConfigError(`Expected "keyPrefix" in the URL, got "${misspelt}".`);
   const features = ['inspect', 'list', 'free', 'recall', 'remember', 'forget'] as const;
   return new ConnectingBackend('redis', () => new UrlStore(settings), features);
@@ -90,7 +90,7 @@ class UrlStore implements LockStore {
 
   /**
    * Detects a Cluster.
-   * @param key - the caller's key, since the Redis user may have no access to other keys.
+   * @param key - the prefix of the keys to probe. Pass the caller's key, since the Redis user may have no access to other keys.
    * @throws LockUnavailableError
    */
   async #detectCluster(key: string): Promise<RedisStore> {
@@ -108,7 +108,7 @@ class UrlStore implements LockStore {
     return this.#store;
   }
 
-  /** Checks whether a server with several slots is a proxy for all shards. A server without INFO counts as a Cluster node. */
+  /** Checks whether a server that replied CROSSSLOT is a sharding proxy rather than a Cluster node. Assumes a node if INFO fails. */
   async #hidesShards(): Promise<boolean> {
     const { commandTimeout } = this.settings;
     const late = (): Error => unavailable(`Redis ${describeTimeout(this.#client, commandTimeout)}`);

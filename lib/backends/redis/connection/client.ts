@@ -65,7 +65,7 @@ export function without(names: RegExp, options: object = {}): object {
   );
 }
 
-/** Creates the error for a driver whose internal state, which has no public equivalent, is not what nestlock expects. */
+/** Creates the error for a driver version in which nestlock cannot read a setting. These settings are only available in private fields. */
 export function unsupportedDriver(driver: string, setting: string): LockConfigError {
   return new LockConfigError(
     `nestlock cannot read ${setting} from this version of ${driver}, so it cannot tell where to store locks. ` +

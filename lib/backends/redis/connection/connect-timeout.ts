@@ -4,7 +4,7 @@ import type { OwnRedisClient } from './client';
 /** The upper limit of the growing connect timeout, in ms, unless the configured timeout is longer. */
 const MAX_CONNECT_TIMEOUT = 10_000;
 
-/** The connect timeout grows each time this many more connection attempts have failed. */
+/** The number of failed connection attempts between two increases of the connect timeout. */
 const FAILURES_PER_STEP = 4;
 
 /**
@@ -17,7 +17,7 @@ export function connectTimeoutAfter(failures: number, timeout: number): number {
 
 type Timeouts = Partial<Record<'connectTimeout' | 'sentinelCommandTimeout', number>>;
 
-/** Returns a function that makes an ioredis client's connect timeouts grow with repeated timeouts, and reset once it connects. */
+/** Returns a function that sets up an ioredis client to raise its connect timeouts after repeated timeouts, and reset them on success. */
 export function connectTimeoutAdjuster(): (client: OwnRedisClient) => void {
   let failures = 0;
   return (client) => {

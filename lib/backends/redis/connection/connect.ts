@@ -33,8 +33,8 @@ interface Credentials {
 }
 
 /**
- * The options that a copy of the application's client does not keep, because an application sets them for its own commands: retries,
- * timeouts, queues, replicas and reply types. All others are copied, so that a driver's new connection options apply to locks too.
+ * Matches the options that are not copied from the application's client, because they are meant for the application's commands: retries,
+ * timeouts, queues, replicas and reply types. All other options are copied, so that options added by future drivers apply to locks too.
  */
 const NOT_COPIED = new RegExp(
   [
@@ -54,7 +54,7 @@ const DEFAULTS = {
   keepAlive: 10_000, // in ms, so that firewalls drop fewer connections; ioredis ignores it for nodes of a Cluster
   disconnectTimeout: 200, // in ms; `close` has already waited for replies
   reconnectOnError: isReadOnly,
-  maintNotifications: 'disabled', // a handoff replaces the socket without the `close` and `ready` events, which `grace` needs
+  maintNotifications: 'disabled', // a server handoff would replace the socket without the `close` and `ready` events that `grace` needs
 };
 
 /**
@@ -71,8 +71,8 @@ export function createClient({
   commandTimeout,
   grace,
 }: RedisSettings): OwnRedisClient {
-  // With `grace`, ioredis must not resend a request before the process has joined the server. Client info is disabled because ioredis 5
-  // mistakes a closed connection for a ready connection if that request is lost.
+  // With `grace`, ioredis must not resend requests after a reconnection, because the process has to restore its locks first.
+  // CLIENT SETINFO is disabled: if that command is lost, ioredis 5 mistakes the closed connection for a ready connection.
   const retries = grace === undefined ? {} : { maxRetriesPerRequest: 0, disableClientInfo: true };
   const timeout = Math.max(commandTimeout, 1_000); // connecting takes several round trips
   const timeouts = { connectTimeout: timeout, sentinelCommandTimeout: timeout };
@@ -156,7 +156,7 @@ function duplicate(client: RedisClient, nodeOptions: object, rest: object = {}):
     });
     return copy;
   }
-  const redisOptions = { ...without(NOT_COPIED, client.options?.redisOptions), ...nodeOptions }; // ioredis 5 does not merge them
+  const redisOptions = { ...without(NOT_COPIED, client.options?.redisOptions), ...nodeOptions }; // ioredis 5 does not merge `redisOptions`
   const copyOptions = {
     ...without(NOT_COPIED, client.options),
     ...options,
@@ -170,13 +170,13 @@ interface Selection {
   readonly select?: number;
 }
 
-/** Reads the database that the application has chosen with `select()`. While ioredis 5 reconnects, only `prevCondition` has it. */
+/** Reads the database that the application has chosen with `select()`. While reconnecting, ioredis 5 keeps it in `prevCondition`. */
 function databaseOf(client: RedisClient): { readonly db?: number } {
   const { prevCondition, condition } = client as { prevCondition?: Selection | null; condition?: Selection | null };
   const db = (prevCondition ?? condition)?.select;
   if (db !== undefined) return { db };
   const hasConnected = ['connecting', 'connect', 'ready'].includes(client.status);
-  if (hasConnected && 'isCluster' in client) throw unsupportedDriver('ioredis or iovalkey', 'the selected database'); // not for mocks
+  if (hasConnected && 'isCluster' in client) throw unsupportedDriver('ioredis or iovalkey', 'the selected database'); // mocks are exempt
   return {};
 }
 
@@ -205,7 +205,7 @@ function keepReconnecting(client: OwnRedisClient): OwnRedisClient {
   return client;
 }
 
-/** Applies `allowProcessExit` and growing connect timeouts to a Cluster's nodes, and keeps its subscription from blocking the exit. */
+/** Keeps a Cluster's node and subscriber connections from blocking process exit, and gives the nodes growing connect timeouts. */
 function configureCluster(client: OwnRedisClient): OwnRedisClient {
   client.on('+node', allowProcessExit);
   client.on('+node', connectTimeoutAdjuster());

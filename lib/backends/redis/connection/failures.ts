@@ -83,12 +83,12 @@ function knownErrorOf(error: unknown): (typeof KNOWN_ERRORS)[number] | undefined
   return KNOWN_ERRORS.find(([text]) => text.test(message));
 }
 
-/** Checks whether a retry would fail as well. */
+/** Checks whether an error is known to be permanent, so that a retry would fail too. */
 export function isPermanent(error: unknown): boolean {
   return (knownErrorOf(error)?.[1] ?? 'retry') !== 'retry';
 }
 
-/** Checks for an error that a server returns temporarily to every write command. */
+/** Checks whether an error is known to be temporary, such as LOADING or OOM. */
 export function isTemporary(error: unknown): boolean {
   return knownErrorOf(error)?.[1] === 'retry' || /\b(LOADING|BUSY|MASTERDOWN)\b/.test(messageOf(error));
 }

@@ -30,7 +30,7 @@ export class ConnectionProbe {
 /** Sends a command to a node. Returns a function that reconnects the node if it has not answered by then. */
 function ping(node: OwnRedisClient): () => void {
   const { status } = node;
-  let isAlive = status !== 'ready' && status !== 'connect'; // otherwise the client is connecting already
+  let isAlive = status !== 'ready' && status !== 'connect'; // a node that is not connected needs no forced reconnection
   const onAnswer = (): void => void (isAlive = true);
   if (status === 'ready') node.info().then(onAnswer, onAnswer);
   return () => {

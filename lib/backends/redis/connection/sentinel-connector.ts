@@ -71,7 +71,7 @@ class SentinelConnector {
       this.#socket = enableTLSForSentinelMode && tls ? connectTls({ ...address, ...tls }) : connect(address);
       return this.#socket.on('error', (error) => (this.firstError = error)).on('close', () => this.#sentinels.close());
     } catch (error) {
-      this.firstError = new Error(`No sentinel named a primary. Last error: ${messageOf(error)}`); // a cause may contain a password
+      this.firstError = new Error(`No sentinel named a primary. Last error: ${messageOf(error)}`); // no `cause`: it may hold a password
       return new Socket().destroy();
     }
   }
@@ -98,7 +98,7 @@ class SentinelConnector {
       ...{ family, ...address, username, password, tls, protocol, connectTimeout, commandTimeout, disconnectTimeout },
       ...{ retryStrategy: null, enableReadyCheck: false, disableClientInfo: true, maintNotifications: 'disabled' },
     });
-    let reason: Error | undefined; // the commands only report that the connection is closed
+    let reason: Error | undefined; // the underlying error: a failed command only says that the connection is closed
     client.on('error', (error: Error) => (reason ??= error));
     client.on('end', onClose);
     allowProcessExit(client);

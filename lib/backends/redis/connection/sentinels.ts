@@ -10,7 +10,7 @@ export interface PrimaryAddress extends RedisAddress {
   readonly isDown?: boolean;
 }
 
-/** How long to wait for the other sentinels after the first reply, in addition to that reply's latency, in ms. */
+/** After the first sentinel replies, the other sentinels get as much time again plus this margin, in ms. */
 const EXTRA_REPLY_WAIT = 200;
 
 /** How long a client must have been connected before a NOREPLICAS error makes it query the sentinels again, in ms. */
@@ -25,9 +25,10 @@ export function mayBeReplaced(error: unknown, connectedAt: number): boolean {
 }
 
 /**
- * Picks the newest primary from the replies of sentinels that were queried in parallel. If none replies in time, settles like the last
- * query. A stale sentinel from an old deployment may have the highest epoch, so a reply is ignored if its primary is down and a majority of
- * the sentinels names another primary.
+ * Picks the primary with the highest epoch from the replies of the sentinels. If all queries fail, rejects with the last query's error.
+ *
+ * A stale sentinel from an old deployment may have the highest epoch. So a reply is ignored if its primary is down and a majority of the
+ * sentinels names another primary.
  */
 export async function newestOf<T extends PrimaryAddress>(asked: readonly Promise<T>[]): Promise<T> {
   const since = systemClock.now();
@@ -129,7 +130,8 @@ export class Sentinels {
     const connection = connect(address, close);
     search.connections.add(connection);
     try {
-      // During a failover, `master` reports the new epoch with the old address. A user may also lack the permission for it.
+      // Take the address from `get-master-addr-by-name`. `SENTINEL MASTER` reports the new epoch with the old address during a failover,
+      // and the Redis user may not be allowed to run it.
       const [state, primary, others] = await Promise.all([
         connection.ask('master', name).catch(() => undefined),
         connection.ask('get-master-addr-by-name', name) as Promise<[host: string, port: string] | null>,

@@ -46,7 +46,7 @@ export const plainUrl: Check<string> = (name, value) => {
 /** The query parameters that nestlock reads. ioredis reads all others, such as `keyPrefix` and `sentinelPassword`. */
 const PARAMETERS = { sentinel: option(nonEmptyString), grace: option(duration(1_000)) };
 
-/** Matches nestlock's parameters, and likely mistakes for them such as `masterName`, so that the mistakes are reported. */
+/** Matches nestlock's query parameters. Also matches likely wrong names, such as `masterName`, so that validation rejects them. */
 const OWN_PARAMETER = /^(?:sentinel(?![A-Z])|master|grace)/;
 
 const DEFAULT_SENTINEL_PORT = 26_379;

@@ -6,7 +6,7 @@ import type { Batcher } from '../batcher';
 import { isPermanent } from '../connection/failures';
 import { limitOf, wholeMs } from '../keys';
 
-/** How many resumed locks are inspected per heartbeat: as many as fit in one batch. */
+/** How many locks `forgetResumed` inspects per call. Matches the number of operations that `Batcher` sends in one command. */
 const MAX_INSPECTIONS = 128;
 
 /** Tracks the locks that this process holds, so that they can be restored on a server that has lost them. */
@@ -15,7 +15,7 @@ export class HeldLocks {
   #added = 0;
   #nextToInspect = 0;
 
-  /** Whether no lock can still be held. A lock may outlast the process: for the rest of its `minHold`, or because it is detached. */
+  /** Whether all tracked locks have ended. Even at exit, a lock may still be held: it may be detached, or its `minHold` may not be over. */
   get isEmpty(): boolean {
     return this.#valid().length === 0;
   }
@@ -38,8 +38,8 @@ export class HeldLocks {
   }
 
   /**
-   * Stops tracking resumed or detached locks that have ended, or that another process has resumed and now restores itself. Each call
-   * inspects only the next batch of these locks.
+   * Inspects the next batch of detached or resumed locks. Stops tracking a lock if it has ended, or if another process has resumed it and
+   * is therefore responsible for restoring it.
    */
   async forgetResumed(
     inspect: (key: string) => Promise<{ readonly isHeld: boolean; readonly last: bigint }>,

@@ -10,29 +10,29 @@ import { isPermanent, isTemporary } from '../connection/failures';
 import { JOIN, type JoinReply, KEYS, LEAVE } from './registry';
 import { Confirmations } from './replicas';
 
-/** How often a process sends a heartbeat, and how long it may send none before it counts as gone, in ms. */
+/** The interval between a process's heartbeats, and how long after its last heartbeat the process is considered dead, in ms. */
 const HEARTBEAT_INTERVAL = 2_000;
 const MEMBER_TIMEOUT = 15_000;
 
-/** A typical failover loses only the writes of this most recent period, in ms. */
+/** A typical failover is assumed to lose only writes that are more recent than this, in ms. */
 const DATA_LOSS_WINDOW = 5_000;
 
 /** How long a primary is trusted after a heartbeat that its replicas confirmed, in ms. A partitioned primary may have been replaced. */
 const CONFIRMATION_TTL = 6_000;
 
-/** How long a replaced primary may still reply, or still have a replica, in ms. */
+/** How long the old primary may still answer commands, or keep a replica, after a failover, in ms. */
 const OLD_PRIMARY_OVERLAP = 2_000;
 
-/** The operations that acquire a lock or grant it to a waiter. They must wait until all locks are restored. */
+/** The operations that acquire a lock or grant it to a waiter. After a failover, they wait until all held locks are restored. */
 const NEEDS_ALL_LOCKS = new Set(['acquire', 'acquireShared', 'resume', 'free']);
 
 /** The operations that are safe to send to a primary that was replaced. */
 const HARMLESS = new Set(['release', 'outdate', 'inspect', 'recall', 'forget']);
 
-/** After this many attempts, a process stops trying to join if the error is permanent or affects only joining. */
+/** After this many attempts to join the registry, a process gives up if the error is permanent or only the JOIN script fails. */
 const MAX_ATTEMPTS = 5;
 
-/** The longest delay between join attempts while the server grants no new locks, in ms. */
+/** The longest delay between two runs of the JOIN script while new locks are blocked, in ms. */
 const MAX_DELAY = 250;
 
 interface MembershipSettings {
@@ -56,15 +56,15 @@ interface MembershipSettings {
  * needs no extra commands. For the rules and their assumptions, see docs/decisions/0019-failovers-of-redis.md.
  */
 export class Membership {
-  /** Which operations may be sent. `unjoined`: only `reclaim`. `joined`: all except those that grant locks. `open`: all. */
+  /** Which operations may be sent. `unjoined`: only `reclaim`, which restores a lock. `joined`: all that grant no lock. `open`: all. */
   #stage: 'unjoined' | 'joined' | 'open' = 'unjoined';
   readonly #member = randomUUID();
-  /** The server times of two heartbeats: a heartbeat that would survive a typical failover, and the candidate to replace it. */
+  /** Two heartbeat times on the server's clock. `known` would survive a typical failover. `last` replaces `known` once it is old enough. */
   #heartbeatTimes: readonly [known: number, last: number] | undefined;
   readonly #confirmations: Confirmations;
   /** Until when the server is provably the primary, on the local clock. */
   #primaryUntil = 0;
-  /** Until this local time, a newly joined member needs confirmation by replicas even if the server accepts writes without them. */
+  /** Until this local time, shortly after joining, replicas must confirm the heartbeats even if `min-replicas-to-write` is not set. */
   #newUntil = 0;
   /** Incremented for each connection, so that the `#join` loop of an earlier connection stops. */
   #round = 0;
@@ -108,13 +108,13 @@ export class Membership {
   /** Checks whether an operation may be sent at the local time `now`. */
   admits(operation: string, now: number): boolean {
     if (operation === 'reclaim') return true;
-    if (!this.#stopWaitingForExit) void this.#join(); // the process has left, but did not exit after all
+    if (!this.#stopWaitingForExit) void this.#join(); // this process left the registry in order to exit, but is still running
     if (this.#stage === 'unjoined') return false;
     if (HARMLESS.has(operation)) return true;
     return now < this.#primaryUntil && (this.#stage === 'open' || !NEEDS_ALL_LOCKS.has(operation));
   }
 
-  /** Warns once if a lock's TTL is longer than `grace`, the time for which a new server waits for the holder. */
+  /** Warns once if a lock's TTL is longer than `grace`, which is how long a new primary waits for the holder to restore the lock. */
   checkTtl({ key, ttl }: Claim): void {
     if (ttl <= this.settings.grace || this.#hasWarned) return;
     this.#hasWarned = true;
@@ -130,7 +130,7 @@ export class Membership {
     emitWarning('GRACE', '"grace" has no effect with a Cluster, or with several shards behind one address.');
   }
 
-  /** Joins again. Call it after an error that may come from a proxy, since the proxy may route the next command to another server. */
+  /** Rejoins the registry. Call this after an error that may come from a proxy, which may route the next command to another server. */
   rejoin(): void {
     if (this.#stage !== 'unjoined') void this.#join();
   }
@@ -171,7 +171,7 @@ export class Membership {
         if (server !== '' && server !== current) return void this.#join(); // there was a failover behind a proxy
         server = current;
         if (isNew) [this.#newUntil, this.#primaryUntil] = [sentAt + OLD_PRIMARY_OVERLAP, 0];
-        const lasts = needsReplicas ? CONFIRMATION_TTL : MEMBER_TIMEOUT; // after this period, the registry may drop this member
+        const lasts = needsReplicas ? CONFIRMATION_TTL : MEMBER_TIMEOUT; // how long this heartbeat proves the primary, in ms
         this.#primaryUntil = Math.min(this.#primaryUntil, sentAt + lasts);
         const wasPrimary = this.isPrimary;
         const heartbeat = { sentAt, time };
@@ -206,7 +206,7 @@ export class Membership {
     }
   }
 
-  /** Records a heartbeat's server time. Unless it is replicated, a heartbeat counts as durable only after `DATA_LOSS_WINDOW`. */
+  /** Records a heartbeat's server time. A heartbeat counts as durable once it is replicated, or older than `DATA_LOSS_WINDOW`. */
   #recordHeartbeat(time: number, isReplicated: boolean): void {
     const [, last] = (this.#heartbeatTimes ??= [time, time]);
     if (isReplicated) this.#heartbeatTimes = [time, time];
@@ -223,7 +223,7 @@ export class Membership {
     return this.client.eval(JOIN, KEYS.length, ...KEYS, ...args) as Promise<JoinReply>;
   }
 
-  /** Checks whether another script succeeds, which shows that only joining fails. */
+  /** Runs a trivial script. If that script succeeds, the error is specific to the JOIN script. */
   #otherScriptsWork(): Promise<boolean> {
     const exists = this.client.eval(`return redis.call('EXISTS', KEYS[1])`, 1, KEYS[0]!);
     return exists.then(
@@ -242,7 +242,7 @@ export class Membership {
     this.#enter('open');
   }
 
-  /** Resolves `checked` for the boot check. After that, emits any warning as a process warning. */
+  /** Passes the warning, if any, to the boot check through `checked`. Later calls emit it as a process warning instead. */
   #report(warning?: string): void {
     if (warning !== undefined && this.#isChecked) emitWarning('GRACE', warning);
     this.#isChecked = true;

@@ -1,6 +1,6 @@
 /*
- * The registry behind `grace`: the processes (members) that a server knows, and the members that have not rejoined since a failover or
- * restart. It is stored in the same database as the locks. For the rules, see docs/decisions/0019-failovers-of-redis.md.
+ * The registry that implements the `grace` option. It lists the processes (members) that use a server, and the members that have not
+ * rejoined since a failover or restart. It is stored in the same database as the locks. See docs/decisions/0019-failovers-of-redis.md.
  */
 
 /**
@@ -20,9 +20,13 @@ export const KEYS = ['server', 'members', 'missing', 'wait'].map((name) => `{nes
  * A server id identifies one history of writes: `run_id` changes with each start, and `master_replid2` with each promotion.
  * `master_replid2` is zero before the first promotion, and again after an hour without replicas.
  *
- * ARGV: the member; the id of the server on which it restored its locks, or '' for this server; how long to wait for missing members; the
- * extra wait if the primary needs replicas; how long a membership lasts; and the earliest expiry that the server should have stored for
- * this member, or 0. Times are in ms.
+ * ARGV, with times in ms:
+ * 1. the member's id
+ * 2. the id of the server on which the member restored its locks, or '' for this server
+ * 3. how long to wait for missing members
+ * 4. the extra wait if `min-replicas-to-write` is set
+ * 5. how long a membership lasts
+ * 6. the minimum expiry that the server should have for this member, or 0. A lower expiry reveals that older writes were lost too
  */
 export const JOIN = `
 redis.call('PEXPIRE', KEYS[1], 86400000) -- first: if memory is full, Redis refuses ZADD unless the script has already written

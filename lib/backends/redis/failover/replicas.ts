@@ -1,6 +1,6 @@
 import type { OwnRedisClient } from '../connection/client';
 
-/** The timeout of the WAIT command for an unconfirmed primary, in ms. WAIT blocks the other commands on the connection. */
+/** How long the WAIT command waits for replicas to confirm a heartbeat, in ms. WAIT blocks the other commands on the connection. */
 const WAIT = 200;
 
 export interface Heartbeat {
@@ -33,7 +33,7 @@ export class Confirmations {
     this.#heartbeats = [];
   }
 
-  /** Records a heartbeat. Returns the latest heartbeat that replicas have confirmed since the last call. Replicas report once a second. */
+  /** Records a heartbeat, and returns the latest newly confirmed heartbeat, if any. Replicas report their offsets once a second. */
   onHeartbeat(heartbeat: Heartbeat, written: string, applied: readonly string[]): Heartbeat | undefined {
     const byProgress = applied.map(Number).sort((a, b) => b - a);
     const known = byProgress[majorityOf(applied.length) - 1] ?? 0;

@@ -91,7 +91,7 @@ export function copyOf(client: SingleClient, socket: object = {}): SingleClient 
       ...{ reconnectStrategy: false, socketTimeout: undefined, keepAlive: undefined },
       ...socket,
     },
-    commandOptions: { timeout: undefined }, // by default, each command has a timer
+    commandOptions: { timeout: undefined }, // disables node-redis's default timeout for each command
     maintNotifications: 'disabled', // see `DEFAULTS` in ../connect.ts
   });
   copy.unref();

@@ -6,12 +6,12 @@ import { connectTimeoutAfter } from '../connect-timeout';
 import { type ClusterClient, connected, copyOf, discoveryClientOf, type SingleClient } from './clients';
 import { NodeRedisCommands, NodeRedisConnection } from './connection';
 
-/** How often a command is redirected before it fails. */
+/** How many times a command may be redirected before it fails. */
 const MAX_REDIRECTIONS = 5;
 
 /**
- * Manages the connections to the nodes of a Cluster. node-redis is only used to discover the nodes, because version 5 ignores failovers,
- * and no version replaces an unresponsive connection.
+ * Manages the connections to the nodes of a Cluster. node-redis is only used to discover the nodes, because node-redis 5 ignores
+ * failovers, and no node-redis version replaces an unresponsive connection.
  */
 export class NodeRedisCluster extends NodeRedisCommands implements RedisClusterClient, OwnRedisClient {
   readonly isCluster = true;

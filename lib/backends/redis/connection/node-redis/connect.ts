@@ -26,7 +26,7 @@ export function connectLike(client: NodeRedisClient, timeout: number): OwnRedisC
   return connection.on('end', () => sentinels.close());
 }
 
-/** Reads the key prefix. Versions before 6.1 ignore the option, and only the internal `_keyPrefix` shows whether it applies. */
+/** Reads the key prefix from the private `_keyPrefix` field, because node-redis before 6.1 ignores the `keyPrefix` option. */
 function keyPrefixOf(client: Pick<SingleClient, '_keyPrefix'>, options?: { readonly keyPrefix?: unknown }): string {
   const isFrom62 = 'sUnionCard' in client;
   if (isFrom62 && options?.keyPrefix && !client._keyPrefix) throw unsupportedDriver('node-redis', '"keyPrefix"');

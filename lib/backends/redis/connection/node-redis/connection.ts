@@ -5,7 +5,7 @@ import { isReadOnly } from '../failures';
 import { mayBeReplaced } from '../sentinels';
 import { copyOf, type SingleClient } from './clients';
 
-/** Implements the ioredis command methods that nestlock uses on top of `call`. */
+/** Provides ioredis-style command methods for node-redis. Each method delegates to `call`. */
 export abstract class NodeRedisCommands extends EventEmitter {
   abstract call(command: readonly unknown[]): Promise<unknown>;
 
@@ -86,7 +86,7 @@ export class NodeRedisConnection extends NodeRedisCommands implements OwnRedisCl
     const isConnected = status === 'ready' || status === 'connect';
     if (reconnect && isConnected) this.#retry();
     if (!reconnect) this.#end();
-    if (isConnected) this.#client!.destroy(); // while connecting, `#connect` destroys it: node-redis 5 would leave the new socket open
+    if (isConnected) this.#client!.destroy(); // a connecting client is left to `#connect`: node-redis 5 would leak its socket
   }
 
   /** Sends a command. Waits for the current connection attempt first, if there is one. */

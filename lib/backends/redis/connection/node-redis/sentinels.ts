@@ -29,7 +29,7 @@ function optionsOf({ duplicate, _self, _execute }: SentinelClient): SentinelOpti
     const { options } = duplicate.call(new Duplicate() as never, {}) as unknown as Duplicate;
     if (options?.name && Array.isArray(options.sentinelRootNodes) && typeof _execute === 'function') return options;
   } catch {
-    // in this version, `duplicate` needs other internal state
+    // this node-redis version has different internals, so throw the error below
   }
   throw unsupportedDriver('node-redis', 'the Sentinel options');
 }
@@ -38,7 +38,7 @@ function optionsOf({ duplicate, _self, _execute }: SentinelClient): SentinelOpti
 export class NodeRedisSentinels {
   readonly options: SentinelOptions;
   readonly #sentinels: Sentinels;
-  /** The client that all later clients are copied from. It can only be created by node-redis's own search for the primary. */
+  /** The client that all later clients are copied from. It is obtained by letting node-redis's Sentinel client find the primary once. */
   #template: SingleClient | undefined;
   readonly #socket = { reconnectStrategy: false, connectTimeout: 0 };
 
