@@ -102,7 +102,7 @@ export class RetainedLocks {
     return ends.length === 1 ? ends[0]! : Promise.all(ends);
   }
 
-  /** Takes back a call's locks and returns those to release. A lost lock is not retained: the call reports it, and a retry reacquires it. */
+  /** Takes back a call's locks and returns those to release. A lost lock is not retained: the call reports it, and a retry acquires it. */
   #takeBack(lent: readonly Slot[], holds: readonly Hold[], outcome: Outcome): readonly Hold[] {
     const retained: Hold[] = [];
     for (const slot of lent) {
