@@ -44,10 +44,10 @@ interface Entry {
   /** The current holders, by holder ID. */
   readonly holders: Map<string, Holder>;
   readonly queue: Set<Waiter>;
-  /** Lower bounds of the holders' expiry times and permits, so that an operation rarely iterates over all holders. */
+  /** Cached lower bounds of the holders' expiry times and of their `permits` limits. They spare most operations a loop over all holders. */
   firstExpiry: number;
   fewestPermits: number;
-  /** Whether the lock was detached, so that its holder may never release it. */
+  /** Whether the lock was detached from its process (see `resume`). Its holder might never release it, so a timer must clean it up. */
   isDetached?: boolean;
   /** Fires when the earliest holder expires. Set only while claims are queued, or if the lock was detached. */
   alarm?: Alarm;
@@ -62,7 +62,7 @@ class MemoryBackend implements LockBackend {
   readonly name = 'memory';
   readonly place = 'the memory of this process';
   readonly #entries = new Map<string, Entry>();
-  /** The last fencing token of any key. Starts at the wall clock, so that tokens exceed those of earlier processes. */
+  /** The last fencing token of any key. Starts at the current time in microseconds, so that tokens keep increasing after a restart. */
   #lastFence = epochMicros();
 
   readonly #done: DoneWork;
@@ -137,7 +137,8 @@ class MemoryBackend implements LockBackend {
   }
 
   async remember(key: string, work: Parameters<DoneWork['remember']>[1], holding: Holding): Promise<void> {
-    const { isHeld } = 'grant' in holding ? (holding.grant as Partial<MemoryGrant>) : {}; // undefined if another backend wraps this one
+    // `isHeld` is undefined if another backend wraps this one.
+    const { isHeld } = 'grant' in holding ? (holding.grant as Partial<MemoryGrant>) : {};
     if (isHeld === false) throw new LockLostError(key, { reason: 'stolen' });
     this.#done.remember(key, work);
   }

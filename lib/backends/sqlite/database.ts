@@ -19,7 +19,7 @@ export interface Statement {
 
 /** SQLite's `application_id`, which marks the file as nestlock's. */
 const APPLICATION = 0x6e6c_6f63;
-/** The version of the file format. A release rejects files with a higher version. */
+/** The version of the file format. nestlock rejects files with a higher version. */
 const VERSION = 1;
 
 /** The row with the key '' stores the last fencing token. It shares a page with the locks, so updating it costs no extra write. */
@@ -31,14 +31,15 @@ const TABLES = `
   PRAGMA application_id = ${APPLICATION};
   PRAGMA user_version = ${VERSION};`;
 
-/** Opens the file, and prepares it if it is new. @param path - a real path @throws LockConfigError, or an error of SQLite */
+/** Opens the file at `path`, which must be free of symlinks, and creates its tables if needed. @throws LockConfigError, SQLite's errors */
 export function openDatabase(path: string): Database {
   if (!HAS_MACHINE_CLOCK) {
     throw new LockConfigError(
       'The SQLite backend does not support Bun or Deno, whose processes share no monotonic clock. Use Node.js, or another backend.',
     );
   }
-  if (existsSync(path)) accessSync(path, constants.R_OK | constants.W_OK); // or SQLite leaves files that other users cannot write
+  // Check access first: otherwise SQLite would leave files behind that other users cannot write.
+  if (existsSync(path)) accessSync(path, constants.R_OK | constants.W_OK);
   checkLocation(path);
   const database = new (loadSqlite())(path);
   try {
@@ -75,7 +76,7 @@ export function loadSqlite(): Driver {
   const builtIn = process.getBuiltinModule('node:sqlite') as { readonly DatabaseSync: Driver } | undefined;
   if (builtIn) return builtIn.DatabaseSync;
   try {
-    // Loading the addon would crash the process with a segmentation fault.
+    // Check the version first: loading better-sqlite3 13 or newer before Node.js 22 crashes the process with a segmentation fault.
     if (parseInt(process.versions.node) < 22 && driverVersion() > 12) throw new Error('this version needs Node.js 22');
     const driver = require('better-sqlite3') as Driver;
     new driver(':memory:').close(); // loads the native addon

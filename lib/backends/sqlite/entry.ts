@@ -13,14 +13,14 @@ interface Waiter {
   readonly permits: number | null;
   /** The owning process: the lock is released when it exits. If unset, the lock outlives the process that acquired it. */
   readonly process?: string | undefined;
-  /** The ID of the waiter's `WakeFile`. Earlier releases have none. */
+  /** The ID of the `WakeFile` that the waiter's process watches. Unset if that process runs an older version of nestlock. */
   readonly wake?: number;
 }
 
 /** A holder, as stored in the file. Times are in ms on the machine's monotonic clock. */
 interface Holder extends Waiter {
   readonly label?: string | undefined;
-  /** The last fencing token of the holder's range. */
+  /** The highest of the fencing tokens that were reserved for this holder. */
   readonly token: number;
   /** Until this time, the holder keeps the lock even if its process exits. */
   readonly atLeast: number;
@@ -37,17 +37,19 @@ export class Entry {
   readonly holders = new Map<string, Holder>();
   /** The waiters, by ID, in order of arrival. */
   readonly queue = new Map<string, Waiter>();
-  /** The number of holders for each value of `capacityOf`, so that `next` need not visit every holder. */
+  /** Counts the holders by their limit on concurrent holders (`capacityOf`), so that `next` finds the lowest limit quickly. */
   readonly #capacities = new Map<number, number>();
   /** When the lock became available to the first waiter. */
   open?: number | undefined;
-  /** Fields that a newer release of nestlock has stored. They are written back unchanged. */
+  /** Fields that a newer version of nestlock has stored. They are written back unchanged. */
   readonly #unknownFields: object = {};
-  /** When the entry was read, on the holders' clock. Taken before `now`, so that a holder's deadline is never later than the stored one. */
+  /**
+   * When the entry was read, on `systemClock`. Taken before `now`, so that a holder's local deadline is never later than the stored one.
+   */
   readonly readAt = systemClock.now();
   readonly now = machineNow();
 
-  /** @param text - the JSON from `toText`. Expired or dead holders, and dead or unresponsive waiters at the queue's head, are dropped */
+  /** Parses the JSON from `toText`. Drops expired and dead holders. Also drops dead or unresponsive waiters from the head of the queue. */
   constructor(
     readonly key: string,
     readonly text: string | undefined,
@@ -66,7 +68,8 @@ export class Entry {
     for (const { id, process } of this.queue.values()) {
       const isUnresponsive = this.open !== undefined && now > this.open + WAITER_TIMEOUT;
       if (!isUnresponsive && !hasExited(process)) break;
-      // Also drop the waiters of the same process. In another container, where PIDs cannot be checked, drop all of its waiters.
+      // Also drop the other waiters of that process. If it is in another container, whose PIDs we cannot check, drop all waiters from
+      // there.
       const isGone = (each: Waiter): boolean =>
         each.id === id ||
         (process !== undefined && (each.process === process || shareForeignNamespace(each.process, process)));
@@ -101,7 +104,7 @@ export class Entry {
     return { holders, waiters: [...this.queue.values()].filter(({ process }) => !gone.has(process)).length };
   }
 
-  /** Adds a holder. @param process - the process whose exit releases the lock, though not before `minHold` ms. Default: none */
+  /** Adds a holder. If `process` is given, the lock is released when that process exits, but not before `minHold` ms have passed. */
   hold(claim: Claim, token: number, minHold: number, process?: string): void {
     const { holder: id, mode, label, ttl } = claim;
     this.leave(id);

@@ -31,7 +31,7 @@ export function realPathOf(path: string): string {
   }
 }
 
-/** @param file - a real path @throws LockConfigError if processes that open the file might not exclude each other */
+/** Checks the file's location. `file` must be free of symlinks. @throws LockConfigError if locks there might not exclude other processes */
 export function checkLocation(file: string): void {
   if (!existsSync(dirname(file)))
     throw new LockConfigError(`There is no folder ${dirname(file)} for the file of the locks.`);
@@ -56,7 +56,7 @@ export function checkLocation(file: string): void {
  * Returns a warning if other instances of the application probably use another file, or if the file system may not support locking.
  *
  * @param path - the path that the user has configured
- * @param file - its real path
+ * @param file - the same path, with symbolic links resolved
  */
 export function locationWarning(path: string, file: string): string | undefined {
   const type = fileSystemOf(file);
@@ -73,7 +73,8 @@ export function locationWarning(path: string, file: string): string | undefined 
   const advice = 'Use an absolute path outside the directories that a deployment replaces';
   if (!isAbsolute(path) && process.env['NODE_ENV'] === 'production')
     return warning('has a relative path, so processes in other working directories use other files', advice);
-  const current = /^.*[\\/]current(?=[\\/])/.exec(path)?.[0]; // the link that Capistrano, PM2 and Deployer move to each release
+  // Capistrano, PM2 and Deployer point the symlink "current" at each new release.
+  const current = /^.*[\\/]current(?=[\\/])/.exec(path)?.[0];
   if (
     current &&
     lstatSync(current, { throwIfNoEntry: false })?.isSymbolicLink() &&

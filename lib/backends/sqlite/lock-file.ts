@@ -7,13 +7,15 @@ import { type Database, openDatabase, type Statement } from './database';
 import { Entry, nameOf } from './entry';
 import { touch, tryTo, watchFile } from './wake-file';
 
-/** How many attempts a transaction makes without a pause while another process is writing. A write takes only microseconds. */
+/** How many times a transaction is tried without a pause while another process is writing. That write takes only microseconds. */
 const MAX_ATTEMPTS = 6;
 /** The pause before the next attempt, in ms: when the file is still busy, and after any other error. */
 const PAUSE = { busy: 1, fault: 50 };
 /** After writing for this many ms in one event loop iteration, yield before the next transaction, so that timers and sockets are served. */
 const YIELD_AFTER = 5;
-/** The maximum number of steps per transaction. Repeated steps on a key do not count: a transaction writes each entry only once. */
+/**
+ * The maximum number of operations (steps) per transaction. Further steps on the same key are not counted, since they cost no extra write.
+ */
 const BATCH = 200;
 /** How often to check whether the file was replaced, in ms, in case the file watcher does not report it. */
 const CHECK_EVERY = 100;
@@ -42,7 +44,7 @@ interface Step {
 export interface LockFileListener {
   /** Called before an entry is written back. */
   onWrite(entry: Entry): void;
-  /** Called after any process has called `touch` on the file, and whenever else the file may have changed. */
+  /** Called when the file watcher fires: a process has touched the file to wake waiters, or the file may have changed. */
   onSignal(): void;
   /** Called when the file was deleted or replaced, so that other processes no longer see this process's locks. */
   onReplaced(): void;
@@ -53,7 +55,7 @@ export class LockFile {
   #database: Database | undefined;
   #statements = new Map<string, Statement>();
   #watcher: FSWatcher | undefined;
-  /** The inode numbers of the open file, as `idOf` returns them. */
+  /** The inode numbers of the open file and its shared-memory file, used to detect that either was replaced. */
   #id = '';
   #checkAt = 0;
   #steps: Step[] = [];
@@ -62,13 +64,13 @@ export class LockFile {
   /** The callbacks to run after the current transaction has committed. */
   #commitCallbacks: (() => void)[] = [];
   #writing: Promise<void> | undefined;
-  /** How many steps of the current transaction have found their entry in `#entries`. */
+  /** How many steps of the current transaction have reused a cached entry. These steps do not count towards `BATCH`. */
   #reuses = 0;
   #committedAt = -Infinity;
   /** When the first write of the current event loop iteration began. */
   #turnStart: number | undefined;
   #lastSync = Promise.resolve();
-  /** The queued sync. It has not started yet, so it will cover everything committed so far. */
+  /** The disk flush that is queued but has not started. Callers can share it, since it will cover everything committed so far. */
   #nextSync: Promise<void> | undefined;
   #isClosed = false;
 
@@ -79,11 +81,11 @@ export class LockFile {
   ) {}
 
   /**
-   * Runs the step in one transaction with all other pending steps. The transaction may be retried, so put side effects outside the
-   * file into `afterCommit`.
+   * Runs `step` in one transaction with all other pending steps. The transaction may be retried, so use `afterCommit` for any side effect
+   * other than a write to the file.
    *
    * @param ms - how long to keep retrying in the background. The promise still rejects after `commandTimeout`
-   * @throws LockUnavailableError, LockConfigError, and the step's LockLostError
+   * @throws LockUnavailableError, LockConfigError, or a LockLostError that `step` throws
    */
   write<T>(step: () => T, ms = 0): Promise<T> {
     return new Promise((resolve, reject) => {
@@ -119,8 +121,8 @@ export class LockFile {
   }
 
   /**
-   * Resolves when all committed transactions would survive a power failure. Flushes the write-ahead log outside the event loop and the
-   * write lock. Only the log may be opened here: closing one of the other files would drop SQLite's POSIX locks.
+   * Flushes the write-ahead log to disk, so that committed transactions survive a power failure. The flush blocks neither the event loop
+   * nor other writers. Open only the log here: closing a descriptor of the database or its "-shm" file would drop SQLite's POSIX locks.
    */
   sync(): Promise<void> {
     const flush = async (): Promise<void> => {
@@ -128,7 +130,8 @@ export class LockFile {
       const log = await open(`${this.file}-wal`, 'r+');
       await log.datasync().finally(() => log.close());
     };
-    const checkpoint = (): void => void tryTo(() => this.sql('PRAGMA wal_checkpoint').get()); // needs no file descriptor, but blocks
+    // The fallback if the flush fails: it needs no new file descriptor, but blocks the event loop.
+    const checkpoint = (): void => void tryTo(() => this.sql('PRAGMA wal_checkpoint').get());
     return (this.#nextSync ??= this.#lastSync = this.#lastSync.then(flush).catch(checkpoint));
   }
 
@@ -158,7 +161,7 @@ export class LockFile {
       const fault = this.#faultOf(error);
       const isFinal = fault instanceof LockConfigError;
       this.#steps = this.#steps.filter(({ reject, since, ms }) => {
-        const elapsed = systemClock.now() - Math.max(since, this.#committedAt); // time behind earlier batches does not count
+        const elapsed = systemClock.now() - Math.max(since, this.#committedAt); // excludes the time queued behind earlier batches
         if (isFinal || elapsed >= this.commandTimeout) reject(fault);
         return !isFinal && elapsed < Math.max(this.#isClosed ? 0 : ms, this.commandTimeout);
       });

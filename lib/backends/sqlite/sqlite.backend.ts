@@ -28,8 +28,8 @@ export interface SqliteBackendOptions {
   /** How long to wait while another process blocks the file before the call rejects with `LockUnavailableError`. Default: `'2s'`. */
   commandTimeout?: Duration;
   /**
-   * Whether to warn at startup if other instances may not share the file: in a container, on an unknown file system, inside a `current`
-   * release, or with a relative path in production. Set `false` if you have verified the location. Default: `true`.
+   * Whether to warn at startup if other instances may not share the file: in a container, on an unknown file system, under a deployment's
+   * `current` symlink, or with a relative path in production. Set `false` if you have verified the location. Default: `true`.
    */
   locationWarning?: boolean;
 }

@@ -11,13 +11,13 @@ import { LockFile } from './lock-file';
 import { Sweeper } from './sweeper';
 import { WakeFile } from './wake-file';
 
-/** Poll intervals, in ms. The first waiter checks whether a holder's process has exited; later waiters check whether the first is gone. */
+/** Poll intervals, in ms. The first waiter polls to detect a holder that has exited. The others poll to detect a dead first waiter. */
 const POLL_INTERVAL = { first: 50, others: 400 };
 /** A process that waits for more keys than this ignores wake-ups and only polls, since each wake-up would cost a millisecond. */
 const MAX_KEYS_FOR_WAKEUPS = 100;
 /** How many locks `list` reads at once. */
 const PAGE = 100;
-/** How many expired records of `once` are deleted with each new record. */
+/** How many expired records of completed `once` runs are deleted whenever a new record is written. */
 const PURGE = 10;
 
 /** A claim that has not been granted yet. */
@@ -46,9 +46,9 @@ export class SqliteStore implements LockStore {
   readonly #onSignal = (): void => void (this.#waiting.size > MAX_KEYS_FOR_WAKEUPS || this.#poll());
 
   /**
-   * @param file - a real path
-   * @param owner - the process whose exit releases the locks. Default: none, so they last for their `ttl`
-   * @param warning - returns the warning for a successful `check`
+   * @param file - the path of the file, with symbolic links resolved
+   * @param owner - the process whose exit releases the locks. If omitted, locks last for their `ttl`
+   * @param warning - returns a warning about the file's location, if any, for `check` to report
    */
   constructor(
     file: string,
@@ -166,7 +166,8 @@ export class SqliteStore implements LockStore {
   }
 
   async remember(key: string, { began, ms }: { began: number; ms: number }, holding: Holding): Promise<void> {
-    const { claim } = ('grant' in holding ? holding.grant : {}) as Partial<SqliteGrant>; // undefined if another backend wraps this one
+    // `claim` is undefined if another backend wraps this one.
+    const { claim } = ('grant' in holding ? holding.grant : {}) as Partial<SqliteGrant>;
     await this.#file.write(() => {
       if (claim && !this.#file.entry(claim.key).holders.has(claim.holder))
         throw new LockLostError(key, { reason: 'stolen' });
@@ -198,7 +199,8 @@ export class SqliteStore implements LockStore {
   /** Grants a free lock to the next waiters if they are in this process. Otherwise wakes the next waiter's process. */
   #advance(entry: Entry): void {
     const waiting = this.#waiting.get(entry.key);
-    waiting?.forEach(({ claim }, id) => entry.holders.has(id) || entry.join(claim, this.#wakeFile.id)); // requeues unresponsive waiters
+    // Requeues our waiters if they were dropped as unresponsive.
+    waiting?.forEach(({ claim }, id) => entry.holders.has(id) || entry.join(claim, this.#wakeFile.id));
     for (let { next } = entry; next; next = entry.next) {
       const attempt = waiting?.get(next.id);
       if (!attempt && entry.open === undefined) this.#file.afterCommit(() => this.#wakeFile.wake(next.wake));
@@ -216,7 +218,7 @@ export class SqliteStore implements LockStore {
   }
 
   /**
-   * @param token - the last fencing token of the grant's range
+   * @param token - the highest of the fencing tokens that were reserved for this grant
    * @param owner - the process whose exit releases the lock, if any
    */
   #hold(claim: Claim, entry: Entry, token: number, owner?: string): SqliteGrant {
@@ -264,7 +266,9 @@ export class SqliteStore implements LockStore {
     if (attempts?.size === 0) this.#waiting.delete(key);
   }
 
-  /** Opens the wake file, which another process may have swept, and schedules a poll in case no wake-up arrives. */
+  /**
+   * Watches this process's `WakeFile`, recreating it if another process has deleted it. Also schedules a poll in case no wake-up arrives.
+   */
   #schedulePoll(isFirst: boolean): void {
     this.#wakeFile.open(this.#onSignal);
     this.#alarm.setBy(systemClock.now() + (isFirst ? POLL_INTERVAL.first : POLL_INTERVAL.others), this.#onAlarm);

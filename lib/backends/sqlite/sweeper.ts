@@ -4,8 +4,9 @@ import type { Entry } from './entry';
 const MIN_GROWTH = 100;
 
 /**
- * Schedules the removal of expired tickets and of the locks of crashed processes, whose keys may never be used again. A sweep is due
- * at startup or after the first new row, and then whenever this process has doubled the table. Locks that are released cause no sweep.
+ * Schedules sweeps, which delete the rows of expired locks and of crashed processes. Such rows would otherwise stay until their key is used
+ * again. A sweep runs at startup or after the first new row. The next one runs when this process has doubled the number of rows that the
+ * last sweep left. Released locks delete their rows, so they do not count.
  */
 export class Sweeper {
   /** How many rows this process may add before the next sweep. */
@@ -15,7 +16,7 @@ export class Sweeper {
   /** @param list - iterates over the locks in use and, as a side effect, deletes the rows of expired locks */
   constructor(private readonly list: () => AsyncIterable<unknown>) {}
 
-  /** Counts an entry that is about to be written, and starts a sweep if one is due. */
+  /** Tracks whether writing the entry adds or deletes a row, and starts a sweep if one is due. */
   count({ text, holders, queue }: Entry): void {
     this.#allowance -= Number(holders.size + queue.size > 0) - Number(text !== undefined);
     if (this.#allowance < 0) this.sweep();

@@ -3,7 +3,9 @@ import { type FSWatcher, readdirSync, unlinkSync, utimesSync, watch, writeFileSy
 import { basename, dirname } from 'node:path';
 import { withoutAsyncContext, epochMicros } from '../../core/runtime/clock';
 
-/** An empty file beside the lock file, which a process watches while it waits, so that a release can wake this process alone. */
+/**
+ * An empty file beside the lock file, one per waiting process. The process watches its file, so that a release can wake only that process.
+ */
 export class WakeFile {
   readonly id = randomInt(2 ** 30);
   #watcher: FSWatcher | undefined;
@@ -18,7 +20,10 @@ export class WakeFile {
     if (!this.#watcher) this.close();
   }
 
-  /** Wakes one process, or all processes if the waiter's file is missing (an earlier release) or belongs to another user. */
+  /**
+   * Wakes the process that watches the wake file `id`. Wakes all processes instead if that file belongs to another user or is missing, as
+   * with older versions of nestlock.
+   */
   wake(id: number | undefined): void {
     if (!touch(`${this.file}-wake-${Number(id)}`)) touch(this.file);
   }

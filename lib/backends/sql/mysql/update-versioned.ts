@@ -24,7 +24,7 @@ export async function updateVersioned(client: unknown, update: VersionedUpdate):
   checkUpdated(await changesIn(client, 'updateVersioned()')(sql, values.map(asParameter)), update);
 }
 
-/** Converts objects and arrays to JSON, since the driver would write them as lists of assignments or values. */
+/** Converts objects and arrays to JSON. mysql2 would expand an object to `key = value` pairs, and an array to a list of values. */
 function asParameter(value: unknown): unknown {
   const isPlain = typeof value === 'object' && value !== null && Object.getPrototypeOf(value) === Object.prototype;
   return isPlain || Array.isArray(value) ? JSON.stringify(value) : value;

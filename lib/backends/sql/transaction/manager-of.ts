@@ -51,7 +51,7 @@ function attach(runner: QueryRunner, client: unknown): unknown {
   };
   let verified: Promise<void> | undefined;
   runner.query = (...args) => (verified ??= verify()).then(() => query.apply(runner, args));
-  // A runner with an open transaction uses savepoints for nested ones.
+  // Mark the transaction as active, so that TypeORM uses savepoints for nested transactions.
   const state = { databaseConnection: client, isTransactionActive: true, transactionDepth: 1 };
   return Object.assign(runner, state, { release: () => Promise.resolve() }).manager;
 }

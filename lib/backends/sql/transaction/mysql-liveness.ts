@@ -4,7 +4,9 @@ import { type MysqlResult, Status } from '../database/mysql/statement';
 import { literal } from '../database/names';
 import type { TransactionId } from './statements';
 
-/** Values of `TransactionId.stamp` for a shared lock and for no lock. A transaction with an exclusive lock uses its fencing token. */
+/**
+ * The `TransactionId.stamp` of a transaction with a shared lock, and with no lock. With an exclusive lock, the stamp is the fencing token.
+ */
 export const SHARED = 'shared';
 export const NOT_LOCKED = '';
 
@@ -14,8 +16,8 @@ export class Liveness {
   constructor(private readonly names: { readonly table: string }) {}
 
   /**
-   * Checks on the transaction's own connection whether it is still open. If only that connection sees the fencing token, the transaction
-   * was neither rolled back nor committed. Without a token, any open transaction passes, and only the commit detects a different one.
+   * Checks that the lock's transaction is still open. Its fencing token is an uncommitted write, so only its own connection must see the
+   * token. If the transaction wrote no token, any open transaction passes this check, and only `commit` detects a replaced transaction.
    */
   async ping(
     connection: Connection,
@@ -38,11 +40,11 @@ export class Liveness {
     );
     const [thread] = result!.rows;
     if (!thread || thread['command'] === 'Killed') return false;
-    // An idle session proves nothing: its last response may have been lost.
+    // An idle session does not prove that the lock will last: its last response may have been lost.
     if (!['Query', 'Execute'].includes(textOf(thread['command']))) return undefined;
     if (stamp === NOT_LOCKED) return true;
     if (stamp === SHARED) return this.#isLocked(database, row);
-    // A locked row would prove nothing, since another transaction may hold it by now.
+    // Check that our fencing token is written but uncommitted. A locked row is no proof, since another transaction may hold it by now.
     return (
       (await this.#fenceOf(database, row, UNCOMMITTED)) === stamp && (await this.#fenceOf(database, row)) !== stamp
     );

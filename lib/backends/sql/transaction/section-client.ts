@@ -1,6 +1,6 @@
 import { LockConfigError, LockLostError } from '../../../core/errors';
 
-/** The savepoint that replaces a transaction begun by the critical section or an ORM inside the lock's transaction. */
+/** If the critical section or an ORM begins a transaction inside the lock's transaction, this savepoint is set instead. */
 const NESTED = 'nestlock_nested';
 
 const SAVEPOINTS: Readonly<Record<string, string>> = {
@@ -12,7 +12,7 @@ const SAVEPOINTS: Readonly<Record<string, string>> = {
   abort: `ROLLBACK TO SAVEPOINT ${NESTED}`,
 };
 
-/** BEGIN, COMMIT or ROLLBACK without options, optionally followed by a comment. */
+/** Matches BEGIN, COMMIT or ROLLBACK without options, optionally followed by a comment. */
 const PLAIN =
   /^\s*(begin|start(?=\s+transaction\b)|commit|end|rollback|abort)(?:\s+(?:work|transaction))?(?:\s|;|\/\*(?:[^*]|\*(?!\/))*\*\/)*$/i;
 
@@ -27,7 +27,7 @@ const METHODS: readonly unknown[] = ['query', 'execute', 'prepare'];
  * Wraps the driver's connection for a critical section. The wrapper rejects statements that would end the lock's transaction before
  * they are sent, and turns a nested transaction, such as an ORM's, into a savepoint.
  *
- * @param implicit - matches other statements that end a transaction
+ * @param implicit - matches statements that end a transaction implicitly, such as DDL in MySQL
  * @param isOver - returns whether another critical section may be using the connection by now. May throw LockLostError
  */
 export function sectionClient<Client extends object>(
@@ -61,7 +61,7 @@ export function sectionClient<Client extends object>(
           const callback = rest.at(-1);
           if (!(error instanceof LockConfigError || error instanceof LockLostError)) throw error;
           if (typeof callback === 'function') return void process.nextTick(callback, error);
-          if ('promise' in target) throw error; // mysql2 returns no promise here
+          if ('promise' in target) throw error; // mysql2's callback API, whose callers expect no promise
           return Promise.reject(error);
         }
       };

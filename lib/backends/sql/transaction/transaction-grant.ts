@@ -41,7 +41,7 @@ export class TransactionGrant implements Grant {
   #pinging: Promise<boolean | undefined> | undefined;
   #released: Promise<ReleaseAnswer> | undefined;
   readonly #deadline: Alarm;
-  /** Set when a critical section asks for the transaction. After a loss, its statements fail with this lock's LockLostError. */
+  /** Set by `transactionOf()` and `managerOf()`. Once this lock is lost, statements in the transaction fail with its LockLostError. */
   lock: Lock | undefined;
   /** TypeORM's managers for this transaction, by DataSource. */
   readonly managers = new Map<object, unknown>();
@@ -49,7 +49,8 @@ export class TransactionGrant implements Grant {
   #givenClient: unknown;
   #hasReturnedConnection = false;
   /**
-   * Whether the wait for a later key was cancelled. If so, the connection is not reused: a late cancellation could hit its next statement.
+   * Whether a multi-key call was cancelled while it waited for a further key. If so, the connection is not reused, since the server may
+   * receive the cancel request late and cancel the next statement instead.
    */
   isCancelled = false;
 
@@ -61,7 +62,9 @@ export class TransactionGrant implements Grant {
     this.#endAt(this.validUntil);
   }
 
-  /** The grant that owns the transaction. `AdditionalKeyGrant` has the same property, so all keys of a call lead to one object. */
+  /**
+   * The grant that owns the transaction. `AdditionalKeyGrant.transaction` returns the same grant for the other keys of a multi-key call.
+   */
   get transaction(): this {
     return this;
   }
@@ -84,7 +87,7 @@ export class TransactionGrant implements Grant {
     return this.#client;
   }
 
-  /** `client` in the form that `transactionOf` returns: with callbacks or promises. */
+  /** The wrapped connection that `transactionOf()` returns. For mysql2, it uses callbacks or promises, depending on the pool. */
   get givenClient(): unknown {
     return (this.#givenClient ??= this.connection.asGiven(this.client as Connection['client']));
   }
@@ -108,7 +111,7 @@ export class TransactionGrant implements Grant {
     else this.#lossListeners.push(listener);
   }
 
-  /** Schedules breaking the connection when the lock expires. Otherwise, a statement of the critical section could outlast the lock. */
+  /** Sets a timer that breaks the connection when the lock expires, so that no statement of the critical section outlasts the lock. */
   #endAt(time: number): void {
     const { clock } = this.init.context;
     const onTime = (): void => (clock.now() < time ? this.#endAt(time) : this.#break('expired'));
@@ -133,7 +136,8 @@ export class TransactionGrant implements Grant {
   #lose(cause: Error): void {
     const { connections, connection, onEnd } = this.init;
     if (!this.#hasReturnedConnection) {
-      connections.writeOff(connection); // discarded only on release, or mysql2 would never settle the critical section's statements
+      // Do not discard the connection until release: mysql2 would never settle the critical section's statements.
+      connections.writeOff(connection);
       onEnd?.();
     }
     this.#report({ reason: 'session', cause });
@@ -144,8 +148,8 @@ export class TransactionGrant implements Grant {
   }
 
   /**
-   * Checks that the transaction is alive, which keeps its session alive. Resolves with the new deadline, `null` if the lock is lost, or
-   * `undefined` if that is unknown.
+   * Checks that the transaction is alive, which also resets the session's idle timeout. Resolves with the new deadline, with `null` if the
+   * lock is lost, or with `undefined` if the check was inconclusive.
    */
   renew(): Promise<number | null | undefined> {
     return (this.#renewing ??= this.#renew().finally(() => (this.#renewing = undefined)));

@@ -8,13 +8,14 @@ export function clientOf(lock: Lock, databaseName: string): unknown {
   return transactionGrantOf(lock, 'transactionOf()', databaseName).givenClient;
 }
 
-/** @throws LockConfigError, LockLostError */
+/** Returns the grant that owns the lock's transaction. @throws LockConfigError, LockLostError */
 export function transactionGrantOf(lock: Lock, caller: string, databaseName?: string): TransactionGrant {
   const given = grantOf(lock, caller);
-  const { transaction: grant = given } = given as Partial<TransactionGrant>; // absent in locks of an older copy of nestlock
+  // Grants from an older copy of nestlock have no `transaction` property.
+  const { transaction: grant = given } = given as Partial<TransactionGrant>;
   const isTransaction = grant instanceof TransactionGrant;
   if (isTransaction && (databaseName ?? grant.databaseName) === grant.databaseName) {
-    grant.lock = lock instanceof HoldSet ? lock.last : lock; // a HoldSet may end before the transaction does
+    grant.lock = lock instanceof HoldSet ? lock.last : lock; // a multi-key lock (HoldSet) may end before the transaction does
     return grant;
   }
   const got = isTransaction ? `a lock of ${grant.databaseName}` : 'a lock without a transaction';

@@ -13,7 +13,7 @@ type RunOn = (client: Client, ...statement: Parameters<Run>) => PromiseLike<unkn
 const onMysql2: RunOn = (client, sql, ...values) =>
   client['query']!({ sql, rowsAsArray: false, nestTables: false }, ...values);
 
-/** How to run a statement on each kind of client. A client is recognised by a method that later entries lack, so the order matters. */
+/** How to run a statement on each kind of client. The first entry whose method exists on the client is used, so the order matters. */
 const CLIENTS: readonly (readonly [method: string, run: RunOn])[] = [
   ['$queryRawUnsafe', (prisma, sql, values = []) => prisma['$queryRawUnsafe']!(sql, ...values)],
   ['promise', (mysql2, ...statement) => onMysql2((mysql2 as unknown as { promise(): Client }).promise(), ...statement)], // callback API
@@ -26,7 +26,7 @@ const CLIENTS: readonly (readonly [method: string, run: RunOn])[] = [
   ['execute', (drizzle, sql, params) => drizzle['execute']!(params ? { getSQL: () => queryOf(sql, params) } : sql)],
 ];
 
-/** The clients for statements that change rows. Prisma's `$queryRawUnsafe` does not return the number of changed rows. */
+/** Like `CLIENTS`, but for statements that change rows: Prisma's `$queryRawUnsafe` does not return the number of changed rows. */
 const CHANGING: typeof CLIENTS = [
   ['$executeRawUnsafe', (prisma, sql, values = []) => prisma['$executeRawUnsafe']!(sql, ...values)],
   ...CLIENTS,
@@ -47,7 +47,7 @@ export function statementsIn(
   return async (...statement) => rowsOf(await run(...statement));
 }
 
-/** Like `statementsIn`, for statements that change rows, in MySQL. Resolves with the number of changed rows. */
+/** Returns a function that runs a MySQL statement in the application's transaction and resolves with the number of changed rows. */
 export function changesIn(transaction: unknown, caller: string): (...statement: Parameters<Run>) => Promise<number> {
   const run = runnerOf(transaction, caller, CHANGING);
   return async (...statement) => {

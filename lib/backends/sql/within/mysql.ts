@@ -10,9 +10,9 @@ import type { WithinAnswer, WithinRow, WithinStatements, WithinWait } from './st
 const SAVEPOINT = 'nestlock_within';
 const RELEASE = `RELEASE SAVEPOINT ${SAVEPOINT}`;
 
-/** Locks row by row. After a failure, locked rows stay locked until the transaction ends, since InnoDB keeps all locks. */
+/** Locks the rows one by one. If one fails, the earlier rows stay locked, since InnoDB releases locks only when the transaction ends. */
 export class MysqlWithin implements WithinStatements {
-  /** `false` once a client has prepared the statement, as Prisma always does: MySQL cannot prepare SAVEPOINT. */
+  /** Becomes `false` if a client sends SAVEPOINT as a prepared statement, which MySQL rejects. Prisma prepares all statements. */
   #canUseSavepoints = true;
 
   constructor(
@@ -80,13 +80,13 @@ export class MysqlWithin implements WithinStatements {
     // Without the index hint, the UPDATE could scan and lock other rows too.
     const indexed = `${table} FORCE INDEX (PRIMARY)`;
     const where = `WHERE \`key\` IN (${rows.map(({ name }) => inHex(name)).join(', ')})`;
-    // Detect a stale snapshot. FOR UPDATE has read the latest rows, but in REPEATABLE READ this plain SELECT reads the snapshot of the
-    // transaction's first read. A row that was added later is missing from the snapshot: its first token equals its version.
+    // Detect a stale snapshot by comparing fencing tokens. FOR UPDATE has read the latest rows, but in REPEATABLE READ this plain SELECT
+    // reads the transaction's snapshot. If a row is newer than the snapshot, compare with its initial token, which equals its version.
     const answer = await run(`SELECT \`key\` AS name, fence FROM ${indexed} ${where} UNION ALL SELECT '', ${NOW}`);
     const seen = new Map(answer.map((row) => [row['name'], textOf(row['fence'])]));
     if (locked.some(({ name, fence, version }) => (seen.get(name) ?? textOf(version)) !== textOf(fence)))
       return 'conflict';
-    // The clock was read under the lock, so it is later than the tokens of all earlier holders, even tokens that were rolled back.
+    // Tokens are timestamps. The clock was read under the lock, so it exceeds the tokens of all earlier holders, even rolled-back ones.
     const least = [BigInt(seen.get('')!), ...locked.map(({ fence }) => BigInt(textOf(fence)) + 2n)];
     const fence = least.reduce((a, b) => (a > b ? a : b));
     await run(`UPDATE ${indexed} SET fence = ${fence}, used_at = ${NOW} ${where}`);

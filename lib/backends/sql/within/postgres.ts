@@ -29,7 +29,7 @@ export class PostgresWithin implements WithinStatements {
   async lock(run: Statements, rows: readonly WithinRow[], { id, wait }: WithinWait): Promise<WithinAnswer> {
     await run(this.#block(rows, id, wait));
     const [found] = await run(`SELECT current_setting('${ANSWER}', true) AS answer`);
-    if (!found) return 'missing'; // the application's function returned no rows
+    if (!found) return 'missing'; // the application passed a query function that does not return the rows
     const [of, answer = ''] = textOf(found['answer']).split(' ');
     if (of !== id) return 'outside';
     if (answer === 'isolation') throw new LockConfigError(WRONG_ISOLATION_LEVEL);
@@ -51,7 +51,7 @@ export class PostgresWithin implements WithinStatements {
     return (
       `DO $nestlock$ DECLARE id text := '${id}'; before text := current_setting('lock_timeout'); BEGIN ` +
       `IF current_setting('transaction_isolation') <> 'read committed' THEN ${answer(`'isolation'`)} RETURN; END IF; ` +
-      // Also set lock_timeout, since `cancel` may not see the session of another database user.
+      // Limit the wait with lock_timeout too: `cancel` may be unable to find the session if it belongs to another database user.
       `${timeout(`'${wait === Infinity ? 0 : Math.ceil(wait)}'`)} ${rows.map(lock).join(' ')} ${timeout('before')} ` +
       `${answer(`nextval(${this.names.sequenceText})::text`)} ` +
       `EXCEPTION WHEN lock_not_available OR query_canceled THEN ${answer(`'held'`)} ` +

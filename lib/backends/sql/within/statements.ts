@@ -6,13 +6,13 @@ export type WithinContext = StrategyContext<WithinStatements>;
 
 /** The SQL for locks that are held until the application's transaction ends. The application's client runs one statement at a time. */
 export interface WithinStatements {
-  /** Runs `TableStatements.addRow` on one of nestlock's own connections. */
+  /** Inserts the row if it is missing, using one of nestlock's own connections. Resolves with the row's version. */
   addRow(database: Database, row: string): Promise<string>;
   /**
    * Locks the rows in order, and generates one fencing token for all. The waiting statement contains `id`, so `cancel` can find it.
    *
    * @param runOutside - runs a statement on one of nestlock's connections
-   * @throws LockConfigError if the isolation level allows stale reads under the lock; errors of the application's client
+   * @throws LockConfigError if the isolation level allows stale reads under the lock. Also throws the errors of `run`
    */
   lock(run: Statements, rows: readonly WithinRow[], options: WithinWait, runOutside: Statements): Promise<WithinAnswer>;
   /** Cancels the statement that contains `id`, if it is waiting for a lock. */
@@ -34,7 +34,7 @@ export interface WithinWait {
 /**
  * A fencing token, or:
  *
- * - `'held'`: another transaction holds a row, and `wait` is 0, or the server or `cancel` has ended the wait.
+ * - `'held'`: another transaction holds a row. Either `wait` was 0, or the wait timed out or was cancelled.
  * - `'missing'`: a row does not exist, or has another version.
  * - `'conflict'`: the transaction must be run again.
  * - `'outside'`: there is no transaction.
