@@ -30,8 +30,8 @@ export async function createClient({ target, options, commandTimeout }: MongoSet
       // Together, these two options make requests to a frozen primary fail within 7 s, before its successor is elected.
       heartbeatFrequencyMS: 2_000,
       connectTimeoutMS: 5_000,
-      // Much shorter than commandTimeout: a lease's time starts before its request, so a call should wait out an election by retrying, not
-      // within one request.
+      // Much shorter than commandTimeout. A lease's ttl counts from before its request is sent, so one request that waited for an election
+      // would use up the ttl. The call retries instead.
       serverSelectionTimeoutMS: Math.ceil(Math.max(commandTimeout / 10, Math.min(commandTimeout / 2, 2_000))),
       socketTimeoutMS: Math.ceil(commandTimeout) + 2_000, // frees the connections of abandoned requests
       maxIdleTimeMS: 60_000,

@@ -1,4 +1,4 @@
-// The record of `once` is part of the lock's document, so that one atomic update checks the holder and writes the record.
+// Records successful runs for the `once` option in the lock's document, so that one atomic update checks the holder and writes the record.
 import type { LockBackend } from '../../core/backend';
 import { LockLostError } from '../../core/errors';
 import type { LeaseGrant } from '../kit/lease/grant';
@@ -24,7 +24,7 @@ export function doneWork({ retry }: LockCollection): Pick<LockBackend, 'recall' 
       });
       if (claim && matchedCount === 0) throw new LockLostError(key, { reason: 'stolen' });
     },
-    /** Removes only the record that was read first, so that a late or retried request cannot remove a newer record. */
+    /** Reads the record, then removes it only if it is unchanged, so that a late or retried request cannot remove a newer record. */
     async forget(key) {
       const [{ _id, began, doneUntil = 0 }, now] = await retry(find(rowName('lease', key)));
       if (began !== undefined)

@@ -32,7 +32,7 @@ export async function* inBatches<T extends { readonly next: string | undefined }
     try {
       batch = await use(next, size);
     } catch (error) {
-      const isTooSlow = !(error as Error).cause || dialect.diagnose(error) === 'cancelled'; // a client timeout has no cause
+      const isTooSlow = !(error as Error).cause || dialect.diagnose(error) === 'cancelled'; // client timeouts lack `cause`
       if (size === 1 || !isTooSlow) throw error;
       size = Math.ceil(size / FIRST_SIZE);
       continue;

@@ -15,7 +15,7 @@ interface DriverConnection {
 
 /** A connection that is checked out from a pool until `release` or `discard` is called. */
 export abstract class Connection<Client extends DriverConnection = DriverConnection> {
-  /** Whether the connection is new, or has worked during its current use. Otherwise it may be dead or have different settings. */
+  /** True if the connection is new or has worked for its current caller. A reused connection may be dead or have changed settings. */
   isFresh = false;
   failure: Error | undefined;
   /** The server's id of the session, once a transaction has read it. */
@@ -33,13 +33,13 @@ export abstract class Connection<Client extends DriverConnection = DriverConnect
 
   /** Matches statements that end a transaction, other than COMMIT and ROLLBACK. */
   readonly implicitCommits?: RegExp;
-  /** Returns the client in the form that `transactionOf` gives to users: callback-based or promise-based. */
+  /** Returns the client as `transactionOf` hands it to users: with the driver's callback API or its promise API. */
   abstract asGiven(client: Client): unknown;
-  /** Whether a statement of nestlock or the critical section is running. `undefined` if the driver does not expose this. */
+  /** Whether any statement is running on the connection, including the user's. `undefined` if the driver does not expose this. */
   abstract readonly isBusy: boolean | undefined;
   /** Emits the event on the application's pool, whose listeners may, for example, set the tenant of a request on the connection. */
   abstract announce(event: 'acquire' | 'release', application: object): void;
-  /** Runs SQL, and resolves with one result per statement. Most databases accept one statement at a time. Bound to the connection. */
+  /** Runs SQL, and resolves with one result per statement. Not every driver accepts several statements. Can be called without `this`. */
   abstract readonly query: (sql: string) => Promise<readonly Result[]>;
   /** The driver's socket, if the driver exposes it. */
   protected abstract readonly stream: Partial<Socket> | undefined;
@@ -97,8 +97,8 @@ export interface StatementDetails {
   /** MySQL only: a statement to send first on the same connection. */
   readonly before?: string | undefined;
   /**
-   * The parameters of a frequent statement, which is prepared if the server and its poolers allow it. In PostgreSQL, the placeholders are
-   * `$2`, `$3`…, and `$1` is how long the statement may wait for a row lock, in ms. In MySQL, they are `?`.
+   * The parameter values. A statement with values is prepared, if the server and any pooler allow it. MySQL's placeholder is `?`.
+   * PostgreSQL's placeholders start at `$2`, because `$1` is reserved for the row lock timeout, in ms.
    */
   readonly values?: readonly (string | null)[];
 }
@@ -106,7 +106,7 @@ export interface StatementDetails {
 export interface Database {
   /** Runs a statement on any connection, outside transactions. */
   query(sql: string, details?: StatementDetails): Promise<readonly Result[]>;
-  /** Runs several statements on one connection. The callback receives their timeout, in ms. */
+  /** Runs several statements on one connection. The callback receives the connection and the timeout for all statements, in ms. */
   use<T>(statements: (connection: Connection, ms: number) => Promise<T>): Promise<T>;
   /** Checks out a connection, and first runs `statements` on it. The caller must release or discard the connection. */
   connect(statements?: (connection: Connection) => Promise<void>): Promise<Connection>;

@@ -72,12 +72,12 @@ export interface SqlFamily<Pool> {
   isPool(value: unknown): value is Pool;
 }
 
-/** The maximum number of connections for the backend's own statements. */
+/** The number of connections for short statements, in addition to those that transactions occupy while they hold locks. */
 const STATEMENT_CONNECTIONS = 5;
 
 type PoolSettings = Pick<SqlSettings<unknown>, 'strategy' | 'maxConnections'>;
 
-/** @param size - the size of the application's pool. The default of all drivers is 10 */
+/** Returns how many connections locks may occupy. @param size - the size of the application's pool, 10 by default in all drivers */
 export function maxConnectionsOf({ maxConnections }: PoolSettings, size = 10): number {
   return maxConnections ?? Math.max(1, Math.floor(size / 2));
 }
@@ -117,7 +117,7 @@ export interface SqlSettings<Pool> extends Resolved<typeof OPTIONS> {
   readonly options: object;
 }
 
-/** @param more - options that only this database has. @throws LockConfigError */
+/** Validates the options and applies defaults. @param more - the database-specific options. @throws LockConfigError */
 export function resolveSqlOptions<Pool extends object, More extends object = object>(
   target: string | Pool | OrUndefined<SqlBackendOptions<Pool>>,
   family: SqlFamily<Pool>,

@@ -7,13 +7,16 @@ import type { Dialect } from './dialect';
 import { codeOf } from './failures';
 import { inBatches } from './batches';
 
-/** How long an unused row is kept, in ms. A new row's fencing tokens start at the server's clock, which may have been set back. */
+/**
+ * How long an unused row is kept, in ms. A recreated row takes its fencing token from the server's clock, so the token keeps increasing
+ * unless the clock is set back by more than this.
+ */
 const RETENTION = 24 * 60 * 60_000;
 /** The interval between purges across all processes, in ms. */
 const PURGE_INTERVAL = 60 * 60_000;
 /** How long a purge may make no progress before another process takes it over, in ms. */
 const TAKE_OVER_AFTER = 2_000;
-/** The pause between batches, in ms. Longer than `PooledDatabase` keeps a connection checked out, so that the process can exit. */
+/** The pause between batches, in ms. Long enough for `PooledDatabase` to release its connection, which lets the process exit. */
 const BATCH_PAUSE = 20;
 /** How long `close` waits for the running batch, in ms. */
 const CLOSE_TIMEOUT = 500;
@@ -78,7 +81,8 @@ export class Purge {
 
   #warn(error: unknown): void {
     const { diagnose, isRefusal } = this.dialect;
-    // An error without a code is either a timeout, which causes the warning, or pg's error for a lost connection.
+    // Do not warn about an outage, but do warn about a timeout. Neither a timeout nor pg's lost connection has a code, so check the
+    // message.
     const isUnavailable = !isRefusal(error) && (codeOf(error) !== undefined || /connection/i.test(messageOf(error)));
     if (this.#isClosed || isUnavailable || TEMPORARY_FAULTS.includes(diagnose(error))) return;
     emitWarning(

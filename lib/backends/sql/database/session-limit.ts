@@ -1,8 +1,8 @@
 // Closing a connection does not end a statement that waits on the server, for example for a backup or a synchronous standby. If each such
 // connection were replaced, the sessions would pile up until the server refused the whole application.
 //
-// A discarded connection therefore keeps its slot until the server reports that its statement is no longer running. Only the server can
-// tell a blocked statement from a dead connection, whose slot must become available again after a failover.
+// A discarded connection therefore counts towards the connection limit until the server reports that its statement is no longer running.
+// Only the server can tell a blocked statement from a dead connection, which must stop counting so that it is replaced after a failover.
 import { type Clock, sleepUnref } from '../../../core/runtime/clock';
 import type { Timeouts } from '../../kit/timeouts';
 import { timeoutDetails } from '../../kit/unavailable';
@@ -27,12 +27,12 @@ interface SessionLimitContext {
   findRunning(abandoned: readonly Abandoned[]): Promise<readonly Connection[]>;
 }
 
-/** Limits the sessions of a backend on the server, including abandoned sessions. */
+/** Limits a backend's sessions on the server. Also counts discarded connections whose statements may still be running. */
 export class SessionLimit {
   #inUse = 0;
   /** When each connection was discarded. */
   readonly #abandoned = new Map<Connection, number>();
-  /** How many abandoned statements the last check has found. */
+  /** How many statements of discarded connections were still running at the last check. */
   #running = 0;
   #isChecking = false;
   #isCheckDue = false;
@@ -40,11 +40,11 @@ export class SessionLimit {
 
   constructor(private readonly context: SessionLimitContext) {}
 
-  /** Waits for a slot, which `release` returns. @throws if none becomes available in time, or the server is unreachable */
+  /** Reserves one connection within the limit, until `release` is called. @throws after a timeout, or if the server is unreachable */
   async reserve(): Promise<void> {
     if (this.#requests.size === 0 && this.#hasRoom) return void this.#inUse++;
     const { timeouts, commandTimeout } = this.context;
-    const ms = this.#running > 0 ? commandTimeout / 2 : commandTimeout; // expires before the caller's less specific timeout
+    const ms = this.#running > 0 ? commandTimeout / 2 : commandTimeout; // precedes the caller's timeout, whose error is vaguer
     let stopTimeout!: () => void;
     await new Promise<void>((resolve, reject) => {
       const request = { resolve, reject };
@@ -54,7 +54,7 @@ export class SessionLimit {
     }).finally(stopTimeout);
   }
 
-  /** @param discarded - the slot's connection if it was closed or has failed */
+  /** Ends a reservation. @param discarded - the reserved connection, if it was closed or has failed */
   release(discarded?: Connection): void {
     this.#inUse--;
     if (!discarded) return this.#grant();
@@ -62,7 +62,7 @@ export class SessionLimit {
     if (this.#requests.size > 0) this.check();
   }
 
-  /** Asks the server which abandoned statements are still running, and polls while requests wait for a slot. */
+  /** Asks the server which discarded connections still run a statement. Repeats the query while callers wait for a connection. */
   check(): void {
     this.#isCheckDue = true;
     if (!this.#isChecking) void this.#checkWhileNeeded();

@@ -12,8 +12,8 @@ export const Code = {
 } as const;
 
 /**
- * From https://mariadb.com/kb/en/mariadb-error-codes/, https://dev.mysql.com/doc/mysql-errors/8.4/en/server-error-reference.html and,
- * from 9001 on, `lib/MySQL_Session.cpp` of ProxySQL.
+ * Classifies error codes. Sources: https://mariadb.com/kb/en/mariadb-error-codes/,
+ * https://dev.mysql.com/doc/mysql-errors/8.4/en/server-error-reference.html and, for codes above 9000, ProxySQL's `lib/MySQL_Session.cpp`.
  */
 const FAULTS: Readonly<Record<string | number, Fault>> = {
   [Code.deadlock]: 'conflict',
@@ -29,7 +29,7 @@ const FAULTS: Readonly<Record<string | number, Fault>> = {
   1364: 'otherShape', // an unknown column needs a value
   1366: 'otherShape',
   1406: 'otherShape', // a column that is too short
-  1007: 'exists', // the database
+  1007: 'exists', // the database already exists
   1050: 'exists',
   1684: 'exists', // another process is creating the table
   1317: 'cancelled',
@@ -57,8 +57,8 @@ const FAULTS: Readonly<Record<string | number, Fault>> = {
   PUBLIC_KEY_RETRIEVAL_NOT_ALLOWED: 'refused', // mysql2 needs an option to log in
   MYSQL_CLEAR_PASSWORD_NOT_ENABLED: 'refused',
   1036: 'refused', // read-only table
-  1290: 'readOnly', // the server
-  1792: 'readOnly', // the transaction
+  1290: 'readOnly', // read-only server
+  1792: 'readOnly', // read-only transaction
   1836: 'readOnly',
   1874: 'readOnly',
   1040: 'full',
@@ -85,7 +85,7 @@ export class OtherShapeError extends Error {}
 
 export function diagnoseMysql(error: unknown): Fault | undefined {
   if (error instanceof OtherShapeError) return 'otherShape';
-  // If the table's database is missing, MySQL reports that, and MariaDB a missing table. At login, the code means the URL's database.
+  // MySQL reports "unknown database" if the table's database is missing. At login, the same error means that the URL is wrong instead.
   if (hasCode(error, Code.unknownDatabase) && !isUnsent(error)) return 'noTable';
   if (messageOf(error).includes('authentication using unknown plugin')) return 'refused'; // mysql2 has no code for this
   return FAULTS[codeOf(error) ?? ''] ?? (stateOf(error) === '40001' ? 'conflict' : undefined);

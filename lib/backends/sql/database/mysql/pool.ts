@@ -13,7 +13,7 @@ import { resolveTls } from './url';
 
 type ConnectionConfig = Readonly<Record<string, unknown>>;
 
-/** Resets the application's options that change statements or results to their defaults, for the `lease` strategy. */
+/** The defaults of the mysql2 options that change statements or results. The `lease` strategy uses them instead of the application's. */
 const LEASE_OVERRIDES = {
   queryFormat: undefined,
   namedPlaceholders: false,
@@ -142,9 +142,12 @@ export class MysqlPools implements PoolDriver<MysqlPool> {
     return isRefusal(error) && diagnoseMysql(error) !== 'readOnly';
   }
 
-  /** Also kills statements on the lock table, because the server does not notice a closed connection while its statement waits. */
+  /**
+   * Finds the discarded connections that still run a statement. Kills the statements that use the lock table, because the server does not
+   * notice that a connection has closed while its statement waits.
+   */
   async findRunning(abandoned: readonly Abandoned<MysqlConnection>[], query: Connection['query']) {
-    // After a failover, another client's thread may have the same id.
+    // Also compare the running time: after a failover, another client's thread may have the same id.
     const threads = abandoned.map(
       ({ connection, age }) => `(ID = ${Number(connection.client.threadId)} AND TIME >= ${Math.floor(age / 1_000)})`,
     );
@@ -165,7 +168,7 @@ function coreOf(pool: MysqlPool): CorePool {
 function withSessionDefaults(pool: CorePool): CorePool {
   pool.on('connection', (connection) => {
     connection.query({ sql: 'SET autocommit = 1' }, () => undefined);
-    // Restore the server's default level: checks on another connection's transaction must not read uncommitted data.
+    // Override a possible READ UNCOMMITTED: this connection must not see the uncommitted writes of a lock holder's transaction.
     connection.query({ sql: 'SET SESSION TRANSACTION ISOLATION LEVEL REPEATABLE READ' }, () => undefined);
   });
   return pool;

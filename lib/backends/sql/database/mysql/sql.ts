@@ -10,7 +10,7 @@ export function inHex(text: string): string {
   return `_ascii 0x${Buffer.from(text).toString('hex')}`;
 }
 
-/** Combines statements into one request, which stops at the first failure. MariaDB only. */
+/** Combines statements into one compound statement, which stops at the first failure. MariaDB only. */
 export function block(...statements: readonly string[]): string {
   return `BEGIN NOT ATOMIC ${statements.map((statement) => `${statement}; `).join('')}END`;
 }

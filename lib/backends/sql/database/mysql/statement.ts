@@ -7,7 +7,7 @@ export interface MysqlResult extends Result {
   readonly status: number | undefined;
 }
 
-/** From https://dev.mysql.com/doc/dev/mysql-server/latest/mysql__com_8h.html */
+/** The server's status flags, from https://dev.mysql.com/doc/dev/mysql-server/latest/mysql__com_8h.html */
 export const Status = { inTransaction: 1, autocommit: 2 } as const;
 
 /** mysql2's result of a statement without rows. */
@@ -45,7 +45,7 @@ export function send(
   });
 }
 
-/** Converts the driver's reply to results. A `block` of statements returns several results, of which the first has rows. */
+/** Converts the driver's reply to results. A compound statement (`BEGIN … END`) returns several results, and the first one has rows. */
 function resultsOf(answer: unknown): readonly MysqlResult[] {
   return Array.isArray(answer) && Array.isArray(answer[0]) ? answer.map(resultOf) : [resultOf(answer)];
 }

@@ -19,7 +19,7 @@ export class PostgresConnection extends Connection<PostgresPoolClient> {
   /** The last statement that nestlock has sent. */
   statement = '';
   #isUnconfirmed = false;
-  /** If an operator cancels the wait for a synchronous standby, the server only warns, and reports the commit as successful. */
+  /** Detects a cancelled wait for a synchronous standby. The server then only sends a warning, and reports the commit as successful. */
   readonly #onNotice = ({ routine }: { routine?: string }): void => {
     this.#isUnconfirmed ||= routine === 'SyncRepWaitForLSN';
   };

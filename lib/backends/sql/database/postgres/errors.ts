@@ -29,7 +29,7 @@ const FAULTS: Readonly<Record<string, Fault>> = {
   '42P10': 'otherShape', // the key is not unique
   '23505': 'exists', // a duplicate key in the system catalogue
   '42P04': 'exists',
-  '42P06': 'exists', // the schema
+  '42P06': 'exists', // the schema already exists
   '42P07': 'exists',
   '42710': 'exists',
   '28000': 'refused',
@@ -40,7 +40,7 @@ const FAULTS: Readonly<Record<string, Fault>> = {
   '25006': 'readOnly',
   '53300': 'full',
   '26000': 'unprepared', // no such statement
-  '42P05': 'unprepared', // another client of the pooler has prepared it
+  '42P05': 'unprepared', // another client of the pooler has already prepared a statement with this name
 };
 
 /** Poolers use the same code for a rejected login and an unavailable server: PgBouncer 08P01, Supavisor XX000. */
@@ -57,10 +57,10 @@ export function hasState(error: unknown, state: string): boolean {
   return codeOf(error) === state;
 }
 
-/** Errors of the connection or the whole server. The statement may still have been executed. */
+/** Matches the codes for a failure of the connection or the whole server. The statement may still have been executed. */
 const FATAL = /^(08|53|57P0|58|XX|25P0[34])/;
 
-/** Returns whether the server rejected the statement, and the connection is still usable. Uses the code: `severity` is localised. */
+/** Returns whether the server rejected only the statement, not the connection. Decides by `code`, because `severity` is localised. */
 export function isRefusal(error: unknown): boolean {
   const { code, severity } = (error ?? {}) as { code?: unknown; severity?: unknown };
   return (

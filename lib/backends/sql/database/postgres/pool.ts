@@ -22,18 +22,18 @@ interface Pool extends PostgresPool {
   end(): Promise<void>;
 }
 
-/** Matches the application's pool options that the `lease` strategy does not copy, because they change results or cancel statements. */
+/** Matches the pool options that change results or cancel statements. The `lease` strategy does not copy them from the application. */
 const APPLICATION_ONLY =
   /^(types|binary|client_encoding|pipeline|(query|statement|lock|idle_in_transaction_session)_timeout)$/;
 
-/** How many characters of a statement identify it. By default, `pg_stat_activity` shows 1,023 bytes. */
+/** How many characters are compared to find a statement in `pg_stat_activity`, which shows only the first 1,023 bytes by default. */
 const STATEMENT_PREFIX_LENGTH = 500;
 
 /** The server's timeout as a fraction of the client's. The server cancels the statement first, so the connection stays usable. */
 const SERVER_TIMEOUT_RATIO = 0.9;
 
 export class PostgresPools implements PoolDriver<Pool> {
-  /** Whether a pooler was detected that switches sessions between statements, which loses prepared statements. */
+  /** Set once a prepared statement is lost, which indicates a pooler that switches sessions. Statements are then no longer prepared. */
   #isPooled = false;
 
   constructor(private readonly settings: SqlSettings<unknown>) {}
@@ -72,7 +72,7 @@ export class PostgresPools implements PoolDriver<Pool> {
       connectionTimeoutMillis,
       max: poolSizeFor(this.settings, options.max),
       allowExitOnIdle: hasUnref(application().Client),
-      onConnect: options.onConnect, // initialises connections, like the event below
+      onConnect: options.onConnect, // the application's hook that initialises connections
     });
     // Forward the event: the application may use it to initialise connections, for example with SET ROLE.
     pool.on('connect', (client: PostgresPoolClient) => void application().emit?.('connect', client));
@@ -126,7 +126,7 @@ export class PostgresPools implements PoolDriver<Pool> {
     });
   }
 
-  /** Retries with the role reset if access is denied, because another client of a pooler may have changed the session's role. */
+  /** Runs a statement with a timeout. If access is denied, resets the role and retries: another client of a pooler may have changed it. */
   async #runUnprepared({ query }: Connection, sql: string, limit: number): Promise<readonly Result[]> {
     const limited = `SET LOCAL statement_timeout = ${limit}; ${sql}`;
     try {
@@ -142,8 +142,8 @@ export class PostgresPools implements PoolDriver<Pool> {
   }
 
   /**
-   * Finds a session by its id or, because a pooler hides the id outside transactions, by its statement. Cancels nothing: a cancelled
-   * commit becomes visible before the synchronous standby has received it.
+   * Finds the discarded connections that still run a statement. Matches by process id or by SQL text, because a pooler hides the id outside
+   * transactions. Cancels nothing: a cancelled commit would become visible before the synchronous standby has received it.
    */
   async findRunning(abandoned: readonly Abandoned<PostgresConnection>[], query: Connection['query']) {
     const counts = abandoned.map(({ connection: { session = '', statement }, age }, i) => {

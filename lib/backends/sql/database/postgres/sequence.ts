@@ -3,15 +3,15 @@ import { literal } from '../names';
 import { NOW } from './sql';
 import type { PostgresNames } from './table';
 
-/** A setting that marks sessions that have checked the sequence. A crash or failover ends the session, which clears the setting. */
+/** A session variable, set once the session has checked that the fencing sequence is not behind. A crash or failover clears it. */
 const CHECKED = 'nestlock.checked';
 
-/** A SQL expression that yields 'true' if the session has checked the sequence. */
+/** A SQL expression that yields 'true' if `FenceSequence.check` has run in this session. */
 export const IS_CHECKED = `current_setting('${CHECKED}', true)`;
 
 /** The sequence that generates fencing tokens. A crash or failover may have set it back. */
 export class FenceSequence {
-  /** Connections whose session has checked the sequence. Excludes connections through a pooler, whose session may change. */
+  /** The connections on which `check` has run. Excludes connections through a pooler, whose session may change. */
   readonly #checkedBy = new WeakSet<object>();
 
   constructor(private readonly names: PostgresNames) {}

@@ -4,12 +4,12 @@ export const NOW = epochMicros('clock_timestamp()');
 /** When the transaction began, in microseconds since 1970. Different for each transaction of a connection. */
 export const BEGUN_AT = epochMicros('now()');
 
-/** Converts a time to microseconds since 1970. `extract` would use decimals, which takes ten times as long. */
+/** Converts a time to microseconds since 1970. Avoids `extract`, which computes with `numeric` and takes ten times as long. */
 export function epochMicros(time: string): string {
   return `(date_part('epoch', ${time}) * 1e6)::bigint`;
 }
 
-/** A prefix for statements on a range of rows. Without statistics, the planner might otherwise scan the whole table. */
+/** A statement prefix that forces an index scan. On a table without statistics, the planner might otherwise scan all rows for a range. */
 export const BY_INDEX = 'SET LOCAL enable_seqscan = off; SET LOCAL enable_bitmapscan = off; ';
 
 /** The channel that notifies waiters of a release. The payload is the name of the row. */
