@@ -16,7 +16,7 @@ export interface UrlFormat {
   readonly hasSockets?: boolean;
 }
 
-/** `scheme://authority`, and the rest: a path, parameters. */
+/** Splits a URL into its scheme, its authority and the rest (path and parameters). */
 const PARTS = /^(?<scheme>[a-z][\w+.-]*):\/\/(?<authority>[^/?#]*)(?<rest>.*)$/is;
 
 /** Matches a missing value in a URL: an interpolated `undefined`, `null`, `NaN` or `[object …]`, or an unexpanded `${VARIABLE}`. */
@@ -25,7 +25,7 @@ const UNSET = /(?<=^|[/:@])(?:undefined|null|NaN)(?=[/:@]|$)|\[object \w+\]|\$\{
 /** Matches an unexpanded placeholder in a host: `$HOST`, `{{host}}`, `<host>`. */
 const PLACEHOLDER = /\$\{?\w+\}?|\{.*\}|<.*>/s;
 
-/** Redacts an invalid URL for error messages. Keeps only the scheme, or a word in front of it, because the rest may contain a password. */
+/** Redacts an invalid URL for error messages. Keeps only the scheme or a prefix such as `URL=`, since the rest may contain a password. */
 export function withoutPassword(value: unknown): unknown {
   if (typeof value !== 'string' || butGot(value).endsWith('?') || /^[\w.-]+:\d+$/.test(value)) return value;
   return value.replace(/^\s*((?:jdbc:)?[a-z][\w+.-]*\s*:\s*\/\/?|\w+[ =](?=["']?\w+:\/\/))?.*$/is, '$1…');
@@ -77,9 +77,7 @@ function partsOf(text: string): { readonly scheme: string; readonly authority: s
   return { scheme, authority, rest };
 }
 
-/**
- * Returns whether an unencoded character has cut the user, password or database short. After the host, only parameter values may have `@`.
- */
+/** Returns whether the part after the host has `@` outside a parameter value: a sign of an unencoded user, password or database. */
 function hasUnencodedDelimiter(rest: string): boolean {
   const [path = '', query = ''] = rest.split(/\?(.*)/s, 2);
   return path.includes('@') || /#.*@/s.test(query) || query.split('&').some((parameter) => /^[^=]*@/.test(parameter));

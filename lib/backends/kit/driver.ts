@@ -48,7 +48,7 @@ export function loadFailure(name: string, error: unknown): { reason: string; isM
   return { reason, isMissing: new RegExp(`Cannot find (module|package) '${name}['/]`).test(reason) };
 }
 
-/** Returns the topmost class in the prototype chain that defines `method`: the driver's own class, even if `instance` is a subclass. */
+/** Returns the driver's own class, even for an instance of a subclass, by finding the topmost prototype that defines `method`. */
 export function driverClassOf(instance: object, method: string): new (...args: unknown[]) => unknown {
   let found = instance;
   for (let level: unknown = instance; level; level = Object.getPrototypeOf(level)) {

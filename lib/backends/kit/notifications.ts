@@ -9,18 +9,18 @@ import type { Timeouts } from './timeouts';
 export interface NotificationTransport {
   /** The name of the store, for the warning. */
   readonly store: string;
-  /** In ms: the timeout for `listen` and for a test notification, and the delays before the next test after a success or a failure. */
+  /** `timeout` limits `listen` and the wait for a test notification. The other two are the delays before the next test. All in ms. */
   readonly times: { readonly timeout: number; readonly afterSuccess: number; readonly afterFailure: number };
   hasWaiters(): boolean;
   /**
-   * Subscribes to notifications, unless already subscribed. Resolves with `false` if a test is not possible now.
+   * Subscribes to notifications, unless already subscribed. Resolves with `false` if a test notification cannot be sent now.
    *
    * @param isRetry - whether this call follows a period in which notifications did not work
    */
   listen(isRetry: boolean): Promise<boolean>;
   /** Sends a notification to this process, over a different connection from the subscribed one. */
   send(text: string): Promise<unknown>;
-  /** Handles a failed test. Returns advice if the user should be warned. @param isRepeated - whether the previous test also failed */
+  /** Handles a failed delivery test. Returns advice if the user should be warned. @param isRepeated - whether the last test failed too */
   onFailure(error: unknown, isRepeated: boolean): string | undefined;
   /** Called when notifications start or stop arriving. Some may have been lost, so all waiters must retry. */
   onChange(): void;
@@ -57,12 +57,12 @@ export class Notifications {
     this.#nextTest = new Alarm(clock).unref();
   }
 
-  /** Starts testing, unless a test is already scheduled. Call it whenever a claim has to wait. */
+  /** Starts sending test notifications, unless a test is already scheduled. Call it whenever a claim has to wait. */
   start(): void {
     if (!this.#nextTest.isSet) void this.test();
   }
 
-  /** Runs a test now, unless a test is in progress, and keeps testing periodically while there are waiters. */
+  /** Tests whether notifications arrive, unless a test is in progress. Repeats the test periodically while there are waiters. */
   async test(isRetry = false): Promise<void> {
     if (this.#test || this.#isClosed) return;
     const { transport } = this;
@@ -92,13 +92,13 @@ export class Notifications {
     return text.startsWith(this.#prefix);
   }
 
-  /** Discards the last test result. Call it when a connection closes. */
+  /** Treats notifications as not working until the next successful test. Call it when a connection closes. */
   onDisconnect(): void {
     if (this.#test) this.#fail(new NoResponseError('the connection has ended during a test'));
     else if (this.#nextTest.isSet) this.#scheduleNextTest(false);
   }
 
-  /** Ends the tests until the next `start`. */
+  /** Stops sending test notifications until the next `start`. */
   stop(): void {
     this.#endTest();
     this.#nextTest.stop();
@@ -130,7 +130,7 @@ export class Notifications {
   }
 
   #withTimeout<T>(answer: Promise<T>, late: () => NoResponseError): Promise<T> {
-    // Cancels the timeout, which would keep the process alive.
+    // Aborting the test also cancels its timeout, which would otherwise keep the process alive.
     const aborted = new Promise<never>((_, reject) => (this.#test!.abort = reject));
     return this.timeouts.limit(this.transport.times.timeout, Promise.race([answer, aborted]), late);
   }

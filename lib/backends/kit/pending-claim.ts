@@ -11,7 +11,7 @@ export class PendingClaim {
 
   /** @param onWithdraw - called when the claim was withdrawn and `result` has been rejected */
   constructor(claim: Claim, onWithdraw: () => void) {
-    // Create the promise outside the caller's async context, because a grant may keep it alive for as long as the lock is held.
+    // Create the promise outside the caller's async context, which the promise could otherwise retain while the lock is held.
     this.result = withoutAsyncContext(
       () =>
         new Promise((resolve, reject) => {

@@ -56,7 +56,7 @@ export class Timeouts<T extends Timeout = Timeout> {
     });
   }
 
-  /** Fires the timeouts that are due. Bound, so that it does not run in the async context of the call that started the timer. */
+  /** Fires the timeouts that are due. `AsyncResource.bind` keeps them out of the async context of the call that started the timer. */
   readonly #tick = AsyncResource.bind((due: number): void => {
     const now = this.clock.now();
     const wasBlocked = now - due > BLOCKED_MS;

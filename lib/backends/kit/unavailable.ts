@@ -74,7 +74,7 @@ export function timeoutDetails(ms: number, address = ''): string {
   return `within ${ms} ms${address && ` (${address})`}. ${adviceText(TIMEOUT_ADVICE)}`;
 }
 
-/** Returns advice if the error is a driver's connection timeout, which is as long as nestlock's own timeout. */
+/** Returns nestlock's timeout advice if the error is a driver's connection timeout, since both timeouts have the same length. */
 export function adviceForTimeout(error: unknown): string | undefined {
   return /connection timeout|trying to connect|ETIMEDOUT/.test(messageOf(error))
     ? adviceText(TIMEOUT_ADVICE)
@@ -89,7 +89,7 @@ export function capitalized(text: string): string {
 export function messageOf(error: unknown): string {
   const { message, code, errors, lastNodeError } = (error ?? {}) as Record<string, unknown>;
   if (typeof message !== 'string') return String(error);
-  if (message !== '') return lastNodeError ? `${message} ${messageOf(lastNodeError)}` : message; // set by Redis Cluster
+  if (message !== '') return lastNodeError ? `${message} ${messageOf(lastNodeError)}` : message; // a Redis Cluster error field
   if (Array.isArray(errors) && errors.length > 0) return messageOf(errors[0]); // an AggregateError
   return typeof code === 'string' ? code : message;
 }
@@ -97,7 +97,7 @@ export function messageOf(error: unknown): string {
 /** Returns the error's message without its final full stop, for use inside a sentence. */
 export const reasonOf = (error: unknown): string => messageOf(error).replace(/\.$/, '');
 
-/** Returns the boot warning for a store that may work later. */
+/** Returns the warning to log at boot if the store is unavailable but may work later. */
 export function notAvailableYet(store: string, error: unknown): string {
   return `${store} is not available yet (${reasonOf(error)}): until it is, every lock fails with LockUnavailableError.`;
 }

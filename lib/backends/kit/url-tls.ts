@@ -4,7 +4,7 @@ export type TlsMode = 'off' | 'encrypted' | 'verified' | 'identified';
 /** Matches the spellings of the TLS parameter. Most drivers recognise only one, and connect without TLS if the URL uses another. */
 const NAME = /^(?:ssl[-_]?(?:mode|accept|enabled)?|(?:use|require)[-_]?(?:ssl|tls)|tls)$/i;
 
-/** The values in MySQL, PostgreSQL and Prisma, in lower case and without separators. */
+/** Maps the TLS parameter values of MySQL, PostgreSQL and Prisma URLs to a mode. Values are in lower case, without `-` and `_`. */
 const VALUES: readonly (readonly [TlsMode, RegExp])[] = [
   ['off', /^(disabled?|false|0|off|no|prefer(red)?|allow)$/],
   ['encrypted', /^(required?|noverify|skipverify|acceptinvalidcerts)$/],

@@ -10,9 +10,8 @@ const LOOKUP_TIMEOUT = 1_000;
 export class Addresses {
   /** The result of the last successful lookup. */
   #known: readonly string[] = [];
-  /** The addresses that are left in this round. */
   #untried: string[] = [];
-  /** The number of rounds since the last connection. */
+  /** The number of passes through all addresses since the last successful connection. */
   #rounds = 0;
 
   constructor(
@@ -28,7 +27,7 @@ export class Addresses {
     return this.#untried.length === 0;
   }
 
-  /** A factor for timeouts and delays, which doubles with each round. */
+  /** A factor for timeouts and delays, which doubles with each pass through all addresses. */
   get backoff(): number {
     return 2 ** (this.#rounds - 1);
   }
@@ -37,13 +36,13 @@ export class Addresses {
     return this.#untried.shift();
   }
 
-  /** Called after a successful connection: the next round begins with all addresses. */
+  /** Resets the backoff after a successful connection, so that the next reconnect can try all addresses again. */
   reset(): void {
     this.#untried = [];
     this.#rounds = 0;
   }
 
-  /** Starts a round of attempts. Reuses the known addresses at first, and repeats the DNS lookup if all have failed or none is known. */
+  /** Starts a new pass through all addresses. Repeats the DNS lookup only if the previous pass failed or no address is known. */
   async nextRound(): Promise<void> {
     if (this.#rounds++ > 0 || this.count === 0) {
       const found = await this.#lookUp();

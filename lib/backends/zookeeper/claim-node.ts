@@ -66,7 +66,7 @@ export class ClaimNode {
     }
   }
 
-  /** Looks for an unconfirmed node. Resolves with the listing that contains it, or `undefined`. @throws ZooKeeperError */
+  /** Looks for the node after a lost create response. Resolves with the listing that contains it, or `undefined`. @throws ZooKeeperError */
   async find(): Promise<Listing | undefined> {
     const { requests } = this.session;
     try {
@@ -91,7 +91,7 @@ export class ClaimNode {
     return listing;
   }
 
-  /** Adopts the first node that this session owns. Ignores nodes of an earlier session, which the server is about to delete. */
+  /** Sets `name` to the first of these nodes that this session owns. Ignores nodes of an earlier session, which are about to be deleted. */
   async #useFirst(names: readonly string[]): Promise<void> {
     const { requests } = this.session;
     this.name = undefined;

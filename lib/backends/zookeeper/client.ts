@@ -1,11 +1,11 @@
 import { setImmediate } from '../../core/runtime/clock';
 
-// eslint-disable-next-line @typescript-eslint/no-explicit-any -- as in Node's EventEmitter: no other type fits a client
+// eslint-disable-next-line @typescript-eslint/no-explicit-any -- as in Node's EventEmitter; stricter types reject the real client
 type Listener = (...args: any[]) => void;
 
 /** The part of a node's metadata that nestlock uses. */
 export interface Stat {
-  /** The zxid of the transaction that last created or deleted a child. */
+  /** The ID (zxid) of the transaction that last created or deleted a child. */
   readonly pzxid: number;
   readonly ephemeralOwner: string;
 }
@@ -13,8 +13,8 @@ export interface Stat {
 type Done<T extends readonly unknown[] = []> = (code: number, message: string, ...values: T) => void;
 
 /**
- * The requests of the C client. Each returns 0 and calls back once, or returns another code and does not call back. Two clients
- * must not share a callback, since the driver stores the client on the function.
+ * The requests of the C client. Each returns 0 and calls back once, or returns an error code and does not call back. Two clients
+ * must not share a callback, since the driver stores a reference to the client on the callback function.
  */
 export interface ClientRequests {
   a_create(path: string, data: string, flags: number, done: Done<[path: string]>): number;
@@ -28,7 +28,7 @@ export interface ClientRequests {
 
 /** The part of the package `zookeeper` that nestlock uses. */
 export interface ZooKeeperClient extends ClientRequests {
-  /** The native client without its JavaScript wrapper, which formats a log line for each call and so takes longer than the call itself. */
+  /** The native client. Calling it directly bypasses the JavaScript wrapper, whose log formatting takes longer than the call itself. */
   readonly native?: ClientRequests;
   /** The connection state: 0 if the client is neither connected nor connecting. */
   readonly state: number;

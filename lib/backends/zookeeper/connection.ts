@@ -34,7 +34,6 @@ export class Connection {
   #isConnected = false;
   #isOver = false;
 
-  /** @param config - the options of the client */
   constructor(
     Driver: Driver,
     config: object,

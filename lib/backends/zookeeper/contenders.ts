@@ -8,7 +8,7 @@ export interface Recipe {
   readonly tags: Readonly<Partial<Record<LockMode, string>>>;
 }
 
-/** The node names of Apache Curator's `InterProcessReadWriteLock` and `InterProcessMutex`, so that Curator clients can share the locks. */
+/** The node naming schemes of Apache Curator's `InterProcessReadWriteLock` and `InterProcessMutex`. Using them lets Curator share locks. */
 export const RECIPES: Readonly<Record<Recipe['name'], Recipe>> = {
   readWrite: { name: 'readWrite', tags: { exclusive: '__WRIT__', shared: '__READ__' } },
   mutex: { name: 'mutex', tags: { exclusive: 'lock-' } },

@@ -5,7 +5,7 @@ import { Code } from './client';
 
 /**
  * Classifies the error codes that nestlock recognises, from the C client's `zookeeper.h`. `'lost'` means that the connection or session
- * ended, so the request may or may not have been executed. A code with advice persists until the options or the nodes are changed.
+ * ended, so the request may or may not have been executed. An error with `advice` recurs until the options or the nodes are changed.
  */
 const ERROR_CODES: Readonly<Record<number, 'lost' | { readonly advice: Advice }>> = {
   // The client could not parse the server's response, for example because the previous response is missing.

@@ -19,7 +19,7 @@ export class ZooKeeperGrant implements Grant, SessionGrant {
   #listener: ((loss: Loss) => void) | undefined;
   #answer: Promise<ReleaseAnswer> | undefined;
 
-  /** @param zxid - the transaction ID of the last change to the lock's children at acquisition. It increases with each holder */
+  /** @param zxid - the ID of the last transaction that changed the lock's children before this grant. It increases with each holder */
   constructor(
     private readonly store: { release(grant: ZooKeeperGrant): Promise<ReleaseAnswer> },
     { session, path }: ClaimNode,

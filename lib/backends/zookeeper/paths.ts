@@ -1,12 +1,12 @@
 /**
  * Characters that ZooKeeper does not allow in a name: control characters, surrogates (so all characters beyond 16 bits),
- * private and non-characters. https://zookeeper.apache.org/doc/current/zookeeperProgrammers.html#ch_zkDataModel
+ * private-use characters and noncharacters. https://zookeeper.apache.org/doc/current/zookeeperProgrammers.html#ch_zkDataModel
  */
 const INVALID = '\\u0000-\\u001f\\u007f-\\u009f\\ud800-\\uf8ff\\ufff0-\\u{10ffff}';
 const INVALID_IN_PATH = new RegExp(`[${INVALID}]`, 'u');
 const INVALID_IN_KEY = new RegExp(`[%/${INVALID}]`, 'gu');
 
-/** The parent of the heartbeat nodes, below the root. No key is encoded to this name. */
+/** The name of the node below the root that contains the heartbeat nodes. It cannot collide with a key, since `%` in keys is encoded. */
 const HEARTBEATS = '%sessions';
 
 /** Encodes a key as a node name, by percent-encoding slashes, percent signs and characters that ZooKeeper does not allow. */

@@ -4,7 +4,7 @@ import { isBelow, parentOf } from './paths';
 
 export interface Listing {
   readonly names: readonly string[];
-  /** The zxid of the transaction that last created or deleted a child. */
+  /** The ID (zxid) of the transaction that last created or deleted a child. */
   readonly zxid: number;
 }
 
@@ -16,7 +16,9 @@ const CREATOR_ALL = [{ perms: 31, scheme: 'auth', auth: '' }];
 /** Sends a request. `done` is called only if the function returns 0. */
 type Start<V extends readonly unknown[]> = (done: (code: number, message: string, ...values: V) => void) => number;
 
-/** Sends requests over one connection. Methods reject with `ZooKeeperError`, with the code `invalidState` once it has closed. */
+/**
+ * Sends requests over one connection. Methods reject with `ZooKeeperError`. After the connection has closed, its code is `invalidState`.
+ */
 export class Requests {
   readonly #requests: ClientRequests;
   readonly #listings = new Map<string, Promise<Listing>>();
@@ -48,7 +50,7 @@ export class Requests {
     return this.#send('set', path, (done) => this.#requests.a_set(path, '', ANY_VERSION, done), nothing);
   }
 
-  /** Watches the node for one event, `deleted` or `changed`. Unlike `exists`, `get` leaves no watch if there is no node. */
+  /** Watches the node for one `deleted` or `changed` event. Uses `get`, because `exists` would leave a watch on a missing node. */
   watch(path: string): Promise<void> {
     return this.#send('get', path, (done) => this.#requests.a_get(path, true, done), nothing);
   }

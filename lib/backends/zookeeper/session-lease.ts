@@ -1,9 +1,9 @@
 import { provableUntil } from '../../core/backend';
 
 /**
- * The minimum gap between a write's response and a later write that confirms it, as a fraction of the session timeout. Every half tick, a
- * follower reports its active clients to the leader, in order with the writes that it forwards. A session timeout is at least two ticks,
- * unless `minSessionTimeout` was set lower.
+ * How long after a write's response a second write must be sent to prove that the leader saw the session active, as a fraction of the
+ * session timeout. A follower reports its active clients to the leader every half `tickTime`, in order with the writes that it forwards. A
+ * session timeout is at least twice `tickTime`, unless `minSessionTimeout` was set lower.
  */
 const REPORT_INTERVAL = 0.3;
 
@@ -25,7 +25,7 @@ export class SessionLease {
   #timeout = 0;
   /** `-Infinity` until the session is created. Read-only outside this class. */
   validUntil = -Infinity;
-  /** Acknowledged writes that no later write has confirmed yet. */
+  /** Acknowledged writes that do not extend `validUntil` yet, because no sufficiently later write has been acknowledged. */
   #writes: Write[] = [];
   #resumedAt: number | undefined;
 
@@ -36,8 +36,9 @@ export class SessionLease {
   }
 
   /**
-   * Records that a new connection resumed the session. The leader accepted the connection after `requestedAt`, but only a write proves that
-   * it was still the leader. Unconfirmed writes are dropped: the activity reports for the previous connection may never arrive.
+   * Records that a new connection resumed the session after `requestedAt`. This extends `validUntil` only after the next write, which
+   * proves that the accepting leader was still the leader. Drops the earlier writes, because the leader may never receive the follower's
+   * activity reports for the previous connection.
    */
   resumed(requestedAt: number, timeout: number): void {
     this.#timeout = timeout;

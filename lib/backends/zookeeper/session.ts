@@ -14,12 +14,14 @@ import { Watches } from './watches';
 
 /** How many heartbeats are sent during one session timeout. */
 const HEARTBEATS = 6;
-/** How often to check whether a connection attempt has failed, and the first delay before the next attempt, in ms. */
+/** The interval for checking whether a connection attempt has failed, in ms. Also the initial delay between attempts. */
 const TICK = 20;
-/** The longest delay between connection attempts, and the longest wait for one address in the first round, in ms. */
+/** The longest delay between connection attempts, in ms. Also limits the connect timeout of the first attempt at each address. */
 const MAX_DELAY = 1_000;
 
-/** Client options. With the default limit, the client reports an expired session if a long response arrives in too many chunks. */
+/**
+ * Default client options. With the standard `response_counter_limit`, the client mistakes a response in many chunks for an expired session.
+ */
 const DEFAULTS = { debug_level: 0, response_counter_limit: 2 ** 31 - 1 };
 
 /** A grant that ends with the session. */
@@ -96,7 +98,7 @@ export class Session {
     this.#alarm.stop();
   }
 
-  /** Connects to one address at a time. Given all addresses, the client could wait for an unresponsive server until the session expires. */
+  /** Connects to the next address. If the client had all addresses, it could wait for an unresponsive server until the session expires. */
   async #connect(): Promise<void> {
     const addresses = this.#addresses;
     if (addresses.isRoundOver) await addresses.nextRound();
@@ -127,7 +129,7 @@ export class Session {
   }
 
   #connected(connection: Connection): void {
-    // Existing grants rely on the same session ID and timeout. Verify both: the driver's options to resume a session are undocumented.
+    // Held locks rely on a resumed session keeping its ID and timeout. Check this, because the driver's resume options are undocumented.
     const isOther = this.#credentials && connection.credentials.client_id !== this.id;
     if (isOther || (this.#credentials && connection.timeout < this.timeout)) {
       const shorter = `ZooKeeper shortened the session timeout from ${this.timeout} ms to ${connection.timeout}`;

@@ -43,11 +43,11 @@ export class LeaseAttempt implements RowWaiter {
   #request: Promise<number | undefined> | undefined;
   /** When the last request that may have acquired the lock was sent. */
   #sentAt = 0;
-  /** Whether this claim may have left a mark in the row, which blocks later shared claims. */
+  /** Whether this claim may have added a waiting writer's entry (a mark) to the row. That entry blocks later shared claims. */
   #isMarked = false;
-  /** Whether this shared claim waits for an exclusive holder only. */
+  /** Whether this shared claim is blocked only by the exclusive holder, and not by an earlier waiter. */
   #isNext = false;
-  /** The row as it was when this claim first found it free but reserved for an earlier claim. */
+  /** A snapshot of the row from when this claim first found the lock free, but reserved for an earlier waiter. */
   #yielded: LeaseRow | undefined;
   /** Whether a failed request may have acquired the lock. */
   #mayBeGranted = false;
@@ -68,7 +68,8 @@ export class LeaseAttempt implements RowWaiter {
   }
 
   /**
-   * The ID of this claim's mark, if the claim waits in mark order. Polling claims do not: a free lock would sit idle until the next poll.
+   * The ID of this claim's waiter entry in the row, if waiters are served in order. Claims that poll are not ordered, because a free lock
+   * would sit idle until the first waiter's next poll.
    */
   get markId(): string | undefined {
     const { statements, wakeups } = this.strategy.context;
@@ -95,18 +96,18 @@ export class LeaseAttempt implements RowWaiter {
     this.result.then(leave, leave);
   }
 
-  /** Retries as the first waiter of the queue. */
+  /** Retries the acquisition. `RowQueue` calls this when the claim is its first waiter. */
   tryAcquire(isNotified: boolean): Promise<number | undefined> {
     this.#outage.onWait();
     return this.#sendRequest(isNotified ? 'notified' : 'due');
   }
 
-  /** Sends an acquire request. @param released - a pending release, which the request must not overtake on another connection */
+  /** Sends an acquire request. @param released - a pending release of the row, awaited so that the request cannot overtake it */
   #sendRequest(reason: Reason, released?: Promise<unknown>): Promise<number | undefined> {
     const { strategy } = this;
     const send = (): Promise<number | undefined> => {
       if (this.#pending.isSettled) return Promise.resolve(undefined);
-      // Reuse a request that is still in flight. Cancelling it later would also release a lock that a second request had acquired.
+      // Reuse a request that is still in flight. If a second request acquired the lock, undoing the first would release that lock.
       this.#request ??= strategy.releases.tasks.add(this.#takeOrWait(reason, released));
       return strategy.releases.orReleaseError(this.rowClaim.row, this.#request);
     };
@@ -116,7 +117,7 @@ export class LeaseAttempt implements RowWaiter {
     });
   }
 
-  /** Takes the row if it is free. Otherwise, records a waiting claim in the row. Resolves like `tryAcquire`. */
+  /** Acquires the lock if it is free, or else records in the row that the claim waits. Resolves like `RowWaiter.tryAcquire`. */
   async #takeOrWait(reason: Reason, released?: Promise<unknown>): Promise<number | undefined> {
     try {
       if (released) await released;
@@ -129,7 +130,8 @@ export class LeaseAttempt implements RowWaiter {
         if (this.#pending.isSettled) return undefined;
       }
       if (!isOrdered) return await this.#takeOrMark();
-      return reason === 'new' ? 0 : await this.#takeInTurn(); // join the queue before marking: it listens for the mark's ID
+      // A new claim joins `RowQueue` before it adds its waiter entry, because the queue listens for notifications with that entry's ID.
+      return reason === 'new' ? 0 : await this.#takeInTurn();
     } catch (error) {
       if (this.#pending.isSettled) this.#cancelIfSent();
       throw error;
@@ -164,8 +166,8 @@ export class LeaseAttempt implements RowWaiter {
   }
 
   /**
-   * Adds or renews the claim's mark, and takes the row if it is free and this mark is first in line. Removes an earlier claim's mark if
-   * that claim has not taken the free row within `TURN`.
+   * Adds or renews the claim's waiter entry in the row, and acquires the lock if it is free and that entry is first in line. If an earlier
+   * waiter has not acquired the free lock within `TURN` ms, removes that waiter's entry.
    */
   async #takeInTurn(): Promise<number | undefined> {
     const { rows } = this.strategy;
@@ -211,7 +213,7 @@ export class LeaseAttempt implements RowWaiter {
     if (!this.#pending.resolve(grant)) this.#cancel();
   }
 
-  /** Undoes the effects of the requests sent so far: a possible grant and the mark. An in-flight request calls this again if it fails. */
+  /** Releases a lock that a failed request may have acquired, and removes the waiter entry. Runs again if an in-flight request fails. */
   #cancelIfSent(): void {
     if (this.#mayBeGranted) this.#cancel();
     if (this.#isMarked) this.strategy.releases.unmark(this.rowClaim, this.#request);
@@ -223,7 +225,7 @@ export class LeaseAttempt implements RowWaiter {
   }
 }
 
-/** Grants the lease to as many readers as possible, and sets `awaited` if any of them must wait. */
+/** Grants the lease to as many shared claims as possible, and sets the row's `awaited` flag if any of them must wait. */
 function shareOrWait(row: LeaseRow, attempts: readonly LeaseAttempt[]): Changed<bigint | undefined> {
   const { row: after, results } = sharedBy(
     row,

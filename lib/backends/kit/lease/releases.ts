@@ -10,7 +10,7 @@ import type { LeaseRows } from './rows';
 /** The interval between attempts to release a cancelled claim that may still hold the lock, in ms. */
 const CANCEL_INTERVAL = 500;
 
-/** Removes holders and marks from their rows, and retries in the background. */
+/** Removes holders and waiter entries from their rows, and retries in the background. */
 export class Releases {
   /** In-flight requests, which must finish before the connections are closed. */
   readonly tasks = new PendingTasks();
@@ -40,23 +40,21 @@ export class Releases {
     void this.tasks.add(this.#cancel(claim, deadline));
   }
 
-  /** Removes the mark of an exclusive claim that no longer waits. If that fails, the mark expires. */
+  /** Removes the waiter entry of an exclusive claim that no longer waits. If the removal fails, the entry expires by itself. */
   unmark(claim: RowClaim, request?: Promise<unknown>): void {
     const unmark = async (): Promise<void> => {
-      await request?.catch(() => undefined); // the in-flight request may add another mark
+      await request?.catch(() => undefined); // the in-flight request may add the entry again
       await this.#end({ ...claim, mode: 'shared' }).catch(() => undefined);
     };
     void this.tasks.add(unmark());
   }
 
-  /**
-   * Returns a promise that resolves when this process's pending release of the row succeeds or is abandoned, if there is such a release.
-   */
+  /** Returns a promise for this process's pending release of the row, if there is one. The promise never rejects. */
   released(row: string): Promise<unknown> | undefined {
     return this.#releases.get(row)?.catch(() => undefined);
   }
 
-  /** Works like `orUnavailable` for a request that waits for the row's release. After a timeout, reports the release's last error. */
+  /** Applies `commandTimeout` to a request that waits for the row's release. On a timeout, reports the release's last error, if any. */
   orReleaseError<T>(row: string, promise: Promise<T>): Promise<T> {
     const { context } = this.rows;
     return withTimeout(context, promise).catch((error: unknown) => {
@@ -87,7 +85,7 @@ export class Releases {
     } while (this.rows.context.clock.now() < deadline && !this.#isClosing);
   }
 
-  /** Removes the holder or the mark. Resolves with `false` if there was none. */
+  /** Removes the claim from the row, as a holder or as a waiter. Resolves with `false` if the claim was not in the row. */
   #end(claim: RowClaim, onUnknownOutcome?: () => void): Promise<boolean> {
     if (claim.mode !== 'shared')
       return this.rows.send((statements, database) => statements.release(database, claim), onUnknownOutcome);

@@ -11,7 +11,7 @@ export async function renew(rows: LeaseRows, grants: readonly LeaseGrant[]): Ret
   const answers = new Map<LeaseGrant, number | null | undefined>();
   let failure: Error | undefined;
   for (const batch of batchesOf(grants)) {
-    // Sorted, to avoid deadlocks.
+    // Sort by row name, so that concurrent renewals cannot deadlock.
     const claims = batch.map(({ claim }) => claim).sort((a, b) => (a.row < b.row ? -1 : 1));
     try {
       const renewing = rows.send((statements, database) => statements.renew(database, claims));

@@ -6,7 +6,9 @@ import { NOTIFIED_WAITERS, type Wake } from './wakeups';
 
 /** The range of the random delay between attempts when there are no notifications, in ms. The upper bound is exclusive. */
 const POLL_INTERVAL = [25, 75] as const;
-/** The longest wait for a notification, in ms. Notifications can be lost, and a waiter must renew its mark within `MARK_TTL`. */
+/**
+ * The longest wait for a notification, in ms. Notifications can be lost, and a waiter must renew its entry in the row before it expires.
+ */
 const MAX_INTERVAL = 2_000;
 
 export interface RowWaiter {
@@ -20,7 +22,7 @@ export interface RowWaiter {
   tryAcquire(isNotified: boolean): Promise<number | undefined>;
 }
 
-/** The waiters for one row in this process. Only the first waiter retries: after a notification, an expiry or an interval. */
+/** The waiters for one row in this process. Only the first waiter retries: on a notification, when the lease expires, or periodically. */
 export class RowQueue {
   readonly #waiters = new Set<RowWaiter>();
   readonly #stopListening: () => void;
@@ -60,7 +62,7 @@ export class RowQueue {
     const rank = next && first?.markId !== undefined ? next.indexOf(first.markId) : 0;
     this.#isNotified ||= rank === 0;
     if (rank > 0) this.#wakeWithin(rank * TURN);
-    else if (rank === 0 || next!.length < NOTIFIED_WAITERS) this.#wake(); // a short list has every mark, so ours is missing
+    else if (rank === 0 || next!.length < NOTIFIED_WAITERS) this.#wake(); // a short list is complete: our waiter entry is missing
   };
 
   #wake(): void {

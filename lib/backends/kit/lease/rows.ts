@@ -46,7 +46,7 @@ export class LeaseRows {
     return { ...row, readAt };
   }
 
-  /** Adds the claim's mark without a compare-and-set, which would rarely succeed on a hot key. Resolves with the row. */
+  /** Adds the claim's waiter entry and resolves with the row. Avoids compare-and-set, which would rarely succeed on a hot key. */
   async enqueue(claim: RowClaim, waited: number): Promise<LeaseRow> {
     const row = await this.send((statements, database) => statements.enqueue!(database, claim, waited));
     return row ?? this.read(claim.row);
@@ -58,8 +58,8 @@ export class LeaseRows {
   }
 
   /**
-   * Changes a row in one write, batched with this process's other pending changes to that row. Each rule runs once for all of its items.
-   * Resolves with the row after all changes, and with this item's result.
+   * Changes a row in one write, batched with this process's other pending changes to that row. Changes with the same `rule` function are
+   * passed to it together. Resolves with the row after all changes, and with the result for `item`.
    */
   change<Item, Result>(
     name: string,

@@ -1,7 +1,7 @@
-/** How many marked claims a release notification lists. The first takes the lock, and the rest are fallbacks in case it does not. */
+/** How many waiting writers a release notification lists. The first acquires the lock, and the rest are fallbacks in case it does not. */
 export const NOTIFIED_WAITERS = 3;
 
-/** Wakes a row's waiters. @param next - the IDs of the first marked claims in queue order, if the notification lists them */
+/** Wakes a row's waiters. @param next - the IDs of the first waiting writers in queue order, if the notification lists them */
 export type Wake = (next?: readonly string[]) => void;
 
 /** Notifies waiters for a lease when the lock may be free. */
