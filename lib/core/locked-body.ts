@@ -7,7 +7,7 @@ export interface LockedBy {
   readonly where: string;
   /** The key template, which events report as their `name`. */
   readonly template?: string | undefined;
-  /** Whether the keys come from a key template, so that the check for missing values in a key is unnecessary. */
+  /** Whether the keys come from a key template. If so, `run` skips its check for missing values, such as in `order:undefined`. */
   readonly hasFilledKeys?: boolean;
   /** Whether a `LockTimeoutError` is hidden from the caller, so that nestlock need not look up the holder for the message. */
   readonly isQuiet?: boolean;
@@ -16,11 +16,11 @@ export interface LockedBy {
 /** The properties that a decorator sets on the function that it passes to `run`. */
 export interface LockedBody {
   method?: LockedBy;
-  /** Returns whether another promise has adopted the method's promise: see `ReentryRule.watch`. */
+  /** Returns whether any code waits for the method's promise: see `ReentryRule.watch`. */
   isTaken?: () => boolean;
   /** Whether the request keeps the lock after the function has returned: see `RetainedLocks`. */
   retains?: boolean;
-  /** Whether the function is the request handler itself, and not the wrapper that acquires its next lock. */
+  /** Whether the function runs the request handler itself. With several lock decorators, only the innermost lock's function does. */
   isHandler?: boolean;
   requester?: Requester | undefined;
 }

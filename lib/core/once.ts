@@ -3,7 +3,7 @@ import { type Clock, sleep, systemClock } from './runtime/clock';
 import { LockLostError, LockUnavailableError } from './errors';
 import type { Hold } from './holding/hold';
 
-/** How long a record is kept beyond the requested period, in ms. Calls made within the period may still be waiting for the lock. */
+/** How long a success record outlives the `remember` period, in ms. A call made within the period may still be waiting for the lock. */
 const EXTRA_RETENTION = 600_000;
 
 /** The delay before retrying a failed write of the record, in ms. */
@@ -47,19 +47,19 @@ export class OnceCall {
   #madeAt = Infinity;
   #calledAt: number | undefined;
 
-  /** @param ms - the work is skipped if a successful call was made less than this many ms before this call */
+  /** @param ms - the `remember` period: the work is skipped if a successful call was made less than `ms` before this call */
   constructor(
     private readonly memory: OnceRecords,
     private readonly ms: number,
     private readonly clock: Clock = systemClock,
   ) {}
 
-  /** Checks whether the work is already done. Call it when the call is made, and again under the lock. */
+  /** Checks whether the work is already done. Use it at the start of `once()`, and again under the lock. */
   async isDone(holding?: Holding): Promise<boolean> {
     const sentAt = this.clock.now();
     this.#calledAt ??= sentAt;
     const { now, began } = await this.memory.recall(holding);
-    // An outage can delay the first request, which makes the call look newer than it is. The request under the lock corrects that.
+    // Estimate the store's time at the start of `once()`. Keep the earliest estimate, since an outage can delay a request.
     this.#madeAt = Math.min(this.#madeAt, now - (sentAt - this.#calledAt));
     return began !== undefined && this.#madeAt - began < this.ms;
   }
@@ -71,7 +71,7 @@ export class OnceCall {
 
   /**
    * Records the work as done, unless the lock is lost. If the store is unavailable, retries for up to the ttl or until the signal aborts.
-   * That is safe, because no other caller can start the work while the lock is held.
+   * Retrying is safe, because no other caller can start the work while the lock is held.
    *
    * @throws LockUnavailableError if all retries fail
    */

@@ -9,8 +9,8 @@ import type { ResolvedOptions } from '../input/options';
  * `nestlock:renew`, `nestlock:lost`, `nestlock:release` and `nestlock:release-failed`. A message is created only if its channel has
  * a subscriber.
  *
- * `JSON.stringify(event)` writes `fence` and `error` as strings. A copy of the event loses this conversion, and `JSON.stringify()`
- * throws on its `bigint`, so convert the token yourself: `{ ...event, fence: String(event.fence) }`.
+ * `JSON.stringify(event)` writes `fence` and `error` as strings. A copy of the event loses this conversion, so `JSON.stringify()`
+ * throws on the `bigint` in `fence`. In a copy, convert the token yourself: `{ ...event, fence: String(event.fence) }`.
  */
 export interface LockEvent {
   /** The key in the store, including the prefix. */
@@ -51,7 +51,7 @@ export interface LockTrace extends Pick<LockEvent, 'name' | 'mode' | 'backend' |
   readonly error?: unknown;
 }
 
-/** Adds a `toJSON` method, because JSON has no bigint. A class would change how `structuredClone` and `assert.deepEqual` treat events. */
+/** Adds a `toJSON` method, because JSON has no bigint. Events stay plain objects, for `structuredClone` and `assert.deepEqual`. */
 export function withJson<T extends object>(message: T): T {
   return Object.defineProperty(message, 'toJSON', { value: toJSON }); // not enumerable, since functions cannot be cloned
 }
@@ -123,7 +123,7 @@ export class LockEvents {
     if (release.hasSubscribers) release.publish(this.#event(lease, this.#held(hold)));
   }
 
-  /** @param hold - absent if no caller has held the lock */
+  /** Logs and publishes a failed release. `hold` is absent if no caller has held the lock. */
   releaseFailed(lease: Granted, error: unknown, hold?: Held): void {
     this.warn(
       `Lock "${lease.storeKey}" could not be released, and may stay held until its ttl passes${because(error)}`,

@@ -7,7 +7,7 @@ import { type EndAnswer, Hold } from './hold';
 import type { Lock } from '../lock';
 import { abortWith } from '../runtime/signals';
 
-/** Several holds as one `Lock`. */
+/** The `Lock` of a call with several keys. Combines one `Hold` per key. */
 export class HoldSet implements Lock {
   readonly keys: readonly string[];
   readonly #holds: readonly Hold[];
@@ -17,7 +17,7 @@ export class HoldSet implements Lock {
 
   /**
    * @param holds - at least one hold, in the order of acquisition
-   * @param own - the holds that this call has acquired itself, as opposed to joined
+   * @param own - the holds that this call has acquired itself. The other holds belong to an enclosing critical section
    */
   constructor(holds: readonly Hold[], own = holds) {
     this.#holds = holds;
@@ -78,7 +78,7 @@ export class HoldSet implements Lock {
     return (this.#own.length > 0 ? this.#own : this.#holds).at(-1)!;
   }
 
-  /** Removes the listeners from the holds, since joined holds outlive this set. */
+  /** Removes this set's abort listeners from its holds, since the holds of an enclosing critical section outlive the set. */
   unlisten(): void {
     for (const stop of this.#listeners) stop();
   }
@@ -127,7 +127,7 @@ export function holdOf(lock: Lock): Hold {
   throw new TypeError(`Expected the lock of a single key, got ${show(lock)}.`);
 }
 
-/** The answer for the whole set is the first of these that any hold has given. */
+/** Release results, worst first. A `HoldSet` reports the worst result among its holds. */
 const ANSWERS_BY_WEIGHT: readonly EndAnswer[] = ['lost', 'conflict', 'unknown'];
 
 /** Returns the holds of a lock that `acquire` has returned. @throws LockConfigError for any other lock */

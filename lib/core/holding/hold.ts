@@ -20,7 +20,7 @@ export interface HoldContext {
   readonly events: LockEvents;
   /** The unreleased holds, which a shutdown waits for. A hold adds and removes itself. */
   readonly holds: IndexedSet<Hold>;
-  /** Called when a hold is released, lost or only waits for `minHold`, so that a shutdown can check again. */
+  /** Tells a waiting shutdown to check the holds again. Called when a hold is released, is lost, or remains only because of `minHold`. */
   readonly onSettled: () => void;
   /** See `LockBackend.transactional`. */
   readonly isTransactional: boolean;
@@ -36,17 +36,17 @@ const UNKNOWN: Promise<EndAnswer> = Promise.resolve('unknown');
 /**
  * One caller's use of a lease of one key. A hold ends in one of these ways:
  *
- * - `end`: the critical section has ended, or the handle was released. The lease is handed off, or released in the store.
+ * - `end`: the critical section has ended, or the handle was released. The lease passes to the next local caller, or is released.
  * - `cancel`: the hold was never used, since another key of the same call could not be acquired.
  * - `leaveInStore`: another process will take over the lock, so the lock is not released.
  * - `onLoss`: the lock is lost. It is released in the store only when the critical section has ended.
- * - `finish`: the application has shut down.
+ * - `finish`: the application has shut down, and the hold has `onShutdown: 'release'` or remains only because of `minHold`.
  * - `abandon`: the application has shut down, but the critical section still runs. The lock is not released, and expires after its ttl.
  */
 export class Hold implements Lock, Indexed {
   readonly key: string;
   readonly keys: readonly string[];
-  // Private at run time too: a lock that is logged or serialised must not expose its backend.
+  // These are `#` fields, so that logging or serialising a lock does not expose its backend.
   readonly #lease: Lease;
   readonly #options: ResolvedOptions;
   readonly #context: HoldContext;
@@ -62,10 +62,10 @@ export class Hold implements Lock, Indexed {
   /** Whether the hold has ended, but the lock stays held until `minHold` has passed. */
   #isLingering = false;
   #setIndex = -1;
-  /** The hold's only timer: first for `maxHold`, then for `scheduleRelease`. After the hold has ended, for `minHold`. */
+  /** One timer with three uses: the end of `maxHold`, the forced release one ttl later, and the end of `minHold`. */
   #alarm: Alarm | undefined;
   #controller: AbortController | undefined;
-  /** Bound, so that listeners run in the async context in which `signal` was first read, not in that of a timer. */
+  /** Aborts `signal`. Its listeners run in the async context in which `signal` was first read, not in a timer's context. */
   #abort: ((error: LockLostError) => void) | undefined;
 
   constructor(
@@ -110,7 +110,7 @@ export class Hold implements Lock, Indexed {
     return this.#options.mode;
   }
 
-  /** In ms. */
+  /** The lock's ttl, in ms. */
   get ttl(): number {
     return this.#options.ttl;
   }
@@ -155,7 +155,7 @@ export class Hold implements Lock, Indexed {
     return new Promise((resolve) => (this.#onEmpty = resolve));
   }
 
-  /** Whether a shutdown can proceed: the hold only waits for `minHold`, has `onShutdown: 'release'`, or is lost. */
+  /** Whether a shutdown can proceed: only `minHold` remains, or no critical section runs and the hold is lost or need not be awaited. */
   get isSettled(): boolean {
     if (this.#isLingering) return true;
     if (this.#sections > 0) return false;
@@ -173,8 +173,8 @@ export class Hold implements Lock, Indexed {
   }
 
   /**
-   * Why the lock was lost; `undefined` while it is held, and after an end without a loss. A late timer may not have reported
-   * the loss yet. This getter then reports the loss, so that `signal` has aborted whenever `held` is false.
+   * Why the lock was lost, or `undefined` if it is still held or was released normally. If the deadline has passed but its timer is
+   * late, this getter reports the loss itself, so that `signal` has aborted whenever a lost lock has `held === false`.
    */
   get loss(): Loss | undefined {
     if (this.#loss || this.#end) return this.#loss;
@@ -213,7 +213,7 @@ export class Hold implements Lock, Indexed {
     if (!this.held) throw this.lostError();
   }
 
-  /** Does nothing while nested critical sections have joined the hold. The hold ends after the last of them. */
+  /** Releases the lock, unless nested critical sections have joined the hold. In that case, the hold ends after the last of them. */
   async release(): Promise<void> {
     if (this.#sections <= 1) await this.end({ ok: true });
   }
@@ -244,7 +244,7 @@ export class Hold implements Lock, Indexed {
     this.#settle();
   }
 
-  /** Called when `shutdownTimeout` has passed. If work still runs under the lock, reports the lock as lost and returns `true`. */
+  /** Reports the lock as lost if the shutdown still waits for it, and returns whether it did. Called after `shutdownTimeout`. */
   endSection(): boolean {
     if (!this.#isAwaited || !this.held) return false;
     this.onLoss({ reason: 'shutdown' });
@@ -258,7 +258,7 @@ export class Hold implements Lock, Indexed {
     this.#abort?.(this.lostError());
   }
 
-  /** Releases a handle with `onShutdown: 'release'`, and leaves the rest of a `minHold` to the store. */
+  /** Releases the lock at shutdown if it has `onShutdown: 'release'`. If `minHold` has not passed, the lock expires then instead. */
   finish(): void {
     if (!this.#end && !this.#isAwaited) {
       this.#endedBy = 'shutdown';
@@ -283,8 +283,8 @@ export class Hold implements Lock, Indexed {
     const { loss } = this;
     this.#alarm?.stop();
     if (loss) {
-      // The store may still count the lock as held, so release it. The caller waits for that only after `maxHold`, when
-      // this process itself has given up the lock.
+      // The store may still count the lock as held, so release it. The caller waits for the release only if the loss is due to
+      // `maxHold`, because then this process itself has given up the lock.
       const released = this.#release({ error: this.lostError() });
       return loss.reason === 'maxHold' ? released.then(() => LOST) : LOST;
     }
@@ -318,7 +318,7 @@ export class Hold implements Lock, Indexed {
       (answer) => this.onAnswer(answer),
       (error: unknown) => {
         const isCommit = context.isTransactional && 'ok' in outcome;
-        const isKnown = isCommit || ('error' in outcome && outcome.error === error); // from another key of the same transaction
+        const isKnown = isCommit || ('error' in outcome && outcome.error === error); // another key of the transaction failed with it
         if (!this.#loss && !isKnown) context.events.releaseFailed(lease, error, this);
         this.onAnswer('unknown');
         if (isCommit) throw withKey(error, this.key);
@@ -327,7 +327,7 @@ export class Hold implements Lock, Indexed {
     );
   }
 
-  /** Lets the lock expire after its ttl. A transaction is rolled back now instead, since it occupies a connection. */
+  /** Lets a lock that the shutdown has abandoned expire. If the lock is a transaction, rolls it back to free its connection. */
   #releaseAbandoned(): Promise<EndAnswer> {
     if (this.#context.isTransactional) this.#lease.grant.release({ error: this.lostError() }).catch(() => undefined);
     return UNKNOWN;
@@ -335,7 +335,7 @@ export class Hold implements Lock, Indexed {
 
   /** Records the store's reply to the release. */
   protected onAnswer(answer: EndAnswer): EndAnswer {
-    if (this.#end) this.#settle(); // else `maxHold` has released the lock, but the critical section still runs
+    if (this.#end) this.#settle(); // without `#end`, this is the release after `maxHold`, and the critical section still runs
     if (answer === 'lost' && !this.#loss) this.onLoss({ reason: 'stolen' });
     else if (answer !== 'unknown' && !this.#loss) this.#context.events.released(this, this.#lease);
     return answer;

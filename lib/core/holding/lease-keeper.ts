@@ -45,7 +45,7 @@ export class LeaseKeeper {
     this.#alarm.stop();
   }
 
-  /** Expires and renews leases. Bound, because it would otherwise run in the async context of the call that started the timer. */
+  /** Expires and renews leases. Without `AsyncResource.bind`, it would run in the async context of the call that started the timer. */
   readonly #tick = AsyncResource.bind((): void => {
     const now = this.clock.now();
     const due: Lease[] = [];
@@ -98,7 +98,7 @@ export class LeaseKeeper {
   }
 }
 
-/** Returns when to renew: after `part` of the ttl, or after half of the remaining validity if that is sooner (a late grant, a session). */
+/** Returns when to renew: after the fraction `part` of the ttl, or halfway to the lease's deadline if that is sooner. */
 function dueTime(lease: Lease, now: number, part: number): number {
   return Math.min(now + lease.claim.ttl * part, (now + lease.validUntil) / 2);
 }

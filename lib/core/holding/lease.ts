@@ -4,15 +4,15 @@ import type { Clock } from '../runtime/clock';
 import type { Indexed } from '../runtime/indexed-set';
 import type { ResolvedOptions } from '../input/options';
 
-/** The longest time for which one grant is handed off within a process, in ms. After that, other processes get their turn. */
+/** How long local callers may pass one grant to each other, in ms. After that, it is released so that other processes can get the lock. */
 const HANDOFF_MS = 1_000;
 
-/** The queue of the lease's key. */
+/** The operations that a lease needs from the `KeyQueue` of its key. */
 export interface LeaseOwner {
   /** Passes the lease to the next caller after a critical section has ended. Returns whether that was possible. */
   handOff(lease: Lease): boolean;
   release(lease: Lease, outcome: Outcome): Promise<ReleaseAnswer>;
-  /** Stops tracking the lease, and reacquires the lock with a ttl of `ms`, so that the store releases it by expiry. */
+  /** Stops tracking the lease, and reacquires the lock with a ttl of `ms`, so that the lock expires after that time. */
   keep(lease: Lease, ms: number): Promise<unknown>;
   /** Stops tracking the lease without releasing the lock in the store. */
   leave(lease: Lease): void;
@@ -20,7 +20,7 @@ export interface LeaseOwner {
   onLoss(lease: Lease): void;
 }
 
-/** A grant from its arrival until it is released or lost. Several callers may hold it one after the other, each with its own `Hold`. */
+/** Tracks a grant until it is released or lost. Several callers may hold the lease one after the other, each with its own `Hold`. */
 export class Lease implements Indexed {
   // The renewal state, which only the `LeaseKeeper` changes.
   validUntil: number;
@@ -40,14 +40,14 @@ export class Lease implements Indexed {
   handoffs = 0;
   /** The clock time at which the grant arrived. */
   readonly receivedAt: number;
-  /** The clock time at which the hand-off window ends. */
+  /** The clock time from which the lease can no longer be passed to another local caller. */
   readonly handoffUntil: number;
-  /** Whether `detach` is in progress, which rules out a hand-off. */
+  /** Whether `detach` is in progress. The lease is then not passed to another local caller. */
   isDetaching = false;
   /** The current hold, which is notified of a loss. */
   holder: { readonly isLost: boolean; onLoss(loss: Loss): void } | undefined;
 
-  /** The options of the current holder or, before the first hold, of the claim. */
+  /** The options of the current holder. Until a caller holds the lease, the options of the claim. */
   options: ResolvedOptions;
 
   readonly #clock: Clock;
@@ -94,7 +94,7 @@ export class Lease implements Indexed {
     return this.handoffs === 0 ? this.grant.fence : this.grant.fence + BigInt(this.handoffs);
   }
 
-  /** Compares the clock with the deadline, so the answer is exact even if timers are late. */
+  /** Checks that the lease is neither lost nor expired. Reads the clock, so the answer is exact even if timers are late. */
   isValid(now = this.#clock.now()): boolean {
     return !this.loss && now < this.validUntil;
   }
@@ -118,7 +118,7 @@ export class Lease implements Indexed {
     this.holder?.onLoss(loss);
   }
 
-  /** Ignores losses that the backend reports from now on. */
+  /** Marks the lease as ended, so that later losses that the backend reports are ignored. */
   end(): void {
     this.#hasEnded = true;
   }

@@ -1,5 +1,5 @@
-// Detaches locks in two phases, so that a ticket covers all of its locks or none. First, each lock is extended in the store, and its
-// renewal stops. Then all holds end without a release. If an extension fails, renewal restarts for all locks.
+// Detaches locks in two phases, so that either all locks are detached or none. First, the renewal of each lock stops, and the lock is
+// extended in the store. Then all holds end without a release. If an extension fails, renewal restarts for all locks.
 import { type Grant, holderPrefixOf } from '../backend';
 import { OwnClaim } from '../claim';
 import type { Hold } from '../holding/hold';
@@ -8,7 +8,7 @@ import { epochMicros } from '../runtime/clock';
 import { storeTtlOf } from './resume';
 
 /**
- * Leaves the locks in the store for `ttl` ms, and resolves with their ticket.
+ * Leaves the locks in the store for `ttl` ms, and resolves with their ticket: the string that `LockService.resume` accepts.
  *
  * @throws LockLostError if a lock was lost or released
  * @throws LockUnavailableError if the store is unavailable. The caller still holds the locks
@@ -26,7 +26,7 @@ export async function detach(holds: readonly Hold[], ttl: number): Promise<strin
   return ticketFor(detached);
 }
 
-/** Stops renewing the lock, and extends it by `ms` or by the rest of its `minHold`, whichever is longer. */
+/** Stops renewing the lock, and sets its ttl in the store to `ms` or to the rest of its `minHold`, whichever is longer. */
 async function prepare(hold: Hold, ms: number): Promise<Detached> {
   hold.assertHeld();
   const { key, lease, context } = hold;
@@ -50,7 +50,7 @@ function rollBack(hold: Hold): void {
   lease.isDetaching = false;
   if (lease.hasEnded || !lease.expire(now)) return;
   context.keeper.add(lease, now, 0);
-  if (wasExtended) setTtl(hold, storeTtlOf(lease.claim.options)).catch(() => undefined); // a renewal would not shorten the lock
+  if (wasExtended) setTtl(hold, storeTtlOf(lease.claim.options)).catch(() => undefined); // a renewal cannot undo the extension
 }
 
 /** Sets the lock's ttl in the store, for the same holder. Resolves with `null` if the lock has expired or has a newer fencing token. */

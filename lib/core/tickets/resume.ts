@@ -22,28 +22,28 @@ export async function resumeLease(backend: LockBackend, queue: KeyQueue, { key, 
   return lease;
 }
 
-/** Returns the lock's ttl in the store, in ms. A resumed lock keeps the ticket's ttl if that is longer, to give a retry time to start. */
+/** Returns the lock's ttl in the store, in ms. A resumed lock keeps the ttl of `detach` if it is longer, so a retried job can resume it. */
 export function storeTtlOf({ ttl, detached }: ResolvedOptions): number {
   return Math.max(ttl, detached?.ttl ?? 0);
 }
 
 /**
- * Returns the fencing token for a further lock of a ticket, given the new `token` of the first lock. The tokens keep the distance that
- * they had in the ticket. Of two concurrent `resume` calls, the call that wins the first lock therefore wins all locks.
+ * Returns the fencing token for another lock of a multi-key `resume`, given the new `token` of the first lock. Both tokens grow by the same
+ * amount since `detach`. If two `resume` calls race, the call with the greater token for the first lock therefore wins all locks.
  */
 export function tokenRelativeTo(token: bigint, first: Detached, { fence }: Detached): bigint | undefined {
   return fence === undefined || first.fence === undefined ? undefined : token + fence - first.fence;
 }
 
-/** The hold of a resumed lock. The ticket must stay valid for a retry until the holder releases the lock, and no longer. */
+/** The `Hold` of a resumed lock. A retried job must be able to resume the lock again until the holder releases it, but not afterwards. */
 export class ResumedHold extends Hold {
-  /** Leaves the lock for a retry, unless another lock of the ticket is lost. */
+  /** Leaves the lock in the store for the next `resume`. Releases it instead if a lock that was detached with it is lost. */
   override cancel(error: unknown): void {
     if (error instanceof LockLostError) super.cancel(error);
     else this.leaveInStore();
   }
 
-  /** Passes the rest of `minHold` to an unrelated holder id in the store, so that the ticket can no longer resume the lock. */
+  /** Keeps the lock for the remaining `ms` of `minHold`, under a new holder id so that `resume` can no longer take it over. */
   protected override async linger(ms: number): Promise<EndAnswer> {
     const { lease, context } = this;
     const { key, options, holder } = lease.claim;
@@ -59,6 +59,6 @@ export class ResumedHold extends Hold {
   }
 
   protected override scheduleRelease(): void {
-    // After `maxHold`, the lock stays in the store for a retry.
+    // Does not release the lock after `maxHold`, so that a retried job can still resume it.
   }
 }

@@ -9,7 +9,7 @@ export class Caller implements Linked<Caller> {
   next: Caller | undefined;
   /** The caller's sequence number among all callers of the key in this process. */
   arrival = 0;
-  /** Whether `nestlock:contended` was published for this caller. Only then can `waitTimeout` end the call. */
+  /** Whether `nestlock:contended` was published for this caller. The `waitTimeout` timer starts only after that event. */
   isAnnounced = false;
   isOverdue = false;
   #resolve!: (lease: Lease) => void;

@@ -7,9 +7,9 @@ export class Callers extends LinkedList<Caller> {
   /** The last caller that `countCompatible` has counted, and the count up to that caller. */
   #lastAlike: Caller | undefined;
   #alike = 0;
-  /** The callers to process once the lock is known to be held: their contention is not announced yet, or their `waitTimeout` expired. */
+  /** The callers that need an action once the lock is known to be busy: a `contended` event, or a rejection after `waitTimeout`. */
   readonly #undecided = new Set<Caller>();
-  /** A lower bound of the `permits` of the undecided callers. */
+  /** A lower bound of the `permits` option of the callers in `#undecided`. */
   #fewestPermits = Infinity;
   #hasMinHold = false;
 
@@ -27,7 +27,7 @@ export class Callers extends LinkedList<Caller> {
     super.delete(caller);
   }
 
-  /** Counts the leading callers that have the same mode, permits and ttl. Takes amortised constant time. */
+  /** Counts the callers at the head of the queue that have the same mode, permits and ttl. Takes amortised constant time. */
   countCompatible(): number {
     let next = this.#lastAlike ? this.#lastAlike.next : this.first;
     for (; next && canShareGrant(next.options, this.first!.options); next = next.next) {
@@ -47,7 +47,7 @@ export class Callers extends LinkedList<Caller> {
     this.#undecided.delete(caller);
   }
 
-  /** Removes and returns all undecided callers. Returns none if `holders` is below the `permits` of each, since none has to wait. */
+  /** Empties `#undecided` and returns its callers. Does nothing if `holders` is below every caller's `permits`, since no caller waits. */
   takeUndecided(holders: number): readonly Caller[] {
     if (this.#undecided.size === 0 || holders < this.#fewestPermits) return [];
     const callers = [...this.#undecided];

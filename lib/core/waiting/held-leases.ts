@@ -2,7 +2,7 @@ import type { Lease } from '../holding/lease';
 
 /** The leases that this process holds on one key. */
 export class HeldLeases {
-  /** Rarely has more than one element. */
+  /** The exclusive leases. There is rarely more than one. */
   exclusive: readonly Lease[] = [];
   #shared: Set<Lease> | undefined;
   /** A lower bound of the deadlines of the shared leases. */

@@ -1,9 +1,9 @@
-/** An in-process FIFO mutex per key. Waiting for a turn needs no connection, unlike waiting in the store. */
+/** An in-process FIFO mutex per key. A turn is one caller's use of the mutex. Waiting here needs no connection to the store. */
 export class Turns {
-  /** For each key, a promise that resolves when its last caller has ended its turn. */
+  /** For each key, a promise that resolves when the last queued caller has released the mutex. */
   readonly #last = new Map<string, Promise<unknown>>();
 
-  /** Waits for all earlier callers of the keys, and resolves with a function that ends this turn. @throws the signal's abort reason */
+  /** Waits for all earlier callers of the keys, and resolves with a function that releases the keys. @throws the signal's abort reason */
   async take(keys: readonly string[], signal: AbortSignal): Promise<() => void> {
     const ends: (() => void)[] = [];
     const end = (): void => ends.forEach((each) => each());
