@@ -3,10 +3,10 @@ import 'reflect-metadata';
 /** The metadata key that `@Cron`, `@Interval` and `@Timeout` set on a method. */
 const SCHEDULED = 'SCHEDULER_TYPE';
 
-/** The values of that metadata for `@Cron` and `@Interval`. */
+/** The values that `@Cron` and `@Interval` store under the metadata key `SCHEDULED`. */
 const REPEATED: readonly unknown[] = [1, 3];
 
-/** Metadata keys of methods that Nest calls without awaiting them. Copied here, since nestlock does not import those packages. */
+/** Metadata keys of methods that Nest calls without awaiting them. Copied, since nestlock does not import their Nest packages. */
 const METHOD_METADATA = [
   'EVENT_LISTENER_METADATA', // @OnEvent
   SCHEDULED,
@@ -20,7 +20,7 @@ const EVENTS_HANDLER_METADATA = '__eventsHandler__';
 /** Caches the results of `isCalledByNest` by class and method, since metadata lookups are slow. */
 const cache = new WeakMap<object, Map<PropertyKey, boolean>>();
 
-/** Whether Nest itself calls the method, without awaiting it: an event handler or a scheduled job. */
+/** Checks whether Nest itself calls the method, without awaiting it, as it does for event handlers and scheduled jobs. */
 export function isCalledByNest(instance: object, property: PropertyKey): boolean {
   const prototype = Object.getPrototypeOf(instance) as object; // not instance.constructor, which a Proxy may have bound
   let classCache = cache.get(prototype);
@@ -37,12 +37,12 @@ export function isCalledByNest(instance: object, property: PropertyKey): boolean
   return result;
 }
 
-/** Whether the function is a job of `@Cron` or `@Interval`. */
+/** Checks whether the function is a job of `@Cron` or `@Interval`. */
 export function isRepeated(method: object): boolean {
   return REPEATED.includes(Reflect.getMetadata(SCHEDULED, method));
 }
 
-/** Whether the method is a scheduled job, whose result nobody reads. */
+/** Checks whether the method is a scheduled job, whose result nobody reads. */
 export function isScheduled(instance: object, property: PropertyKey): boolean {
   const method: unknown = Reflect.get(Object.getPrototypeOf(instance) as object, property);
   return typeof method === 'function' && Reflect.hasMetadata(SCHEDULED, method);

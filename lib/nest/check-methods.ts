@@ -81,7 +81,7 @@ function adviceForJob({ method, locks }: MethodLocks): string | undefined {
   );
 }
 
-/** Warns of lost messages: `@GrpcStreamMethod` emits them as soon as the decorated method returns, even if it still waits for its lock. */
+/** Warns that a `@GrpcStreamMethod` can lose messages: Nest emits them when the method returns its Observable, before the lock is held. */
 function adviceForClientStream({ method, locks }: MethodLocks): string | undefined {
   const patterns = [Reflect.getMetadata(PATTERNS, method)].flat() as readonly ({ streaming?: unknown } | undefined)[];
   const isClientStream = patterns.some((pattern) => pattern?.streaming === 'rx_stream');

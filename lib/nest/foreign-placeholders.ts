@@ -3,8 +3,8 @@ const UNAMBIGUOUS =
   /\$\{[^}]*\}?|\{\{[^}]*\}*|(?<=^|[:/])#\{[^}]*\}?|(?<![\p{L}\p{N}])(?:%[sdiv](?![\p{L}\p{N}])|[$%]\d(?:\$[sd])?(?!\p{N})|\?(?=$|[:/]))/u;
 
 /**
- * A word that may be a placeholder if it names a parameter. It follows a symbol other than a separator (`$id`, `<id>`, `[id]`, `@id`,
- * `%(id)s`), or a separator and a colon (`/:id`, `::id`). After a single colon, only a trailing id matches: other words are common there.
+ * Matches a word that may be meant as a placeholder: a word after a symbol (`$id`, `<id>`, `[id]`, `@id`, `%(id)s`), or after a separator
+ * and a colon (`/:id`, `::id`). Keys often have ordinary words after a single colon, so there only a final `id`, `…Id` or `…_id` matches.
  */
 const NAMED =
   /(?:(?<=[/:.-]):|(?<![\p{L}\p{N}])[^\p{L}\p{N}\s:/.,;|+{}_-]|:(?=(?:id|\w+Id|\w+_id)$))(?<name>[\p{L}_$][\p{L}\p{N}_$]*)/gu;

@@ -62,7 +62,7 @@ export function Leader(key: string, input: LeaderOptions = {}) {
   };
 }
 
-/** Starts an election for each `@Leader` method that uses this ref. @throws LockConfigError if such a method could never run */
+/** Starts an election for each `@Leader` method of this `LockModule`. @throws LockConfigError if such a method could never run */
 export function startElections(modules: ModulesContainer, ref: LockServiceRef): void {
   const methodsByKey = new Map<string, string>();
   const started = new Set<object>();

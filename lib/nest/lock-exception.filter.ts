@@ -7,7 +7,7 @@ import { LockConflictError, LockShutdownError, LockTimeoutError, LockUnavailable
 /** Errors after which the client can retry. */
 type TemporaryError = LockTimeoutError | LockUnavailableError | LockConflictError | LockShutdownError;
 
-/** The messages for clients. The error's own message is meant for logs. */
+/** The messages that are sent to clients, by error code. `error.message` is not sent, since it is meant for logs. */
 const MESSAGES: Record<string, string> = {
   LOCK_TIMEOUT: 'The resource is busy. Try again later.',
   LOCK_UNAVAILABLE: 'The service is temporarily unavailable. Try again later.',

@@ -83,7 +83,7 @@ export class LockModule
     checkMethods(this.modules, this.config!, this.ref);
   }
 
-  /** Starts `shutdownTimeout`. Nest then closes its servers and waits for open requests. */
+  /** Starts the `shutdownTimeout` countdown. Nest then closes its servers and waits for open requests. */
   beforeApplicationShutdown(): void {
     this.locks?.drain?.();
   }
@@ -98,14 +98,14 @@ export class LockModule
   }
 
   /**
-   * Adds the hooks that must run first or last to the application's other modules. Nest awaits the hooks of one module after another, in an
-   * order that depends on its version, so this module's own hooks could run too early or too late.
+   * Adds lifecycle hooks to every module, so that elections start last and leaders resign first. Hooks on `LockModule` itself could run too
+   * early or too late: Nest runs the hooks module by module, in an order that depends on its version.
    */
   private addHooks(): void {
     const { modules, ref, locks } = this;
     const provide = Symbol('nestlock: hooks');
     const root = [...modules.values()].sort((a, b) => b.distance - a.distance).at(-1);
-    // Every module gets this hook, so that leaders resign first: a module's own hook may wait for a leader's work to end.
+    // Leaders must resign before any of the application's `onModuleDestroy` hooks runs, since such a hook may wait for a leader's work.
     const onModuleDestroy = (): void => locks?.resign?.();
     const onApplicationBootstrap = (): void => startElections(modules, ref); // runs after all modules have started
     for (const module of modules.values()) {

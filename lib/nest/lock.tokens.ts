@@ -37,8 +37,8 @@ export function getLockBackendToken(instance?: string): string {
 export const LOCKED_BY = Symbol.for('nestlock: locked by');
 
 /**
- * @internal Returns the property key into which Nest injects a module's `LockServiceRef`. Nest prints the key if the ref is missing, so the
- * symbol's description tells the user what to import.
+ * @internal Returns the property key into which Nest injects a module's `LockServiceRef`. Nest prints the key if the injection fails, so
+ * the symbol's description tells the user what to import.
  */
 export function getServiceRefKey(instance?: string): symbol {
   return Symbol.for(`nestlock: ${importAdvice(instance)}`);

@@ -9,14 +9,14 @@ import { loggerOf } from './nest-copies';
 import { isSse, RequestContext } from './request-context';
 
 /**
- * Returns the locks that stay held until the interceptors have finished. By default, an `@Sse` handler has none: nothing is committed after
- * an event stream, and interceptors may keep the stream open for ever.
+ * Returns the locks that stay held until the interceptors have finished. By default, an `@Sse` handler has none: its interceptors commit no
+ * transaction after the event stream, and may keep the stream open for ever.
  */
 export function outlastingLocks(handler: object, locks: readonly LockedMethod[]): readonly LockedMethod[] {
   return locks.filter(({ scope }) => (scope ? scope !== 'method' : !isSse(handler)));
 }
 
-/** The outermost context of each running handler. Needed if an interceptor calls `next.handle()` from a queue, losing the async context. */
+/** The outermost `RequestContext` of each running handler, for when an interceptor defers `next.handle()` and loses the async context. */
 const running = new WeakMap<ExecutionContext, RequestContext>();
 
 /** Intercepts a locked handler. The outermost `LockInterceptor` holds the locks, and the inner ones forward the result. */
@@ -52,7 +52,7 @@ function holdLocks(
     const retained = new RetainedLocks(() => warnOnce(outlasting[0]!, RELEASED_FOR_CALL));
     const context = new RequestContext(execution, { locks, outlasting, retained, acquired: [] });
     running.set(execution, context);
-    // Buffer each value for one microtask. If completion follows at once, as usual, the response is sent only after the release.
+    // Delay each value by one microtask. Most handlers complete within that time, so their response is sent after the lock is released.
     const pending: unknown[] = [];
     const emit = (values: readonly unknown[]): void => values.forEach((value) => subscriber.next(value));
     const observer = {
@@ -92,8 +92,8 @@ function holdLocks(
 }
 
 /**
- * Pauses a gRPC client stream while waiting for the lock, since Nest 11 drops the messages if the client finishes before the handler
- * runs. Resumes the stream after Nest has replayed its buffered messages, which takes one `setImmediate`.
+ * Pauses a gRPC client stream while waiting for the lock, since Nest 11 drops the messages if the client finishes before the handler runs.
+ * Resumes the stream after Nest has replayed its buffered messages, which Nest does in a `setImmediate` callback.
  */
 function pausingCall<T>(execution: ExecutionContext, waiting: Promise<T>): Promise<T> {
   const [messages, , call] = execution.getArgs<unknown[]>();
@@ -106,12 +106,13 @@ function pausingCall<T>(execution: ExecutionContext, waiting: Promise<T>): Promi
 function forwardResult(outer: RequestContext, next: CallHandler): Observable<unknown> {
   const { outlasting, retained } = outer.handler!;
   return new Observable((subscriber) => {
-    // Directly inside the global interceptors, give each subscription a child context, so that unsubscribing cancels the wait for the lock.
+    // In the second `LockInterceptor` of the chain, each subscription gets a child context, so that unsubscribing cancels its lock wait.
     const context = outer.isOutermost ? outer.createInner() : undefined;
     const observer = {
       next(value: unknown): void {
         if (retained.hasEnded && retained.isRequested) warnOnce(outlasting[0]!, RELEASED_AFTER_END);
-        // An Observable emits from inside its critical section, where calls cannot borrow the lock. Restore the context in which they can.
+        // Values are emitted inside the method's critical section. Restore the request's async context, so that interceptors can share the
+        // request's locks.
         runWithRetained(retained, () => subscriber.next(value));
       },
       error: (error: unknown) => subscriber.error(error),

@@ -5,7 +5,7 @@ import type { Clock } from '../core/runtime/clock';
 import { LockConfigError } from '../core/errors';
 import type { Lock } from '../core/lock';
 
-/** How long a stream without a subscriber keeps its lock after the client has disconnected, in ms. Nest will not subscribe any more. */
+/** How long an Observable without a subscriber keeps its lock after the client has disconnected, in ms. Nest will no longer subscribe. */
 const DISCONNECT_TIMEOUT = 500;
 
 /** Runs a critical section under the lock of one subscription. A mock of `LockService` may pass no lock. */
@@ -40,8 +40,9 @@ export function lockedStream(run: RunStream, call: () => unknown, where: string)
 /**
  * Wraps the Observable that an async method resolves with. A single subscriber receives its values, under the lock of the call.
  *
- * @param call - `subscribeTimeout`: how long the lock is held without a subscriber, in ms. `disconnected`: aborts when the client
- * disconnects. `running`: the call itself, which settles after `done`, when the lock has been released
+ * @param call.subscribeTimeout - how long the lock is held without a subscriber, in ms
+ * @param call.disconnected - aborts when the client disconnects
+ * @param call.running - returns the promise of the locked call, which settles when the lock has been released
  * @returns the Observable for the caller, and `done`, which settles when the lock can be released
  */
 export function streamOnce(

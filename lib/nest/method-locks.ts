@@ -2,7 +2,7 @@ import 'reflect-metadata';
 import type { LockedMethod } from './locked-method';
 import { parent } from './provided-instances';
 
-/** Metadata key for the locks of a method, outermost first. Stored on the function, as Nest's metadata is, and on the property. */
+/** Metadata key for the locks of a method, outermost first. The list is stored twice: on the function, and on the prototype's property. */
 const LOCKS = Symbol.for('nestlock: locks');
 
 const NONE: readonly LockedMethod[] = [];

@@ -11,7 +11,7 @@ const REG_EXP = /\/(?:\\.|\[(?:\\.|[^\]\\])*\]|[^/\\[\n])+\//y;
 const OPENING = '([{';
 const CLOSING = ')]}';
 
-/** Parses the parameters from a function's source. Returns `undefined` without source (native or bound functions, proxies). */
+/** Parses the parameters from a function's source. Returns `undefined` for native functions, bound functions and proxies. */
 export function parametersOf(method: (...args: never[]) => unknown): readonly Parameter[] | undefined {
   const source = Function.prototype.toString.call(method);
   if (/\{\s*\[native code\]\s*\}\s*$/.test(source)) return undefined;

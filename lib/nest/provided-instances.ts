@@ -4,7 +4,7 @@ import { addRef, type LockServiceRef } from './lock-service-ref';
 import { LOCKED_BY, getServiceRefKey } from './lock.tokens';
 import { loggerOf } from './nest-copies';
 
-/** Attaches the ref to instances that Nest did not create itself, but received from `useFactory` or `useValue`. */
+/** Attaches the `LockServiceRef` to instances that Nest did not create itself, but received from `useFactory` or `useValue`. */
 export function attachProvided(modules: ModulesContainer, ref: LockServiceRef): void {
   for (const { instance } of instancesWith(modules, ref)) addRef(instance, ref);
 }
@@ -27,7 +27,7 @@ interface Provided {
   readonly isSingleton: boolean;
 }
 
-/** Yields the instances in Nest's container whose classes use this ref. */
+/** Yields the instances in Nest's container whose classes use this `LockServiceRef`. */
 export function* instancesWith(modules: ModulesContainer, ref: LockServiceRef): Generator<Provided> {
   const token = getServiceRefKey(ref.instance);
   for (const wrapper of wrappersOf(modules)) {
@@ -37,7 +37,7 @@ export function* instancesWith(modules: ModulesContainer, ref: LockServiceRef): 
   }
 }
 
-/** Returns the prototypes of the classes that use this ref, including classes that Nest has not instantiated yet. */
+/** Returns the prototypes of the classes that use this `LockServiceRef`, including classes that Nest has not instantiated yet. */
 export function classesWith(modules: ModulesContainer, ref: LockServiceRef): ReadonlySet<object> {
   const built = [...instancesWith(modules, ref)].map(({ instance }) => parent(instance)!);
   const declared = [...wrappersOf(modules)].map(({ metatype }) => Object(metatype?.prototype) as object);
@@ -49,7 +49,7 @@ function* wrappersOf(modules: ModulesContainer) {
     yield* [...providers.values(), ...controllers.values(), ...injectables.values()];
 }
 
-/** Yields the undecorated methods that override a locked method, if the nearest locked base method uses the ref with this token. */
+/** Yields the undecorated methods that override a locked method. Skips locked methods of a `LockModule` other than that of `refToken`. */
 function* unlockedOverrides(prototype: object, refToken: symbol): Generator<{ method: PropertyKey; base: object }> {
   const unlocked = new Set<PropertyKey>();
   const locked = new Set<PropertyKey>();

@@ -15,12 +15,12 @@ const INTERCEPTORS = '__interceptors__';
 /** The global interceptor of each application, shared by its `LockModule` registrations. */
 const globals = new WeakMap<ApplicationConfig, LockInterceptor>();
 
-/** The interceptor for a method that has lost its `SetupCheck`, because another decorator wrapped it without copying its metadata. */
+/** Replaces a method's `SetupCheck` interceptor if another decorator has wrapped the method without copying its metadata. */
 const fallback = new LockInterceptor();
 
 /**
- * Makes a `LockInterceptor` the outermost interceptor of each locked handler. Runs in a provider factory: Nest adds the providers of
- * `APP_INTERCEPTOR` only after all factories, and `app.useGlobalInterceptors()` is called later still.
+ * Makes a `LockInterceptor` the outermost interceptor of each locked handler. Runs in a provider factory in order to be first: Nest
+ * registers the interceptors from `APP_INTERCEPTOR` and `app.useGlobalInterceptors()` only after all factories have run.
  */
 export function registerInterceptors(
   { globalInterceptor = true }: LockModuleOptions,
@@ -53,7 +53,7 @@ function prependInterceptors(prototype: object): void {
     Reflect.defineMetadata(INTERCEPTORS, others.length > 0 ? [...own, ...others, own[0]] : own, method);
     first ??= own[0];
   }
-  // An empty list stays empty, since any interceptor changes how Nest calls the unlocked handlers of the class.
+  // Add nothing to a class without interceptors, since any interceptor changes how Nest calls the unlocked handlers of the class.
   const classInterceptors = interceptorsOf(prototype.constructor);
   if (first && classInterceptors.length > 0 && classInterceptors[0] !== first)
     Reflect.defineMetadata(INTERCEPTORS, [first, ...classInterceptors], prototype.constructor);

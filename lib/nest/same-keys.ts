@@ -9,7 +9,7 @@ import { classesWith, nameOf } from './provided-instances';
 interface KeyUsers {
   readonly template: string;
   readonly names: string[];
-  /** The methods without `reentrant: true`, which cannot join a leader's lock and would wait for it. */
+  /** The methods without `reentrant: true`. If a `@Leader` method holds the same key, they would wait for its lock. */
   readonly waiting: string[];
 }
 
@@ -49,5 +49,5 @@ export function warnOfSameKeys(modules: ModulesContainer, ref: LockServiceRef): 
 /** Removes the placeholder names, so that templates that can produce the same key compare equal. */
 function shapeOf(template: string): string {
   const shape = template.replace(/\{[^}]*\}/g, '{}');
-  return /[\p{L}\p{N}]/u.test(shape) ? shape : template; // placeholders alone may be the ids of unrelated entities
+  return /[\p{L}\p{N}]/u.test(shape) ? shape : template; // keys such as '{userId}' and '{orderId}' are unrelated
 }

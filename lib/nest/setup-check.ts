@@ -12,7 +12,7 @@ export const SETUP_CHECK = Symbol.for('nestlock: setup check');
  * method's class. The interceptor fails the boot if the application lacks the method's `LockModule`.
  *
  * @param where - the method's name, for the error message
- * @param needsModule - whether a `LockService` among the providers is not enough. Only `LockModule` starts leader elections
+ * @param needsModule - requires `LockModule` even if a `LockService` is provided directly, since only the module starts leader elections
  */
 export function checkSetup(where: string, instance: string | undefined, { needsModule = false } = {}): MethodDecorator {
   @Injectable()

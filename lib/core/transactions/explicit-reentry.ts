@@ -5,8 +5,8 @@ import { until } from '../waiting/turns';
 import type { Holder, NestedCall, ReentryRule } from './reentry-rule';
 
 /**
- * `reentry: 'explicit'`: a nested call without `reentrant: true` always waits for the critical section that holds its key. A stack trace
- * never lets a call run. It only replaces the timeout of a self-deadlock with an immediate error.
+ * Implements `reentry: 'explicit'`: a nested call without `reentrant: true` always waits for the critical section that holds its key. Stack
+ * traces are used only to detect a self-deadlock, so that the call fails at once instead of timing out.
  */
 export class ExplicitReentry implements ReentryRule {
   constructor(private readonly engine: LockEngine) {}
@@ -34,8 +34,8 @@ export class ExplicitReentry implements ReentryRule {
   }
 
   /**
-   * Keeps the call in the transaction if its caller still runs inside the holders. The commit waits for that caller, so a call that waited
-   * for the commit would deadlock.
+   * Keeps the call in the transaction if the critical section that made it is still running, nested in those that hold its keys. The commit
+   * waits for that critical section, so a call that left the transaction and waited for the commit would deadlock.
    */
   staysInTransaction({ section, depth, isApart }: EnclosingSection, holders: readonly Holder[]): boolean {
     return (

@@ -5,7 +5,7 @@ import type { Section, Sections } from '../sections/sections';
 import { Turns } from '../waiting/turns';
 import { idOf } from './transaction-id';
 
-/** For `reentry: 'explicit'`: serialises the calls that join the same critical section, both under leases and in transactions. */
+/** Serialises the reentrant calls that join the same critical section, for `reentry: 'explicit'`. Used for leases and for transactions. */
 export class JoinTurns {
   readonly #turns = new Turns();
 
@@ -15,9 +15,9 @@ export class JoinTurns {
   ) {}
 
   /**
-   * Waits for earlier calls that joined the same critical sections. Resolves with a function that ends the turn.
+   * Waits for earlier calls that joined the same critical sections. Resolves with a function that lets the next call proceed.
    *
-   * @throws as `LockService.run`
+   * @throws the errors of `LockService.run`
    */
   async take(joined: readonly Hold[], options: ResolvedOptions, since: number): Promise<() => void> {
     const keys = joined.map(({ key }) => key);
@@ -31,7 +31,7 @@ export class JoinTurns {
   }
 }
 
-/** Names the queue of the calls that join a critical section. In the key's own queue, they would wait for that critical section to end. */
+/** Names a separate queue for the calls that join a critical section. In the key's main queue, they would wait for that section to end. */
 export function queueInside(section: Section, key: string): string {
   return `${key}\n${String(idOf(section))}`;
 }

@@ -5,12 +5,12 @@ import type { EnclosingSection } from '../sections/sections';
 
 /** A call for a key that an enclosing critical section holds. */
 export interface NestedCall {
-  /** `'handle'` for `acquireWithin`, which runs no function. */
+  /** `'again'` for a call of `run`; `'handle'` for a call of `acquireWithin`, which runs no function. */
   readonly kind: 'again' | 'handle';
   readonly options: ResolvedOptions;
   /** When the call was made, by the service's clock. */
   readonly since: number;
-  /** The result of `ReentryRule.callSite`. */
+  /** The stack frames that made the call, from `ReentryRule.callSite`. */
   readonly stack: readonly Frame[];
   /** Whether any code waits for the result of the call: see `ReentryRule.watch`. */
   isTaken(): boolean;
@@ -22,11 +22,14 @@ export interface NestedCall {
 export interface Holder extends EnclosingSection {
   /** Whether the critical section runs in the transaction of the call. */
   readonly isSameTransaction: boolean;
-  /** Whether the critical section awaits the call, and so cannot end before it. Otherwise, its function has settled. */
+  /** Whether the critical section awaits the call, and so cannot end before it. If `false`, the critical section has already finished. */
   readonly awaits: boolean;
 }
 
-/** Decides how a nested call without `reentrant: true` is ordered. There is one implementation for each value of the option `reentry`. */
+/**
+ * Decides whether a nested call without `reentrant: true` joins its enclosing critical section or waits for it. Each value of the option
+ * `reentry` has its own implementation.
+ */
 export interface ReentryRule {
   /** Returns a function that reports whether any code waits for the promise of a call. */
   watch(promise: Promise<unknown>): () => boolean;
@@ -40,7 +43,7 @@ export interface ReentryRule {
    * @throws LockTimeoutError, LockReentryError, LockTransactionError, or the reason of the call's signal
    */
   awaits(holder: EnclosingSection, call: NestedCall, isSameTransaction: boolean): Promise<boolean>;
-  /** Whether a call that has waited for the holders stays in their transaction, because the commit waits for `caller`. */
+  /** Decides whether a call stays in the transaction after waiting for `holders`. It must stay if the commit waits for `caller`. */
   staysInTransaction(caller: EnclosingSection, holders: readonly Holder[]): boolean | Promise<boolean>;
 }
 

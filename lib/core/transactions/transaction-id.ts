@@ -1,18 +1,18 @@
 /** The members of ORM transaction objects that reveal their identity and state. */
 interface OrmTransaction {
-  /** MikroORM: returns the transaction, since the entity manager is the same object inside and outside transactions. */
+  /** MikroORM: returns the current transaction. The entity manager cannot identify it, since it is the same object outside transactions. */
   getTransactionContext?(): OrmTransaction | undefined;
   /** Knex and MikroORM: the transaction that contains a savepoint. */
   readonly parentTransaction?: OrmTransaction;
-  /** Knex and MikroORM. */
+  /** Knex and MikroORM: returns whether the transaction has ended. */
   isCompleted?(): boolean;
   /** Sequelize: `parent` is the transaction that contains a savepoint, and `finished` is set when the transaction ends. */
   readonly sequelize?: unknown;
   readonly parent?: OrmTransaction | null;
   readonly finished?: string;
-  /** TypeORM. */
+  /** TypeORM: the connection of the transaction. A released connection means that the transaction has ended. */
   readonly queryRunner?: { readonly isReleased?: boolean };
-  /** Pooled clients (`pg`, `mysql2`) and TypeORM. */
+  /** Exists on the pooled clients of `pg` and `mysql2`, and on the entity manager of TypeORM. */
   release?(): unknown;
 }
 
@@ -27,7 +27,7 @@ export function idOf(object: unknown): number | undefined {
   return id;
 }
 
-/** Returns an id that a transaction shares with its savepoints, if the ORM links them. Returns `undefined` outside transactions. */
+/** Returns a transaction's id, or `undefined` outside transactions. A savepoint has the id of its parent, if the ORM exposes the parent. */
 export function transactionId(transaction: unknown): number | undefined {
   return idOf(rootOf(transaction));
 }

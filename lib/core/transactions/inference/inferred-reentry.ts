@@ -5,22 +5,22 @@ import { type EnclosingSection, findAwaiting, isInSection } from '../../sections
 import { callerFailed, type NestedCall, type ReentryRule } from '../reentry-rule';
 import { watchPromise } from './watch-promise';
 
-/** How long a critical section may keep running before it is assumed to await a call that some code awaits, in ms. */
+/** If unidentified code awaits a nested call for this many ms, that code is assumed to be the critical section, and the call joins it. */
 const JOIN_AFTER = 1_000;
 
-/** Like `JOIN_AFTER`, for a call in another transaction, which is then rejected. Capped at half of `waitTimeout`. */
+/** Replaces `JOIN_AFTER` for a call in another transaction, which is rejected instead of joining. Capped at half of `waitTimeout`. */
 const REJECT_AFTER = 5_000;
 
-/** After this many consecutive joins from one call site, later calls from that site join without delay. */
+/** After this many consecutive calls from one call site have waited for `JOIN_AFTER`, later calls from that site join without delay. */
 const LEARN_AFTER = 3;
 
-/** How long a call site stays learned, in ms. Without a limit, one slow period of the database would have a permanent effect. */
+/** How long a call site may join without delay, in ms. Without a limit, one slow period of the database would have a permanent effect. */
 const LEARNED_FOR = 600_000;
 
 /** The shortest and the longest pause between two stack traces, in ms. */
 const [MIN_PAUSE, MAX_PAUSE] = [5, 100];
 
-/** Stack frames below these functions are unrelated to the call. Node.js also runs microtasks between two timers. */
+/** Frames below these functions are unrelated to the call: a timer's frames, for example, as Node.js runs microtasks between timers. */
 const STACK_ROOTS: readonly (string | null)[] = [SECTION, 'processTicksAndRejections'];
 
 /**
@@ -29,7 +29,7 @@ const STACK_ROOTS: readonly (string | null)[] = [SECTION, 'processTicksAndReject
  * is wrong for a slow critical section that does not await the call. No better inference exists: see decision 20.
  */
 export class InferredReentry implements ReentryRule {
-  /** For each call site: the number of consecutive calls that joined on the timer, and the time of the last one. */
+  /** For each call site: how many consecutive calls joined only because `JOIN_AFTER` had elapsed, and when the last one did. */
   readonly #sites = new Map<string, { count: number; at: number }>();
   #hasWarned = false;
 
@@ -72,7 +72,7 @@ export class InferredReentry implements ReentryRule {
         if (now - since >= delay) {
           if (delay > 0) this.#learn(site, since);
           if (isSameTransaction) this.#warnOfGuess(key);
-          void settled.then(() => call.isOver() || this.#sites.delete(site!)); // the assumption was wrong
+          void settled.then(() => call.isOver() || this.#sites.delete(site!)); // the critical section did not await the call after all
           return true;
         }
       } else if (now - start >= options.waitTimeout) {
@@ -106,9 +106,7 @@ export class InferredReentry implements ReentryRule {
     return count >= LEARN_AFTER && this.engine.clock.now() - at < LEARNED_FOR ? 0 : JOIN_AFTER;
   }
 
-  /**
-   * Counts a join on the timer, but only if the call began after the last counted join: one cause can slow many critical sections at once.
-   */
+  /** Counts a call that joined because its delay had elapsed. Overlapping calls count once, since one slowdown can delay all of them. */
   #learn(site: string, since: number): void {
     const { count, at } = this.#sites.get(site) ?? { count: 0, at: -Infinity };
     if (since >= at) this.#sites.set(site, { count: count + 1, at: this.engine.clock.now() });

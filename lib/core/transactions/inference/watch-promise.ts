@@ -1,6 +1,9 @@
 import { nameInTraces } from '../../sections/awaiting';
 
-/** A stand-in constructor: `await` calls `then` only on a promise whose constructor is not `Promise`. Derived promises stay native. */
+/**
+ * Set as a promise's `constructor` to make `await` call its `then`, which `await` skips for native promises. Promises derived from that
+ * promise stay native.
+ */
 class Watched extends Promise<unknown> {
   static override get [Symbol.species](): PromiseConstructor {
     return Promise;
