@@ -10,6 +10,7 @@ const MAX_PAUSE = 8_000;
 
 /** The operations that a `Leadership` needs from its `LockService`. */
 export interface Campaign {
+  /** Times the backoff between failures. */
   readonly clock: Clock;
   /** Logs failures of the election and of the leader's work. */
   readonly warn: (...lines: string[]) => void;

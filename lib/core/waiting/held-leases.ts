@@ -12,10 +12,6 @@ export class HeldLeases {
     return this.exclusive.length + (this.#shared?.size ?? 0);
   }
 
-  has(lease: Lease): boolean {
-    return this.exclusive.includes(lease) || this.#shared?.has(lease) === true;
-  }
-
   add(lease: Lease): void {
     if (lease.claim.mode === 'exclusive') return void (this.exclusive = [...this.exclusive, lease]);
     (this.#shared ??= new Set()).add(lease);
