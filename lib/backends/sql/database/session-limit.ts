@@ -44,7 +44,7 @@ export class SessionLimit {
   async reserve(): Promise<void> {
     if (this.#requests.size === 0 && this.#hasRoom) return void this.#inUse++;
     const { timeouts, commandTimeout } = this.context;
-    const ms = this.#running > 0 ? commandTimeout / 2 : commandTimeout; // precedes the caller's timeout, whose error is vaguer
+    const ms = this.#running > 0 ? commandTimeout / 2 : commandTimeout; // half, to fail before the caller's less specific timeout
     let stopTimeout!: () => void;
     await new Promise<void>((resolve, reject) => {
       const request = { resolve, reject };

@@ -4,10 +4,9 @@ import { type MysqlResult, Status } from '../database/mysql/statement';
 import { literal } from '../database/names';
 import type { TransactionId } from './statements';
 
-/**
- * The `TransactionId.stamp` of a transaction with a shared lock, and with no lock. With an exclusive lock, the stamp is the fencing token.
- */
+/** The `TransactionId.stamp` of a transaction that holds a shared lock. With an exclusive lock, the stamp is the fencing token. */
 export const SHARED = 'shared';
+/** The `TransactionId.stamp` of a transaction that holds no lock. */
 export const NOT_LOCKED = '';
 
 const UNCOMMITTED = 'SET TRANSACTION ISOLATION LEVEL READ UNCOMMITTED';
@@ -40,7 +39,7 @@ export class Liveness {
     );
     const [thread] = result!.rows;
     if (!thread || thread['command'] === 'Killed') return false;
-    // An idle session does not prove that the lock will last: its last response may have been lost.
+    // An idle session is inconclusive: its last response may have been lost, and the server may then close it and release the lock.
     if (!['Query', 'Execute'].includes(textOf(thread['command']))) return undefined;
     if (stamp === NOT_LOCKED) return true;
     if (stamp === SHARED) return this.#isLocked(database, row);

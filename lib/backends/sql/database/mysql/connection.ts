@@ -12,7 +12,7 @@ export class MysqlConnection extends Connection<MysqlConnectionOfPool> {
   /** The `reject` functions of running statements. Called on discard, because the driver would never call back. */
   readonly #running = new Set<(cause: Error) => void>();
 
-  /** @param hasPromises - whether users receive a connection of `mysql2/promise` */
+  /** @param hasPromises - whether critical sections receive a `mysql2/promise` connection instead of a callback-based one */
   constructor(
     client: MysqlConnectionOfPool,
     private readonly hasPromises: boolean,

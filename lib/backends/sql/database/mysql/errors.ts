@@ -26,7 +26,7 @@ const FAULTS: Readonly<Record<string | number, Fault>> = {
   1146: 'noTable',
   1054: 'otherShape', // no such column
   1265: 'otherShape', // a column of another type
-  1364: 'otherShape', // an unknown column needs a value
+  1364: 'otherShape', // the table has an extra column that requires a value
   1366: 'otherShape',
   1406: 'otherShape', // a column that is too short
   1007: 'exists', // the database already exists
@@ -45,13 +45,13 @@ const FAULTS: Readonly<Record<string | number, Fault>> = {
   1143: 'refused',
   1227: 'refused',
   1251: 'refused', // an authentication plugin that the driver does not support
-  1524: 'refused', // an authentication plugin that the server has not loaded: mysql_native_password from MySQL 8.4
+  1524: 'refused', // the server has not loaded the authentication plugin, such as mysql_native_password since MySQL 8.4
   1698: 'refused',
   1820: 'refused', // the password has expired
   1862: 'refused',
   3118: 'refused', // the account is locked
   3955: 'refused', // the account is blocked after failed logins
-  4150: 'refused', // this and the next: MariaDB's codes for a blocked or locked account
+  4150: 'refused', // 4150 and 4151: the account is blocked or locked (MariaDB)
   4151: 'refused',
   3159: 'refused', // the server requires TLS
   PUBLIC_KEY_RETRIEVAL_NOT_ALLOWED: 'refused', // mysql2 needs an option to log in

@@ -25,7 +25,7 @@ const FAULTS: Readonly<Record<string, Fault>> = {
   '42804': 'otherShape', // a column of another type
   '42883': 'otherShape', // no such operator for these types
   '22P02': 'otherShape', // text where a number was expected
-  '23502': 'otherShape', // an unknown column needs a value
+  '23502': 'otherShape', // the table has an extra column that requires a value
   '42P10': 'otherShape', // the key is not unique
   '23505': 'exists', // a duplicate key in the system catalogue
   '42P04': 'exists',

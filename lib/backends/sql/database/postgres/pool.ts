@@ -142,8 +142,8 @@ export class PostgresPools implements PoolDriver<Pool> {
   }
 
   /**
-   * Finds the discarded connections that still run a statement. Matches by process id or by SQL text, because a pooler hides the id outside
-   * transactions. Cancels nothing: a cancelled commit would become visible before the synchronous standby has received it.
+   * Finds the discarded connections that still run a statement. Matches by process id or by SQL text, because behind a pooler the process id
+   * is known only inside a transaction. Cancels nothing: a cancelled commit would become visible before the synchronous standby has it.
    */
   async findRunning(abandoned: readonly Abandoned<PostgresConnection>[], query: Connection['query']) {
     const counts = abandoned.map(({ connection: { session = '', statement }, age }, i) => {

@@ -3,7 +3,7 @@ import { literal } from '../names';
 import { NOW } from './sql';
 import type { PostgresNames } from './table';
 
-/** A session variable, set once the session has checked that the fencing sequence is not behind. A crash or failover clears it. */
+/** A session variable, set once the session has checked that the fencing sequence is not behind the clock. Lost in a crash or failover. */
 const CHECKED = 'nestlock.checked';
 
 /** A SQL expression that yields 'true' if `FenceSequence.check` has run in this session. */

@@ -27,5 +27,5 @@ export function inHex(text: string): string {
 
 /** Returns an expression that fails with `word` in the error message, so that a COMMIT in the same request is not executed. */
 export function failWith(word: string): string {
-  return `concat('${word} ', pg_backend_pid())::integer`; // a constant would fail when it is parsed
+  return `concat('${word} ', pg_backend_pid())::integer`; // not a constant, whose cast would already fail during parsing
 }
