@@ -98,8 +98,8 @@ export class LockModule
   }
 
   /**
-   * Adds lifecycle hooks to every module, so that elections start last and leaders resign first. Hooks on `LockModule` itself could run too
-   * early or too late: Nest runs the hooks module by module, in an order that depends on its version.
+   * Adds lifecycle hooks to every module, so that leader elections start last at boot, and leaders resign first at shutdown. Hooks on
+   * `LockModule` itself could run too early or too late: Nest runs the hooks module by module, in an order that depends on its version.
    */
   private addHooks(): void {
     const { modules, ref, locks } = this;

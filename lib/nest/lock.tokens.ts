@@ -44,7 +44,7 @@ export function getServiceRefKey(instance?: string): symbol {
   return Symbol.for(`nestlock: ${importAdvice(instance)}`);
 }
 
-/** @internal */
+/** @internal Returns the part of an error message that tells the user which module to import. */
 export function importAdvice(instance?: string): string {
   const call = instance === undefined ? 'LockModule.forRoot()' : `LockModule.forRoot({ instance: '${instance}' })`;
   return `import ${call} in the root module`;

@@ -9,8 +9,8 @@ import { loggerOf } from './nest-copies';
 import { isSse, RequestContext } from './request-context';
 
 /**
- * Returns the locks that stay held until the interceptors have finished. By default, an `@Sse` handler has none: its interceptors commit no
- * transaction after the event stream, and may keep the stream open for ever.
+ * Returns the locks that stay held until the interceptors have finished. By default, an `@Sse` handler has none, because its interceptors
+ * have no transaction to commit after the event stream, and may keep the stream open for ever.
  */
 export function outlastingLocks(handler: object, locks: readonly LockedMethod[]): readonly LockedMethod[] {
   return locks.filter(({ scope }) => (scope ? scope !== 'method' : !isSse(handler)));
@@ -85,7 +85,7 @@ function holdLocks(
     return () => {
       context.cancel();
       handling.unsubscribe();
-      if (running.get(execution) === context) running.delete(execution); // saves the garbage collector work
+      if (running.get(execution) === context) running.delete(execution); // reduces the work of the garbage collector
       if (!retained.hasEnded) retained.release().catch(() => undefined); // a lost lock is logged where the loss is detected
     };
   });
@@ -106,7 +106,7 @@ function pausingCall<T>(execution: ExecutionContext, waiting: Promise<T>): Promi
 function forwardResult(outer: RequestContext, next: CallHandler): Observable<unknown> {
   const { outlasting, retained } = outer.handler!;
   return new Observable((subscriber) => {
-    // In the second `LockInterceptor` of the chain, each subscription gets a child context, so that unsubscribing cancels its lock wait.
+    // The second-outermost `LockInterceptor` creates a child context per subscription, so that unsubscribing stops waiting for the lock.
     const context = outer.isOutermost ? outer.createInner() : undefined;
     const observer = {
       next(value: unknown): void {

@@ -5,7 +5,7 @@ import type { Clock } from '../core/runtime/clock';
 import { LockConfigError } from '../core/errors';
 import type { Lock } from '../core/lock';
 
-/** How long an Observable without a subscriber keeps its lock after the client has disconnected, in ms. Nest will no longer subscribe. */
+/** How long an Observable with no subscriber keeps its lock after a client disconnect, in ms. Short, since Nest will not subscribe. */
 const DISCONNECT_TIMEOUT = 500;
 
 /** Runs a critical section under the lock of one subscription. A mock of `LockService` may pass no lock. */
@@ -75,7 +75,7 @@ export function streamOnce(
   disconnected?.addEventListener('abort', onDisconnect, { once: true });
   const emit = AsyncResource.bind(emitAll); // runs the source in this critical section's async context, whoever subscribes
   const stream = new Observable<unknown>((subscriber) => {
-    if (state === 'open' && clock.now() >= deadline) state = 'timedOut'; // the timer is late
+    if (state === 'open' && clock.now() >= deadline) state = 'timedOut'; // the deadline has passed, but the timer has not fired yet
     if (state !== 'open') {
       subscriber.error(new LockConfigError(`The Observable of ${call.where} ${SUBSCRIBE_ERRORS[state]}`));
       return;

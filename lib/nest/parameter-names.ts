@@ -1,5 +1,5 @@
 export interface Parameter {
-  /** `undefined` if the parameter is destructured, or if a minifier may have given it another parameter's name. */
+  /** `undefined` if the parameter is destructured, or if its name is unreliable because a minifier may have renamed it. */
   readonly name: string | undefined;
   readonly rest: boolean;
 }

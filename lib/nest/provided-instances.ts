@@ -22,7 +22,7 @@ export function warnOfUnlockedOverrides(modules: ModulesContainer, ref: LockServ
 }
 
 interface Provided {
-  /** For a provider that is not a singleton, Nest's placeholder instance, which has no dependencies. */
+  /** The provider's instance. If the provider is not a singleton, this is Nest's placeholder, which has no injected dependencies. */
   readonly instance: object;
   readonly isSingleton: boolean;
 }

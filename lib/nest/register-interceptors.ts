@@ -15,7 +15,7 @@ const INTERCEPTORS = '__interceptors__';
 /** The global interceptor of each application, shared by its `LockModule` registrations. */
 const globals = new WeakMap<ApplicationConfig, LockInterceptor>();
 
-/** Replaces a method's `SetupCheck` interceptor if another decorator has wrapped the method without copying its metadata. */
+/** The interceptor for a locked method that lost its own interceptor because another decorator wrapped it without copying its metadata. */
 const fallback = new LockInterceptor();
 
 /**

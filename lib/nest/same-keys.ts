@@ -49,5 +49,5 @@ export function warnOfSameKeys(modules: ModulesContainer, ref: LockServiceRef): 
 /** Removes the placeholder names, so that templates that can produce the same key compare equal. */
 function shapeOf(template: string): string {
   const shape = template.replace(/\{[^}]*\}/g, '{}');
-  return /[\p{L}\p{N}]/u.test(shape) ? shape : template; // keys such as '{userId}' and '{orderId}' are unrelated
+  return /[\p{L}\p{N}]/u.test(shape) ? shape : template; // without literal text, keep the names: '{userId}' and '{orderId}' are unrelated
 }

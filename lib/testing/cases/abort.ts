@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import type { ObservedClaim } from './observed-claim';
 import type { CaseDefinition, CaseContext } from './case-context';
 
-/** @internal Cases for aborted claims, which must reject immediately and be removed from the store as soon as possible. */
+/** @internal Cases for aborted lock requests, which must reject immediately and be removed from the store as soon as possible. */
 export const abortCases: readonly CaseDefinition[] = [
   {
     name: 'an already aborted signal never acquires, though the lock is free',

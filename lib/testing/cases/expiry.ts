@@ -115,8 +115,8 @@ export const expiryCases: readonly CaseDefinition[] = [
       const { backend, cut } = await t.harness.connectCuttable();
       const next = await t.connect();
       await t.acquire(await t.open(backend), { ttl: t.ttl });
-      const waiting = t.claim(next);
-      await t.harness.advance(t.ttl / 10); // `enqueue()` would fail if the TTL has already passed on a slow machine
+      const waiting = t.claim(next); // not `enqueue()`, which fails if the lock has already expired on a slow machine
+      await t.harness.advance(t.ttl / 10);
       await cut();
       await t.release(waiting);
     },

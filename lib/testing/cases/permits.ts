@@ -72,7 +72,7 @@ export const permitCases: readonly CaseDefinition[] = [
       const claim = t.claim(a!, { permits: 2, wait: false });
       await t.granted(claim);
       const again = await t.acquire(a!, { permits: 2, holder: claim.holder });
-      const other = await t.granted(t.claim(b!, { permits: 2 })); // may wait until the store drops the first claim
+      const other = await t.granted(t.claim(b!, { permits: 2 })); // may wait until the store has dropped the first of the two grants of `a`
       await t.expectRefused(b!, { permits: 2 });
       await t.release(again);
       await t.release(await t.acquire(b!, { permits: 2 }), other);

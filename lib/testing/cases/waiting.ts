@@ -3,7 +3,7 @@ import { LockTimeoutError } from '../../core/errors';
 import type { ObservedClaim } from './observed-claim';
 import type { CaseDefinition } from './case-context';
 
-/** @internal Cases for claims that wait for a held lock. */
+/** @internal Cases for lock requests that wait for a held lock. */
 export const waitingCases: readonly CaseDefinition[] = [
   // The backend must call `contended()` when a claim has to wait.
   {
