@@ -9,7 +9,7 @@ export interface LockedBy {
   readonly template?: string | undefined;
   /** Whether the keys come from a key template. If so, `run` skips its check for missing values, such as in `order:undefined`. */
   readonly hasFilledKeys?: boolean;
-  /** Whether a `LockTimeoutError` is hidden from the caller, so that nestlock need not look up the holder for the message. */
+  /** Whether a `LockTimeoutError` never reaches the caller, as in `tryRun`. If so, nestlock does not look up the holder for its message. */
   readonly isQuiet?: boolean;
 }
 

@@ -59,7 +59,7 @@ export class OnceCall {
     const sentAt = this.clock.now();
     this.#calledAt ??= sentAt;
     const { now, began } = await this.memory.recall(holding);
-    // Estimate the store's time at the start of `once()`. Keep the earliest estimate, since an outage can delay a request.
+    // Estimate the store's time at the start of `once()`. Keep the earliest estimate, since a delayed request yields too late a time.
     this.#madeAt = Math.min(this.#madeAt, now - (sentAt - this.#calledAt));
     return began !== undefined && this.#madeAt - began < this.ms;
   }

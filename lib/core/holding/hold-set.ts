@@ -49,7 +49,7 @@ export class HoldSet implements Lock {
       setMaxListeners(0, controller.signal);
       this.#listeners = this.#holds.map(({ signal }) => abortWith(controller, signal));
     }
-    void this.loss; // a loss that is detected only now aborts the signal
+    void this.loss; // the getter checks the deadlines, and aborts the signal if one has passed
     return this.#controller.signal;
   }
 
@@ -73,12 +73,12 @@ export class HoldSet implements Lock {
     return this.#holds;
   }
 
-  /** The hold that is released first, while all others are still held. */
+  /** The `Hold` that is released first, while all others are still held. */
   get last(): Hold {
     return (this.#own.length > 0 ? this.#own : this.#holds).at(-1)!;
   }
 
-  /** Removes this set's abort listeners from its holds, since the holds of an enclosing critical section outlive the set. */
+  /** Removes this set's abort listener from each `Hold`, since a `Hold` of an enclosing critical section outlives the set. */
   unlisten(): void {
     for (const stop of this.#listeners) stop();
   }
@@ -116,12 +116,12 @@ export class HoldSet implements Lock {
 }
 sameInAllCopies('HoldSet', HoldSet);
 
-/** Combines the holds of one call into a single `Lock`. The parameters are those of `HoldSet`. */
+/** Combines the `Hold` objects of one call into a single `Lock`. The parameters are those of `HoldSet`. */
 export function lockOf(holds: readonly Hold[], own = holds): Hold | HoldSet {
   return holds.length === 1 ? holds[0]! : new HoldSet(holds, own);
 }
 
-/** Returns the hold behind the lock of a call with a single key. */
+/** Returns the `Hold` behind the lock of a call with a single key. */
 export function holdOf(lock: Lock): Hold {
   if (lock instanceof Hold) return lock;
   throw new TypeError(`Expected the lock of a single key, got ${show(lock)}.`);
@@ -130,7 +130,7 @@ export function holdOf(lock: Lock): Hold {
 /** Release results, worst first. A `HoldSet` reports the worst result among its holds. */
 const ANSWERS_BY_WEIGHT: readonly EndAnswer[] = ['lost', 'conflict', 'unknown'];
 
-/** Returns the holds of a lock that `acquire` has returned. @throws LockConfigError for any other lock */
+/** Returns the `Hold` objects behind a lock that `acquire` has returned. @throws LockConfigError for any other lock */
 export function handleOf(lock: Lock, caller: string): readonly Hold[] {
   const holds = lock instanceof HoldSet ? lock.holds : [lock];
   const areHolds = holds.every((hold): hold is Hold => hold instanceof Hold);

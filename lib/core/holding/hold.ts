@@ -12,21 +12,21 @@ import type { LeaseKeeper } from './lease-keeper';
 import type { Lock } from '../lock';
 import type { ResolvedOptions } from '../input/options';
 
-/** The dependencies that all holds of a service share. */
+/** The dependencies that all `Hold` objects of a service share. */
 export interface HoldContext {
   readonly backend: LockBackend;
   readonly keeper: LeaseKeeper;
   readonly clock: Clock;
   readonly events: LockEvents;
-  /** The unreleased holds, which a shutdown waits for. A hold adds and removes itself. */
+  /** The unreleased `Hold` objects, which a shutdown waits for. Each adds and removes itself. */
   readonly holds: IndexedSet<Hold>;
-  /** Tells a waiting shutdown to check the holds again. Called when a hold is released, is lost, or remains only because of `minHold`. */
+  /** Tells a waiting shutdown to check `holds` again. Called when a lock is released, is lost, or stays held only because of `minHold`. */
   readonly onSettled: () => void;
   /** See `LockBackend.transactional`. */
   readonly isTransactional: boolean;
 }
 
-/** How a hold ended; `'unknown'` if the store did not answer. */
+/** The result of ending a `Hold`; `'unknown'` if the store did not answer. */
 export type EndAnswer = ReleaseAnswer | 'unknown';
 
 const RELEASED: Promise<EndAnswer> = Promise.resolve('released');
@@ -55,11 +55,11 @@ export class Hold implements Lock, Indexed {
   readonly #until: number;
   #loss: Loss | undefined;
   #endedBy: 'released' | 'shutdown' | 'stopped' = 'released';
-  /** The number of running critical sections that have acquired or joined this hold. */
+  /** The number of running critical sections that have acquired or re-entered this `Hold`. */
   #sections = 0;
   #onEmpty: (() => void) | undefined;
   #end: Promise<EndAnswer> | undefined;
-  /** Whether the hold has ended, but the lock stays held until `minHold` has passed. */
+  /** Whether the caller has finished with the lock, but the lock stays held until `minHold` has passed. */
   #isLingering = false;
   #setIndex = -1;
   /** One timer with three uses: the end of `maxHold`, the forced release one ttl later, and the end of `minHold`. */
@@ -72,7 +72,7 @@ export class Hold implements Lock, Indexed {
     { key, options }: { readonly key: string; readonly options: ResolvedOptions },
     lease: Lease,
     context: HoldContext,
-    /** The clock time at which the hold began. */
+    /** The clock time at which this caller got the lock. */
     readonly since: number,
   ) {
     this.key = key;
@@ -133,7 +133,7 @@ export class Hold implements Lock, Indexed {
     return this.#lease.grant;
   }
 
-  /** Whether a critical section that has acquired or joined this hold still runs. */
+  /** Whether a critical section that has acquired or re-entered this `Hold` is still running. */
   get isEntered(): boolean {
     return this.#sections > 0;
   }
@@ -155,7 +155,7 @@ export class Hold implements Lock, Indexed {
     return new Promise((resolve) => (this.#onEmpty = resolve));
   }
 
-  /** Whether a shutdown can proceed: only `minHold` remains, or no critical section runs and the hold is lost or need not be awaited. */
+  /** Whether a shutdown can proceed: the lock is held only for `minHold`, or it is unused and is lost or has `onShutdown: 'release'`. */
   get isSettled(): boolean {
     if (this.#isLingering) return true;
     if (this.#sections > 0) return false;
@@ -184,7 +184,7 @@ export class Hold implements Lock, Indexed {
     return this.#loss;
   }
 
-  /** Whether a loss has been reported. Unlike `loss`, does not check the deadline. */
+  /** Whether the lock has been reported as lost. Unlike `loss`, does not check the deadline. */
   get isLost(): boolean {
     return this.#loss !== undefined;
   }
@@ -213,7 +213,7 @@ export class Hold implements Lock, Indexed {
     if (!this.held) throw this.lostError();
   }
 
-  /** Releases the lock, unless nested critical sections have joined the hold. In that case, the hold ends after the last of them. */
+  /** Releases the lock, unless reentrant calls are still using it. In that case, the lock is released after the last of them ends. */
   async release(): Promise<void> {
     if (this.#sections <= 1) await this.end({ ok: true });
   }
@@ -227,7 +227,7 @@ export class Hold implements Lock, Indexed {
     return new LockLostError(this.key, { reason, cause, result });
   }
 
-  /** Ends the hold. Idempotent. @throws the error of a transaction that was not committed */
+  /** Ends this caller's use of the lock. Idempotent. @throws the error of a transaction that was not committed */
   end(outcome: Outcome): Promise<EndAnswer> {
     return (this.#end ??= this.#endWith(outcome));
   }
@@ -258,7 +258,7 @@ export class Hold implements Lock, Indexed {
     this.#abort?.(this.lostError());
   }
 
-  /** Releases the lock at shutdown if it has `onShutdown: 'release'`. If `minHold` has not passed, the lock expires then instead. */
+  /** Releases the lock at shutdown if it has `onShutdown: 'release'`. If `minHold` remains, lets the lock expire at its end instead. */
   finish(): void {
     if (!this.#end && !this.#isAwaited) {
       this.#endedBy = 'shutdown';
@@ -297,7 +297,7 @@ export class Hold implements Lock, Indexed {
     return this.linger(left, outcome);
   }
 
-  /** Keeps the lock for the remaining `ms` of `minHold` after the hold has ended. */
+  /** Keeps the lock for the remaining `ms` of `minHold` after the caller has finished with it. */
   protected linger(ms: number, outcome: Outcome): Promise<EndAnswer> {
     this.#after(ms, () => void this.#release(outcome));
     this.#isLingering = true;
@@ -318,7 +318,7 @@ export class Hold implements Lock, Indexed {
       (answer) => this.onAnswer(answer),
       (error: unknown) => {
         const isCommit = context.isTransactional && 'ok' in outcome;
-        const isKnown = isCommit || ('error' in outcome && outcome.error === error); // another key of the transaction failed with it
+        const isKnown = isCommit || ('error' in outcome && outcome.error === error); // another key already failed with this error
         if (!this.#loss && !isKnown) context.events.releaseFailed(lease, error, this);
         this.onAnswer('unknown');
         if (isCommit) throw withKey(error, this.key);
@@ -327,7 +327,7 @@ export class Hold implements Lock, Indexed {
     );
   }
 
-  /** Lets a lock that the shutdown has abandoned expire. If the lock is a transaction, rolls it back to free its connection. */
+  /** Leaves the lock to expire, since the shutdown has stopped waiting for it. If the lock is a transaction, rolls back to free its connection. */
   #releaseAbandoned(): Promise<EndAnswer> {
     if (this.#context.isTransactional) this.#lease.grant.release({ error: this.lostError() }).catch(() => undefined);
     return UNKNOWN;

@@ -40,14 +40,14 @@ export class Lease implements Indexed {
   handoffs = 0;
   /** The clock time at which the grant arrived. */
   readonly receivedAt: number;
-  /** The clock time from which the lease can no longer be passed to another local caller. */
+  /** The clock time until which the lease can be passed to another local caller. */
   readonly handoffUntil: number;
   /** Whether `detach` is in progress. The lease is then not passed to another local caller. */
   isDetaching = false;
-  /** The current hold, which is notified of a loss. */
+  /** The current `Hold`, which is notified if the lease is lost. */
   holder: { readonly isLost: boolean; onLoss(loss: Loss): void } | undefined;
 
-  /** The options of the current holder. Until a caller holds the lease, the options of the claim. */
+  /** The options of the current holder. Until a caller holds the lease, the options of the lock request. */
   options: ResolvedOptions;
 
   readonly #clock: Clock;
@@ -58,7 +58,7 @@ export class Lease implements Indexed {
     readonly grant: Grant,
     readonly owner: LeaseOwner,
     clock: Clock,
-    /** How long the store keeps the lock beyond this lease's deadline, in ms. Only a resumed lock has a surplus. */
+    /** How long the store keeps the lock beyond this lease's deadline, in ms. Zero except for a resumed lock. */
     readonly surplus = 0,
   ) {
     this.options = claim.options;
@@ -99,7 +99,7 @@ export class Lease implements Indexed {
     return !this.loss && now < this.validUntil;
   }
 
-  /** The loss to report when the deadline has passed. */
+  /** The reason and cause to report when the lease is lost because its deadline has passed. */
   get expiry(): Loss {
     return { reason: 'expired', cause: this.renewalError };
   }
@@ -118,7 +118,7 @@ export class Lease implements Indexed {
     this.holder?.onLoss(loss);
   }
 
-  /** Marks the lease as ended, so that later losses that the backend reports are ignored. */
+  /** Marks the lease as ended, so that any later report from the backend that the lock is lost is ignored. */
   end(): void {
     this.#hasEnded = true;
   }

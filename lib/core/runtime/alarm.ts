@@ -30,7 +30,7 @@ export class Alarm {
   }
 
   /**
-   * Schedules the callback for this clock time, unless the alarm is set for an earlier one. The callback gets `time` even if it is late.
+   * Schedules the callback for this clock time, unless the alarm is set for an earlier one. Passes `time` to it, not the actual time.
    */
   setBy(time: number, callback: (time: number) => void): void {
     if (time >= this.time) return;

@@ -106,7 +106,7 @@ export const callerClock: Clock = {
     const timer: CallerTimer = systemClock.setTimeout(fire, ms);
     if (globalThis.setTimeout !== setTimeout) {
       timer.fake = globalThis.setTimeout(fire, ms);
-      timer.fake.unref?.(); // this is a real timer if a tracing tool has replaced setTimeout
+      timer.fake.unref?.(); // if a tracing tool replaced setTimeout, this timer is real and would keep the process alive
     }
     return timer;
   },
@@ -118,7 +118,7 @@ export const callerClock: Clock = {
 
 /**
  * Returns the wall-clock time in µs since 1970. A store that can lose its counter of fencing tokens initialises the counter with this
- * value, so that tokens keep growing after a loss.
+ * value, so that tokens keep growing even if the counter is lost.
  */
 export function epochMicros(): number {
   return wallNow() * 1_000;
