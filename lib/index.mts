@@ -1,5 +1,5 @@
 // Nest 12 is ESM only. Some Node versions crash when an ES module is first reached through a require() while it is part
-// of a cycle, as @nestjs/common and @nestjs/core are; loaded by these imports, they are complete before our code asks.
+// of a cycle, as @nestjs/common and @nestjs/core are. These imports load them fully before nestlock calls require().
 import { Logger } from '@nestjs/common';
 import { ApplicationConfig, HttpAdapterHost, ModulesContainer } from '@nestjs/core';
 import { addNest } from './nest/nest-copies.js';

@@ -8,7 +8,7 @@ interface Slot {
   readonly owner: object;
   readonly key: string;
   readonly mode: LockMode;
-  /** The retained lock. Absent until the first critical section for the key has ended. */
+  /** The lock that the request keeps. Absent until the first critical section for the key has ended. */
   hold: Hold | undefined;
   outcome: Outcome | undefined;
   /** Whether a call is acquiring the lock, or running under it. */
@@ -17,26 +17,26 @@ interface Slot {
 
 /** One call's temporary use of locks that its request already holds. See `RetainedLocks`. */
 export interface Loan {
-  /** The locks that the call borrows. It acquires its other keys itself. */
+  /** The locks that the request already holds and the call reuses. The call acquires its other keys itself. */
   readonly holds: readonly Hold[];
-  /** The pending releases of retained locks that the call cannot borrow. The call must await them before it acquires those keys. */
+  /** The pending releases of the request's locks that the call cannot reuse. The call must await them before it acquires those keys. */
   readonly releases: readonly Promise<unknown>[];
-  /** Gives the borrowed locks back. Receives all locks of the call, and returns the ones that are not retained and must be released. */
+  /** Ends the call's use of its locks (`holds`). Returns the locks that the request does not keep, which the call must release. */
   end(holds: readonly Hold[], outcome: Outcome): readonly Hold[];
 }
 
 /**
  * Keeps the leases of a request handler after the handler has returned, until the request's interceptors have finished. If an interceptor
- * or a pipe locks one of the same keys, or retries the handler, that call borrows the lease. Only one call can borrow a lease at a time.
+ * or a pipe locks one of the same keys, or retries the handler, that call reuses the lease. Only one call can use a lease at a time.
  */
 export class RetainedLocks {
   #slots: readonly Slot[] = [];
   readonly #onReturn: (() => void)[] = [];
   hasEnded = false;
-  /** Whether the handler has requested a lease that will be retained after its critical section. */
+  /** Whether the handler has asked for a lease that the request will keep after the handler's critical section has ended. */
   isRequested = false;
 
-  /** @param onEarlyRelease - called when a lease is released before `release()`, because a call needs its key but cannot borrow it */
+  /** @param onEarlyRelease - called when a lease is released before `release()`, because a call needs its key but cannot reuse it */
   constructor(private readonly onEarlyRelease: () => void) {}
 
   /** Checks whether a call must wait because another call of this request is using one of its keys. Readers do not wait for each other. */
@@ -46,12 +46,12 @@ export class RetainedLocks {
     );
   }
 
-  /** Resolves the next time that a call gives its borrowed locks back. */
+  /** Resolves the next time that a call stops using the request's locks. */
   nextReturn(): Promise<void> {
     return new Promise((resolve) => this.#onReturn.push(resolve));
   }
 
-  /** Lends the retained locks with these keys to a call. With `retains`, the locks that the call acquires itself are retained too. */
+  /** Lets a call reuse the request's locks on these keys. If `retains` is true, the request also keeps the locks that the call acquires. */
   lend(owner: object, keys: readonly string[], { mode, minHold }: ResolvedOptions, retains: boolean): Loan {
     this.isRequested ||= retains;
     const lent: Slot[] = [];
@@ -74,7 +74,7 @@ export class RetainedLocks {
     return { holds, releases, end: (all, outcome) => this.#takeBack(lent, all, outcome) };
   }
 
-  /** Stops retaining these keys, so that a call can acquire them from the store. A lock in use is released after its critical section. */
+  /** Releases the request's locks on these keys, so that a call can acquire them. A lock in use is released after its critical section. */
   giveUp(owner: object, keys: readonly string[]): Promise<unknown> | undefined {
     const slots = this.#slotsOf(owner, keys);
     if (slots.length === 0) return undefined;
@@ -85,7 +85,7 @@ export class RetainedLocks {
   /**
    * Releases all locks. Does not wait for a critical section that is still running: its locks are released when it ends.
    *
-   * @throws LockLostError if a retained lock was lost. The error carries the `result` argument
+   * @throws LockLostError if a lock that the request kept was lost. The error carries the `result` argument
    */
   release(result?: unknown): Promise<void> {
     this.hasEnded = true;
@@ -102,7 +102,7 @@ export class RetainedLocks {
     return ends.length === 1 ? ends[0]! : Promise.all(ends);
   }
 
-  /** Takes back a call's locks and returns those to release. A lost lock is not retained: the call reports it, and a retry acquires it. */
+  /** Implements `Loan.end`. The request does not keep a lost lock, so that the call reports the loss and a retry acquires a new lock. */
   #takeBack(lent: readonly Slot[], holds: readonly Hold[], outcome: Outcome): readonly Hold[] {
     const retained: Hold[] = [];
     for (const slot of lent) {

@@ -3,7 +3,7 @@ import { MAX_TIMER_MS, systemClock } from '../runtime/clock';
 import type { Hold } from '../holding/hold';
 import type { IndexedSet } from '../runtime/indexed-set';
 
-/** The holds of each service. The references are weak, because some services are never closed. */
+/** The held locks of each service. The references are weak, because some services are never closed. */
 const services = new Set<WeakRef<IndexedSet<Hold>>>();
 
 /** A timer that only keeps the process alive. Set when the event loop is otherwise empty while work still runs under a lock. */

@@ -14,7 +14,7 @@ interface Call {
 
 interface ShutdownContext {
   readonly clock: Clock;
-  /** All holds that are not released yet. */
+  /** The `Hold` of every lock that is not released yet. */
   readonly holds: IndexedSet<Hold>;
   /** `shutdownTimeout`, in ms. */
   readonly timeout: number;
@@ -36,7 +36,7 @@ export class Shutdown {
   hasEnded = false;
   /** The waiting calls that are not in a key's queue (`KeyQueue`), so that the shutdown must reject them itself. */
   readonly calls = new Set<Call & { refuse(): void }>();
-  /** The number of requests that await the store's reply: calls, claims, and releases of grants that no caller used. */
+  /** The number of operations that await the store's reply: lock calls, their lock requests, and releases of locks that no caller used. */
   #unanswered = 0;
   /** Fires after `shutdownTimeout`. */
   readonly #alarm: Alarm;

@@ -1,5 +1,5 @@
 // Detaches locks in two phases, so that either all locks are detached or none. First, the renewal of each lock stops, and the lock is
-// extended in the store. Then all holds end without a release. If an extension fails, renewal restarts for all locks.
+// extended in the store. Then every `Hold` ends without a release. If an extension fails, renewal restarts for all locks.
 import { type Grant, holderPrefixOf } from '../backend';
 import { OwnClaim } from '../claim';
 import type { Hold } from '../holding/hold';

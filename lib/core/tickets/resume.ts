@@ -37,7 +37,7 @@ export function tokenRelativeTo(token: bigint, first: Detached, { fence }: Detac
 
 /** The `Hold` of a resumed lock. A retried job must be able to resume the lock again until the holder releases it, but not afterwards. */
 export class ResumedHold extends Hold {
-  /** Leaves the lock in the store for the next `resume`. Releases it instead if a lock that was detached with it is lost. */
+  /** Leaves the lock in the store for the next `resume`. Releases the lock instead if another lock of the same ticket was lost. */
   override cancel(error: unknown): void {
     if (error instanceof LockLostError) super.cancel(error);
     else this.leaveInStore();

@@ -34,8 +34,8 @@ export class ExplicitReentry implements ReentryRule {
   }
 
   /**
-   * Keeps the call in the transaction if the critical section that made it is still running, nested in those that hold its keys. The commit
-   * waits for that critical section, so a call that left the transaction and waited for the commit would deadlock.
+   * Keeps the call in the transaction if the critical section that made the call is still running, and is nested in the `holders` of the
+   * same transaction. The commit waits for that section, so a call that left the transaction and waited for the commit would deadlock.
    */
   staysInTransaction({ section, depth, isApart }: EnclosingSection, holders: readonly Holder[]): boolean {
     return (

@@ -5,7 +5,7 @@ import type { Section, Sections } from '../sections/sections';
 import { Turns } from '../waiting/turns';
 import { idOf } from './transaction-id';
 
-/** Serialises the reentrant calls that join the same critical section, for `reentry: 'explicit'`. Used for leases and for transactions. */
+/** Serialises the reentrant calls made in one critical section, for `reentry: 'explicit'`. Used for leases and for transactions. */
 export class JoinTurns {
   readonly #turns = new Turns();
 
@@ -15,7 +15,7 @@ export class JoinTurns {
   ) {}
 
   /**
-   * Waits for earlier calls that joined the same critical sections. Resolves with a function that lets the next call proceed.
+   * Waits for earlier reentrant calls in the same critical sections. Resolves with a function that lets the next call proceed.
    *
    * @throws the errors of `LockService.run`
    */
@@ -31,7 +31,7 @@ export class JoinTurns {
   }
 }
 
-/** Names a separate queue for the calls that join a critical section. In the key's main queue, they would wait for that section to end. */
+/** Names a separate queue for a critical section's reentrant calls. In the key's main queue, they would wait for that section to end. */
 export function queueInside(section: Section, key: string): string {
   return `${key}\n${String(idOf(section))}`;
 }

@@ -27,8 +27,8 @@ export interface Holder extends EnclosingSection {
 }
 
 /**
- * Decides whether a nested call without `reentrant: true` joins its enclosing critical section or waits for it. Each value of the option
- * `reentry` has its own implementation.
+ * Decides whether a nested call without `reentrant: true` re-enters the lock of its enclosing critical section, or waits for that section
+ * to end. Each value of the option `reentry` has its own implementation.
  */
 export interface ReentryRule {
   /** Returns a function that reports whether any code waits for the promise of a call. */
@@ -43,7 +43,10 @@ export interface ReentryRule {
    * @throws LockTimeoutError, LockReentryError, LockTransactionError, or the reason of the call's signal
    */
   awaits(holder: EnclosingSection, call: NestedCall, isSameTransaction: boolean): Promise<boolean>;
-  /** Decides whether a call stays in the transaction after waiting for `holders`. It must stay if the commit waits for `caller`. */
+  /**
+   * Decides whether a call stays in the transaction after waiting for the critical sections that hold its keys (`holders`). The call must
+   * stay if the commit waits for the critical section that made the call (`caller`).
+   */
   staysInTransaction(caller: EnclosingSection, holders: readonly Holder[]): boolean | Promise<boolean>;
 }
 

@@ -5,31 +5,32 @@ import { type EnclosingSection, findAwaiting, isInSection } from '../../sections
 import { callerFailed, type NestedCall, type ReentryRule } from '../reentry-rule';
 import { watchPromise } from './watch-promise';
 
-/** If unidentified code awaits a nested call for this many ms, that code is assumed to be the critical section, and the call joins it. */
+/** After unidentified code has awaited a nested call for this many ms, that code counts as the holder, and the call re-enters the lock. */
 const JOIN_AFTER = 1_000;
 
-/** Replaces `JOIN_AFTER` for a call in another transaction, which is rejected instead of joining. Capped at half of `waitTimeout`. */
+/** Replaces `JOIN_AFTER` for a call in another transaction, which is rejected after this delay. Capped at half of `waitTimeout`. */
 const REJECT_AFTER = 5_000;
 
-/** After this many consecutive calls from one call site have waited for `JOIN_AFTER`, later calls from that site join without delay. */
+/** After this many consecutive calls from one call site have waited for `JOIN_AFTER`, later calls from there re-enter the lock at once. */
 const LEARN_AFTER = 3;
 
-/** How long a call site may join without delay, in ms. Without a limit, one slow period of the database would have a permanent effect. */
+/** How long a call site may skip `JOIN_AFTER`, in ms. Without a limit, one slow period of the database would have a permanent effect. */
 const LEARNED_FOR = 600_000;
 
 /** The shortest and the longest pause between two stack traces, in ms. */
 const [MIN_PAUSE, MAX_PAUSE] = [5, 100];
 
-/** Frames below these functions are unrelated to the call: a timer's frames, for example, as Node.js runs microtasks between timers. */
+/** Stack frames below these functions are unrelated to the call. They may belong to a timer, since microtasks run between timers. */
 const STACK_ROOTS: readonly (string | null)[] = [SECTION, 'processTicksAndRejections'];
 
 /**
- * `reentry: 'infer'`: deprecated, and kept for programs that were written against earlier releases. A nested call joins the critical
- * section if a stack trace shows that the critical section awaits it. If the trace shows nothing, the call joins after `JOIN_AFTER`, which
- * is wrong for a slow critical section that does not await the call. No better inference exists: see decision 20.
+ * `reentry: 'infer'`: deprecated, and kept for programs that were written against earlier releases. A nested call re-enters the lock
+ * if a stack trace shows that the enclosing critical section awaits the call. If the trace shows nothing, the call re-enters after
+ * `JOIN_AFTER`, which is wrong for a slow critical section that does not await the call. No better inference exists: see
+ * docs/decisions/0020-sections-in-one-transaction.md.
  */
 export class InferredReentry implements ReentryRule {
-  /** For each call site: how many consecutive calls joined only because `JOIN_AFTER` had elapsed, and when the last one did. */
+  /** For each call site: how many consecutive calls re-entered the lock only because `JOIN_AFTER` had elapsed, and the latest time. */
   readonly #sites = new Map<string, { count: number; at: number }>();
   #hasWarned = false;
 
@@ -106,7 +107,7 @@ export class InferredReentry implements ReentryRule {
     return count >= LEARN_AFTER && this.engine.clock.now() - at < LEARNED_FOR ? 0 : JOIN_AFTER;
   }
 
-  /** Counts a call that joined because its delay had elapsed. Overlapping calls count once, since one slowdown can delay all of them. */
+  /** Counts a call that waited for the full delay at this call site. Overlapping calls count once, since one slowdown can delay them all. */
   #learn(site: string, since: number): void {
     const { count, at } = this.#sites.get(site) ?? { count: 0, at: -Infinity };
     if (since >= at) this.#sites.set(site, { count: count + 1, at: this.engine.clock.now() });
