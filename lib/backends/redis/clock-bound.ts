@@ -17,7 +17,7 @@ export class ClockBound {
     return this.#best && this.#best.bound - (this.clock.now() - this.#best.at) * 0.01;
   }
 
-  /** Keeps the greatest bound, since it is the most precise one. */
+  /** Computes a lower bound of the clock offset from a reply, and keeps it if it is greater (more precise) than the current bound. */
   update(sentAt: number, serverTime: number): void {
     this.check(serverTime);
     const bound = sentAt - serverTime;

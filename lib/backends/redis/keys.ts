@@ -51,13 +51,13 @@ export function labelOf(id: string): string | undefined {
   }
 }
 
-/** Returns a claim's id in Redis. Whitespace in the label is percent-encoded, because spaces separate the fields of a notification. */
+/** Returns a lock request's id in Redis. Whitespace in the label is percent-encoded, since spaces separate a notification's fields. */
 export function idOf({ holder, label }: Claim): string {
   if (label === undefined) return holder;
   return `${holder}:${label.replace(/\p{Cs}/gu, '\uFFFD').replace(/[\s%]/g, encodeURIComponent)}`;
 }
 
-/** Checks whether a holder id has nestlock's format. Other lock libraries may reuse their ids. */
+/** Checks whether a holder id has nestlock's format. Only such ids are known to be unique: other lock libraries may reuse ids. */
 export function isOwnId(id: string): boolean {
   return OWN_ID.test(id);
 }

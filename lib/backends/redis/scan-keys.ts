@@ -21,7 +21,7 @@ export async function* lockKeys(
   commandTimeout: number,
 ): AsyncGenerator<readonly string[]> {
   const send = createSender(client, commandTimeout);
-  const [known] = keysOf(prefix) as [string]; // an ACL may restrict the Redis user to keys with this prefix
+  const [known] = keysOf(prefix) as [string]; // a sample key for ECHO, within `prefix` since an ACL may forbid other keys
   let echo: unknown;
   while (echo === undefined) echo = await send(() => client.eval(ECHO, 1, known));
   const before = String(echo).slice(0, -known.length);

@@ -1,7 +1,7 @@
 /*
  * The lock algorithm: one Lua script, which Redis runs atomically.
  *
- * 1. `acquire` grants a free lock that has no queue. Otherwise, the claim joins the queue if it may wait.
+ * 1. `acquire` grants a free lock that has no queue. Otherwise, the lock request (a claim) is queued if it may wait.
  * 2. `release` removes a holder or a cancelled waiter.
  * 3. Both end with the grant step, which removes expired holders and dead waiters. If the lock is then free, the first waiter
  *    gets it, and is notified. So a free lock never has a live waiter.
@@ -30,7 +30,7 @@
  * - `reclaim id ttl last permits`, where `permits` is `-` for an exclusive lock
  * - `resume id ttl fences rest`, where `rest` is the string `token from`. A negative token requests the next fencing token
  * - `acquire` or `acquireShared id ttl fences rest`, where `rest` is the string `permits wait countable channel`. 0 permits means
- *   no limit, and the channel `-` means no notifications
+ *   no limit, `countable` is 1 if the server can count the channel's subscribers, and the channel `-` means no notifications
  *
  * The Redis user needs an ACL permission for each command in the script: see docs/backends/redis.md.
  *

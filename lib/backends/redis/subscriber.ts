@@ -17,7 +17,7 @@ interface SubscriberSettings extends Pick<NotificationTransport, 'hasWaiters' | 
   readonly onMessage: (text: string) => void;
 }
 
-/** Receives this process's notifications, on one connection and one channel. Connects only when the first claim has to wait. */
+/** Receives this process's notifications, on one connection and one channel. Connects only when a lock request first has to wait. */
 export class Subscriber {
   readonly channel = `nestlock:wake:${randomUUID()}`;
   readonly notifications: Notifications;
@@ -68,7 +68,7 @@ export class Subscriber {
   async #publish(text: string): Promise<void> {
     const { client } = this.settings;
     const subscribers = await client.publish(this.channel, text);
-    // A subscriber that is connected to a replica would receive messages, but the script on the primary would not count it.
+    // A subscriber on a replica receives messages, but the primary does not count it, so the lock script would skip this process's waiters.
     if (Number(subscribers) === 0 && !isCluster(client)) throw new NoEchoError('a test notification did not arrive');
   }
 

@@ -54,7 +54,7 @@ const DEFAULTS = {
   keepAlive: 10_000, // in ms, so that firewalls drop fewer connections; ioredis ignores it for nodes of a Cluster
   disconnectTimeout: 200, // in ms; `close` has already waited for replies
   reconnectOnError: isReadOnly,
-  maintNotifications: 'disabled', // a server handoff would replace the socket without the `close` and `ready` events that `grace` needs
+  maintNotifications: 'disabled', // server maintenance would swap the socket without the `close` and `ready` events that `grace` needs
 };
 
 /**
@@ -146,7 +146,7 @@ export function createSubscriber(client: RedisClient): OwnRedisClient {
 function duplicate(client: RedisClient, nodeOptions: object, rest: object = {}): OwnRedisClient {
   const create = client.duplicate.bind(client) as (...args: unknown[]) => OwnRedisClient;
   const options = { lazyConnect: true, ...nodeOptions, ...rest };
-  if (!('status' in client)) return create(); // ioredis-mock, which has no defaults for options that are undefined
+  if (!('status' in client)) return create(); // ioredis-mock: pass no options, since `undefined` values would override its defaults
   if (!isCluster(client)) {
     const all = { ...without(NOT_COPIED, client.options), ...DEFAULTS, ...options, ...databaseOf(client) };
     const copy = keepReconnecting(followNewestPrimary(create, all));

@@ -27,7 +27,7 @@ export class ConnectionProbe {
   }
 }
 
-/** Sends a command to a node. Returns a function that reconnects the node if it has not answered by then. */
+/** Sends a command to a node. Returns a function to call later, which reconnects the node if it has still not answered. */
 function ping(node: OwnRedisClient): () => void {
   const { status } = node;
   let isAlive = status !== 'ready' && status !== 'connect'; // a node that is not connected needs no forced reconnection

@@ -10,7 +10,7 @@ export interface PrimaryAddress extends RedisAddress {
   readonly isDown?: boolean;
 }
 
-/** After the first sentinel replies, the other sentinels get as much time again plus this margin, in ms. */
+/** After the first sentinel replies, the others are awaited for as long as that reply took, plus this margin, in ms. */
 const EXTRA_REPLY_WAIT = 200;
 
 /** How long a client must have been connected before a NOREPLICAS error makes it query the sentinels again, in ms. */

@@ -59,7 +59,10 @@ export class Membership {
   /** Which operations may be sent. `unjoined`: only `reclaim`, which restores a lock. `joined`: all that grant no lock. `open`: all. */
   #stage: 'unjoined' | 'joined' | 'open' = 'unjoined';
   readonly #member = randomUUID();
-  /** Two heartbeat times on the server's clock. `known` would survive a typical failover. `last` replaces `known` once it is old enough. */
+  /**
+   * The server times of two heartbeats. `known` is a heartbeat that a typical failover would not lose. `last` is a later heartbeat, which
+   * becomes `known` once it is older than `DATA_LOSS_WINDOW`.
+   */
   #heartbeatTimes: readonly [known: number, last: number] | undefined;
   readonly #confirmations: Confirmations;
   /** Until when the server is provably the primary, on the local clock. */
@@ -72,9 +75,9 @@ export class Membership {
   #isChecked = false;
   #onChecked!: (warning?: string) => void;
   #stopWaitingForExit: (() => void) | undefined;
-  /** The error of the last join attempt, if it failed. */
+  /** The error of the last attempt to join the registry or send a heartbeat, if that attempt failed. */
   error: unknown;
-  /** Resolves when the process has joined for the first time, or with a warning if it cannot. */
+  /** Resolves when the process has joined the registry for the first time, or with a warning if it cannot. */
   readonly checked = new Promise<string | undefined>((resolve) => (this.#onChecked = resolve));
 
   constructor(
@@ -171,7 +174,7 @@ export class Membership {
         if (server !== '' && server !== current) return void this.#join(); // there was a failover behind a proxy
         server = current;
         if (isNew) [this.#newUntil, this.#primaryUntil] = [sentAt + OLD_PRIMARY_OVERLAP, 0];
-        const lasts = needsReplicas ? CONFIRMATION_TTL : MEMBER_TIMEOUT; // how long this heartbeat proves the primary, in ms
+        const lasts = needsReplicas ? CONFIRMATION_TTL : MEMBER_TIMEOUT; // how long the server is trusted to stay primary, in ms
         this.#primaryUntil = Math.min(this.#primaryUntil, sentAt + lasts);
         const wasPrimary = this.isPrimary;
         const heartbeat = { sentAt, time };
@@ -242,7 +245,7 @@ export class Membership {
     this.#enter('open');
   }
 
-  /** Passes the warning, if any, to the boot check through `checked`. Later calls emit it as a process warning instead. */
+  /** Resolves `checked`, which the boot check awaits, with the optional warning. If `checked` is already resolved, emits the warning. */
   #report(warning?: string): void {
     if (warning !== undefined && this.#isChecked) emitWarning('GRACE', warning);
     this.#isChecked = true;

@@ -15,7 +15,7 @@ interface DriverConnection {
 
 /** A connection that is checked out from a pool until `release` or `discard` is called. */
 export abstract class Connection<Client extends DriverConnection = DriverConnection> {
-  /** True if the connection is new or has worked for its current caller. A reused connection may be dead or have changed settings. */
+  /** True if the connection is new, or a statement has succeeded since checkout. Otherwise it may be dead or have changed settings. */
   isFresh = false;
   failure: Error | undefined;
   /** The server's id of the session, once a transaction has read it. */
@@ -37,7 +37,7 @@ export abstract class Connection<Client extends DriverConnection = DriverConnect
   abstract asGiven(client: Client): unknown;
   /** Whether any statement is running on the connection, including the user's. `undefined` if the driver does not expose this. */
   abstract readonly isBusy: boolean | undefined;
-  /** Emits the event on the application's pool, whose listeners may, for example, set the tenant of a request on the connection. */
+  /** Emits the event on the application's pool, so that its listeners can configure the connection, for example for the current tenant. */
   abstract announce(event: 'acquire' | 'release', application: object): void;
   /** Runs SQL, and resolves with one result per statement. Not every driver accepts several statements. Can be called without `this`. */
   abstract readonly query: (sql: string) => Promise<readonly Result[]>;

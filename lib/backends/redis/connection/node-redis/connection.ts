@@ -86,7 +86,7 @@ export class NodeRedisConnection extends NodeRedisCommands implements OwnRedisCl
     const isConnected = status === 'ready' || status === 'connect';
     if (reconnect && isConnected) this.#retry();
     if (!reconnect) this.#end();
-    if (isConnected) this.#client!.destroy(); // a connecting client is left to `#connect`: node-redis 5 would leak its socket
+    if (isConnected) this.#client!.destroy(); // not while connecting: node-redis 5 would leak the socket. `#connect` closes it later
   }
 
   /** Sends a command. Waits for the current connection attempt first, if there is one. */
