@@ -57,8 +57,8 @@ export async function runCommand(
 }
 
 /**
- * Whether to assume that a signal was sent to the CLI's whole process group. `Canary` cannot detect these signals, because they terminate
- * no process. SIGTSTP and SIGCONT are always forwarded, at the risk of a duplicate, because the CLI is about to be suspended.
+ * Whether to assume that a signal was sent to the CLI's whole process group. `Canary` cannot detect the signals below, as they terminate
+ * no process. SIGTSTP and SIGCONT are always forwarded, at the risk of a duplicate, because SIGTSTP also suspends the CLI.
  */
 const ASSUME_GROUP_RECEIVED: { readonly [name in NodeJS.Signals]?: boolean } = {
   SIGTSTP: false,

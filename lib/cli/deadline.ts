@@ -65,7 +65,7 @@ export class Deadline {
   };
 
   readonly #onLoss = (): void => {
-    // An expiry is handled in `onKill()`: only the exit event shows whether the watchdog killed the command or it had already finished.
+    // `onKill()` handles an expired lock: only the command's exit event shows whether the command finished or the watchdog killed it.
     if (!this.isClosed && this.#loss.reason !== 'expired') this.#lose();
   };
 
@@ -84,7 +84,7 @@ export class Deadline {
     this.stopped ??= error;
   }
 
-  /** Handles a killed command. Reports a lock loss only if the lock is no longer held: otherwise the watchdog did not cause the kill. */
+  /** Handles a killed command. Reports the lock as lost unless it is still held, in which case the watchdog did not kill the command. */
   onKill(): void {
     if (!this.lock.held) this.#lose();
   }

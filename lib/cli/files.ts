@@ -65,7 +65,7 @@ function targetsOf(process: number | 'self'): ReadonlyMap<number, string> {
   }
 }
 
-/** Returns what a file descriptor points to, or an empty array if it has been closed, like the one used to list /proc/<pid>/fd. */
+/** Returns the target of a file descriptor, or an empty array if the descriptor is closed, as the one that listed /proc/<pid>/fd is. */
 function targetOf(path: string): [string] | [] {
   try {
     return [readlinkSync(path)];

@@ -8,7 +8,7 @@ import { GRACE_PERIOD, type Instruction, type Report } from './guard';
 import { printError } from './output';
 import { signals } from './signals';
 
-/** Repeats of a signal within this period count as one signal, in ms. They occur if a signal is sent to all processes, or sent twice. */
+/** Repeats of a signal within this period count as one signal, in ms. Repeats occur if it is sent twice, or sent to all processes. */
 const DUPLICATE_WINDOW = 300;
 
 const [, , run = '', killedMessage = ''] = process.argv;
@@ -27,7 +27,7 @@ function kill(): void {
 }
 
 /**
- * When this watchdog process last forwarded or received each signal. The watchdog has its own process group, so a signal that reaches it
+ * The time at which this watchdog last forwarded or received each signal. It has its own process group, so a signal that reaches it
  * directly was sent to all processes, including the command, and needs no forwarding.
  */
 const lastSignalAt = new Map<string, number>();

@@ -17,7 +17,7 @@ function write(fd: number, data: Buffer): void {
     }
 }
 
-/** Replaces `process.stdout` and `process.stderr`. Node's versions make a pipe non-blocking as soon as a driver accesses them. */
+/** Replaces `process.stdout` and `process.stderr`. Node's own streams make their pipe non-blocking as soon as a driver accesses them. */
 export function replaceStreams(): void {
   for (const [name, fd] of Object.entries({ stdout: 1, stderr: 2 })) {
     const stream = new Writable({

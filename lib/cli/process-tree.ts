@@ -71,7 +71,7 @@ export class ProcessTree {
     const left = members.filter(({ group }) => group !== known);
     // Signal whole groups where possible, so that no member can spawn a child between two signals.
     const groups = new Set(left.map(({ group }) => group).filter((group) => members.some(({ pid }) => pid === group)));
-    const names = TERMINATING.includes(name) ? [name, 'SIGCONT' as const] : [name]; // resume stopped processes to handle it
+    const names = TERMINATING.includes(name) ? [name, 'SIGCONT' as const] : [name]; // stopped processes need SIGCONT to react
     for (const each of names) {
       for (const group of groups) kill(-group, each);
       for (const { pid, group } of left) if (!groups.has(group)) kill(pid, each);

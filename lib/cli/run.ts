@@ -49,7 +49,7 @@ function countFromFirstAttempt(backend: LockBackend): void {
 
 class Run {
   readonly #quotedKey: string;
-  /** Whether the store has ever replied to a claim, by granting the lock or reporting it as held. */
+  /** Whether the store has ever replied to a lock request, by granting the lock or reporting it as held. */
   #hasAnswered = false;
   #isRunning = false;
   #hasSucceeded = false;

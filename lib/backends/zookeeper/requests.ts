@@ -13,12 +13,10 @@ const ANY_VERSION = -1;
 /** An ACL that grants all permissions to clients with the same `auth` as the node's creator. */
 const CREATOR_ALL = [{ perms: 31, scheme: 'auth', auth: '' }];
 
-/** Sends a request. `done` is called only if the function returns 0. */
+/** Sends a request and returns the driver's status code. `done` is called only if that code is 0. */
 type Start<V extends readonly unknown[]> = (done: (code: number, message: string, ...values: V) => void) => number;
 
-/**
- * Sends requests over one connection. Methods reject with `ZooKeeperError`. After the connection has closed, its code is `invalidState`.
- */
+/** Sends requests over one connection. Methods reject with a `ZooKeeperError`, whose code is `invalidState` if the connection is closed. */
 export class Requests {
   readonly #requests: ClientRequests;
   readonly #listings = new Map<string, Promise<Listing>>();

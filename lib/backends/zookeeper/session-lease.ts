@@ -1,9 +1,9 @@
 import { provableUntil } from '../../core/backend';
 
 /**
- * How long after a write's response a second write must be sent to prove that the leader saw the session active, as a fraction of the
- * session timeout. A follower reports its active clients to the leader every half `tickTime`, in order with the writes that it forwards. A
- * session timeout is at least twice `tickTime`, unless `minSessionTimeout` was set lower.
+ * The time within which a follower reports a client's activity to the leader, as a fraction of the session timeout. Followers report every
+ * half `tickTime`, and a session timeout is at least twice `tickTime`, unless `minSessionTimeout` was set lower. Reports and writes reach
+ * the leader in order, so a write that is sent this long after an earlier write's response proves that the earlier write was reported.
  */
 const REPORT_INTERVAL = 0.3;
 
@@ -16,8 +16,8 @@ interface Write {
  * Tracks the time until which a session is guaranteed to be alive.
  *
  * The leader ends a session if no follower has reported activity of its client for the session timeout. An acknowledged write
- * alone proves nothing: the follower may lose the leader before its next report. A later write that the quorum accepts proves
- * that this report has arrived, and that the leader was still the leader.
+ * alone proves nothing: the follower may be disconnected from the leader before its next report. A later write that the quorum
+ * accepts proves that this report has arrived, and that the leader had not been replaced.
  *
  * All times are in ms, on the backend's clock.
  */
@@ -37,8 +37,8 @@ export class SessionLease {
 
   /**
    * Records that a new connection resumed the session after `requestedAt`. This extends `validUntil` only after the next write, which
-   * proves that the accepting leader was still the leader. Drops the earlier writes, because the leader may never receive the follower's
-   * activity reports for the previous connection.
+   * proves that the leader that accepted the connection had not been replaced. Drops the earlier writes, because the leader may never
+   * receive the follower's activity reports for the previous connection.
    */
   resumed(requestedAt: number, timeout: number): void {
     this.#timeout = timeout;

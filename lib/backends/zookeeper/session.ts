@@ -98,7 +98,7 @@ export class Session {
     this.#alarm.stop();
   }
 
-  /** Connects to the next address. If the client had all addresses, it could wait for an unresponsive server until the session expires. */
+  /** Connects to the next server only. Given the whole list, the driver could wait for an unresponsive server until the session expires. */
   async #connect(): Promise<void> {
     const addresses = this.#addresses;
     if (addresses.isRoundOver) await addresses.nextRound();

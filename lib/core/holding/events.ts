@@ -65,7 +65,7 @@ function toJSON(this: object): object {
 
 type Granted = Pick<Lease, 'storeKey' | 'options' | 'fence'>;
 
-/** The properties of a hold that events report. */
+/** The properties of a `Hold` that events report. */
 interface Held {
   readonly fencingTokens: ReadonlyMap<string, bigint>;
   readonly since: number;
@@ -114,7 +114,7 @@ export class LockEvents {
   }
 
   lost(lease: Lease, { reason, cause }: Loss, hold: Held): void {
-    // After a shutdown, the engine logs one warning for all locks.
+    // Locks that are lost in a shutdown need no warning here, because the engine logs a single warning for all of them.
     if (reason !== 'shutdown') this.warn(`Lock "${lease.storeKey}" was lost while held (${reason})${because(cause)}`);
     if (lost.hasSubscribers) lost.publish(this.#event(lease, { ...this.#held(hold), reason, error: cause }));
   }
