@@ -74,7 +74,7 @@ export function timeoutDetails(ms: number, address = ''): string {
   return `within ${ms} ms${address && ` (${address})`}. ${adviceText(TIMEOUT_ADVICE)}`;
 }
 
-/** Returns nestlock's timeout advice if the error is a driver's connection timeout, since both timeouts have the same length. */
+/** Returns the timeout advice if the driver timed out while connecting. SQL drivers use `commandTimeout` as their connection timeout. */
 export function adviceForTimeout(error: unknown): string | undefined {
   return /connection timeout|trying to connect|ETIMEDOUT/.test(messageOf(error))
     ? adviceText(TIMEOUT_ADVICE)

@@ -137,7 +137,7 @@ class MemoryBackend implements LockBackend {
   }
 
   async remember(key: string, work: Parameters<DoneWork['remember']>[1], holding: Holding): Promise<void> {
-    // `isHeld` is undefined if another backend wraps this one.
+    // `isHeld` is undefined if the caller passes no grant, or if a backend that wraps this one passes its own grant object.
     const { isHeld } = 'grant' in holding ? (holding.grant as Partial<MemoryGrant>) : {};
     if (isHeld === false) throw new LockLostError(key, { reason: 'stolen' });
     this.#done.remember(key, work);

@@ -14,7 +14,8 @@ export function doneWork({ retry }: LockCollection): Pick<LockBackend, 'recall' 
       return { now: now / 1_000, began: began === undefined ? undefined : began / 1_000 };
     },
     async remember(key, { began, ms }, holding) {
-      const { claim } = ('grant' in holding ? holding.grant : {}) as Partial<LeaseGrant>; // missing if another backend wraps the grant
+      // `claim` is undefined if the caller passes no grant, or if a backend that wraps this one passes its own grant object.
+      const { claim } = ('grant' in holding ? holding.grant : {}) as Partial<LeaseGrant>;
       const { matchedCount } = await retry(async (locks, serverTime) => {
         const now = await serverTime();
         const doneUntil = now + micros(ms);

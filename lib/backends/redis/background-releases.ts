@@ -8,8 +8,9 @@ const FIRST_DELAY = 250;
 const MAX_DELAY = 2_000;
 
 /**
- * After a failover, up to `MAX_REPEATED` recent releases are repeated, if they were within `MAX_AGE` ms of the latest release. The release
- * of a resumed lock also qualifies until its TTL has elapsed: with `grace`, the process that detached the lock would otherwise restore it.
+ * After a failover, up to `MAX_REPEATED` recent releases are repeated, if they were within `MAX_AGE` ms of the latest release. For a lock
+ * taken over with `resume`, the release is repeated until the lock's TTL has elapsed. Otherwise, with the `grace` option, the process that
+ * detached the lock would restore it.
  */
 const MAX_REPEATED = 1_024;
 const MAX_AGE = 5_000;
@@ -20,7 +21,7 @@ export interface Released {
   /** The claim's id in Redis. */
   readonly id: string;
   readonly ttl: number;
-  /** The holder's fencing token. Set only for a resumed lock, because a failover may also lose the takeover from the previous holder. */
+  /** The holder's fencing token. Set only after `resume`: if a failover undoes that takeover, the previous holder must be removed too. */
   readonly last?: bigint;
   /** Whether the lock was force-released. A holder that has not noticed this may restore the lock after a failover. */
   readonly isForced?: boolean;
@@ -81,8 +82,9 @@ export class BackgroundReleases {
 
   /** Sends a release, and retries after any error until the claim must have expired. */
   async #release({ key, id, ttl, last, isForced }: Released, request?: Promise<unknown>): Promise<void> {
-    if (request) await request.catch(() => undefined); // a claim that arrives after its release would acquire the lock
-    const until = this.clock.now() + 2 * Math.max(ttl, isForced ? 10_000 : 1_000); // after a failover, `grace` delays a force-release
+    if (request) await request.catch(() => undefined); // an acquire request that arrived after the release would take the lock
+    // Retry a force-release for longer, because the `grace` option delays it after a failover.
+    const until = this.clock.now() + 2 * Math.max(ttl, isForced ? 10_000 : 1_000);
     for (let delay = FIRST_DELAY; !this.#isClosed && this.clock.now() < until; delay = Math.min(2 * delay, MAX_DELAY)) {
       try {
         if (last !== undefined) await this.batcher.request(keysOf(key), ['outdate', id, String(last)]);

@@ -44,7 +44,7 @@ export interface OperationCallbacks {
 /** One operation of the Lua script on one lock. Operations are idempotent, so they are retried until `commandTimeout` has elapsed. */
 export class Operation implements Timeout {
   readonly isRelease: boolean;
-  /** The last Redis command that carried this operation. Until this operation is sent, the command of the claim's previous operation. */
+  /** The last Redis command that carried this operation. Before the first send, `Attempt` sets it to its previous operation's command. */
   request: Promise<unknown> | undefined;
   /** The local time just before `request` was sent. */
   sentAt = 0;
@@ -157,7 +157,7 @@ export class Batcher {
     });
   }
 
-  /** Sends the operations that were held back. */
+  /** Sends the operations that were held back while the client was disconnected, or after a failover. */
   resume(): void {
     for (const operation of this.#timeouts.pending) if (operation.isWaiting) this.enqueue(operation);
     this.#grantDropped();
@@ -257,7 +257,7 @@ export class Batcher {
       if (isDropped) dropped.push(operation);
     }
     const script = command === 'eval' ? SCRIPT : SHA;
-    // Skip WAIT for a single short operation such as `release` or `inspect`: if a failover loses a release, the lock only lasts longer.
+    // Do not wait for replicas after a lone one-argument operation, such as `release`: a lost release only makes the lock last longer.
     const request =
       replicas && args.length > 2
         ? this.#replicate(replicas, [command, script, keys.length, ...keys, ...args], batch)
@@ -289,7 +289,7 @@ export class Batcher {
     for (const operation of batch) this.enqueue(operation);
   }
 
-  /** Repeats each `drop` as a normal `release` once new locks are no longer blocked, so that waiters get the released locks. */
+  /** Resends the releases in `#dropped` once a failover no longer blocks new locks, so that the released locks pass to their waiters. */
   #grantDropped(): void {
     if (this.#dropped.length === 0 || this.membership?.blockReason) return;
     for (const { keys, args } of this.#dropped.splice(0)) this.request(keys, args).catch(() => undefined);

@@ -47,7 +47,7 @@ export class LeaseAttempt implements RowWaiter {
   #isMarked = false;
   /** Whether this shared claim is blocked only by the exclusive holder, and not by an earlier waiter. */
   #isNext = false;
-  /** A snapshot of the row from when this claim first found the lock free, but reserved for an earlier waiter. */
+  /** The row as it was when this attempt first found that the lock was free but reserved for an earlier waiter. */
   #yielded: LeaseRow | undefined;
   /** Whether a failed request may have acquired the lock. */
   #mayBeGranted = false;
@@ -117,7 +117,7 @@ export class LeaseAttempt implements RowWaiter {
     });
   }
 
-  /** Acquires the lock if it is free, or else records in the row that the claim waits. Resolves like `RowWaiter.tryAcquire`. */
+  /** Acquires the lock if it is free, or else records the waiter in the row. See `RowWaiter.tryAcquire` for the result. */
   async #takeOrWait(reason: Reason, released?: Promise<unknown>): Promise<number | undefined> {
     try {
       if (released) await released;
@@ -130,7 +130,7 @@ export class LeaseAttempt implements RowWaiter {
         if (this.#pending.isSettled) return undefined;
       }
       if (!isOrdered) return await this.#takeOrMark();
-      // A new claim joins `RowQueue` before it adds its waiter entry, because the queue listens for notifications with that entry's ID.
+      // A new attempt must be in `RowQueue` before it adds its waiter entry to the row, or it could miss a notification for that entry.
       return reason === 'new' ? 0 : await this.#takeInTurn();
     } catch (error) {
       if (this.#pending.isSettled) this.#cancelIfSent();

@@ -61,8 +61,9 @@ export class RowQueue {
     const [first] = this.#waiters;
     const rank = next && first?.markId !== undefined ? next.indexOf(first.markId) : 0;
     this.#isNotified ||= rank === 0;
+    // Fewer than `NOTIFIED_WAITERS` IDs list every waiter. If ours is not among them, it must retry to add its entry to the row.
     if (rank > 0) this.#wakeWithin(rank * TURN);
-    else if (rank === 0 || next!.length < NOTIFIED_WAITERS) this.#wake(); // a short list is complete: our waiter entry is missing
+    else if (rank === 0 || next!.length < NOTIFIED_WAITERS) this.#wake();
   };
 
   #wake(): void {

@@ -52,7 +52,7 @@ export class LeaseRows {
     return row ?? this.read(claim.row);
   }
 
-  /** Resolves with `false` if the row has changed since it was read. */
+  /** Writes `after` to the row. Resolves with `false`, and writes nothing, if the row has changed since `before` was read. */
   replace(before: LeaseRow, after: LeaseRow, onUnknownOutcome?: () => void): Promise<boolean> {
     return this.send((statements, database) => statements.replace(database, before, after), onUnknownOutcome);
   }
