@@ -95,6 +95,6 @@ function driverVersion(): number {
   try {
     return parseInt((require('better-sqlite3/package.json') as { version: string }).version);
   } catch {
-    return 0; // a bundle may lack the file
+    return 0; // a bundled application may not include the package.json
   }
 }

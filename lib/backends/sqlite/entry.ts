@@ -44,7 +44,8 @@ export class Entry {
   /** Fields that a newer version of nestlock has stored. They are written back unchanged. */
   readonly #unknownFields: object = {};
   /**
-   * When the entry was read, on `systemClock`. Taken before `now`, so that a holder's local deadline is never later than the stored one.
+   * When the entry was read, on `systemClock`. A holder computes its own expiry time from `readAt`, while the expiry time in the file is
+   * based on `now`. `readAt` is sampled first, so that the holder's expiry time is never the later one.
    */
   readonly readAt = systemClock.now();
   readonly now = machineNow();
@@ -68,8 +69,8 @@ export class Entry {
     for (const { id, process } of this.queue.values()) {
       const isUnresponsive = this.open !== undefined && now > this.open + WAITER_TIMEOUT;
       if (!isUnresponsive && !hasExited(process)) break;
-      // Also drop the other waiters of that process. If it is in another container, whose PIDs we cannot check, drop all waiters from
-      // there.
+      // Also drop the other waiters of the same process. If that process is in another container, drop all waiters of that container,
+      // since we cannot check which of its processes are alive.
       const isGone = (each: Waiter): boolean =>
         each.id === id ||
         (process !== undefined && (each.process === process || shareForeignNamespace(each.process, process)));
@@ -138,7 +139,7 @@ export class Entry {
   }
 }
 
-/** Returns how many holders the claim allows, including itself. */
+/** Returns the maximum number of concurrent holders that this waiter or holder accepts, counting itself. */
 function capacityOf({ mode, permits }: Waiter): number {
   return mode === 'shared' ? (permits ?? Infinity) : 1;
 }

@@ -17,10 +17,10 @@ const POLL_INTERVAL = { first: 50, others: 400 };
 const MAX_KEYS_FOR_WAKEUPS = 100;
 /** How many locks `list` reads at once. */
 const PAGE = 100;
-/** How many expired records of completed `once` runs are deleted whenever a new record is written. */
+/** How many expired rows are deleted at each write to the table `done`, which records the completed runs of `once()`. */
 const PURGE = 10;
 
-/** A claim that has not been granted yet. */
+/** A lock request that has not been granted yet. */
 interface Attempt {
   readonly claim: Claim;
   readonly pending: PendingClaim;
@@ -166,7 +166,7 @@ export class SqliteStore implements LockStore {
   }
 
   async remember(key: string, { began, ms }: { began: number; ms: number }, holding: Holding): Promise<void> {
-    // `claim` is undefined if another backend wraps this one.
+    // If another backend wraps this one, the grant is not a `SqliteGrant` and has no `claim`, so the check for a lost lock is skipped.
     const { claim } = ('grant' in holding ? holding.grant : {}) as Partial<SqliteGrant>;
     await this.#file.write(() => {
       if (claim && !this.#file.entry(claim.key).holders.has(claim.holder))
@@ -280,7 +280,7 @@ export class SqliteStore implements LockStore {
     this.#poll();
   };
 
-  /** Retries the waiting claims. Only reads the file, unless a lock can be granted or a claim has lost its queue position. */
+  /** Retries the waiting lock requests. Writes to the file only if a lock can be granted or a request has lost its queue position. */
   #poll(): void {
     for (const [key, attempts] of this.#waiting) {
       if (this.#polling.has(key) || this.#mustWait(key, attempts)) continue;
@@ -299,7 +299,7 @@ export class SqliteStore implements LockStore {
       if (first && attempts.has(first.id)) this.#schedulePoll(true);
       return next === undefined && [...attempts.keys()].every((id) => queue.has(id));
     } catch {
-      return false; // the write that follows reports the error
+      return false; // `#poll` then attempts a write, which reports the error
     }
   }
 }

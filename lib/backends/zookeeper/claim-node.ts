@@ -13,7 +13,7 @@ export interface NodeContext {
   cancel(node: ClaimNode): void;
 }
 
-/** The ephemeral sequential node of a claim. The server deletes it when its session ends. */
+/** The ephemeral sequential node of a lock request (`Claim`). The server deletes it when its session ends. */
 export class ClaimNode {
   /** Whether a create request was sent but not confirmed, so the node may exist. */
   isUnconfirmed = false;
@@ -81,7 +81,7 @@ export class ClaimNode {
     return undefined;
   }
 
-  /** Keeps the claim's first node and deletes its duplicates, which exist after lost responses or if a holder acquires again. */
+  /** Keeps the lock request's first node and deletes duplicates, caused by lost responses or by a holder requesting its lock again. */
   async #cancelOthers(listing: Listing): Promise<Listing> {
     const names = this.#namesIn(listing);
     if (names.length > 1) await this.#useFirst(names);

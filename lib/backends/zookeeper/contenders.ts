@@ -25,7 +25,7 @@ interface Contender {
 /** A claim's state in the queue: it holds the lock, waits for a permit, has no node, or waits until the node `behind` is deleted. */
 export type Position = 'held' | 'noPermit' | 'absent' | { readonly behind: string };
 
-/** Returns the prefix of a claim's node names, used to find a node if the create response was lost. Curator calls this "protection". */
+/** Returns the name prefix that identifies a lock request's node if the create response was lost, as in Curator's "protected mode". */
 export function prefixOf(id: string): string {
   return `_c_${id}-`;
 }
@@ -132,7 +132,7 @@ function nameWith(tag: string): RegExp {
   return new RegExp(`^(?:_c_[\\da-f-]+-|[\\da-f-]{32,36}-?)?${tag}(\\d{10}|-\\d{9,10})$`, 'i');
 }
 
-/** Compares serial numbers, which wrap around (RFC 1982). */
+/** Compares sequence numbers, allowing for 32-bit wrap-around (RFC 1982). */
 function isBefore(a: number, b: number): boolean {
   return ((a - b) | 0) < 0;
 }

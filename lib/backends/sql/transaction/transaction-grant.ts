@@ -25,10 +25,10 @@ export interface TransactionGrantInit {
   readonly claim: RowClaim;
   /** When the request that began the transaction was sent. */
   readonly sentAt: number;
-  /** `undefined` for the strategy `'optimistic'`. */
+  /** The fencing token, or `undefined` for the strategy `'optimistic'`. */
   readonly fence?: bigint;
   commit(): Promise<CommitAnswer>;
-  /** Called when the lock is lost or released, perhaps twice. */
+  /** Called when the lock is lost or released. May be called twice if a lost lock is then released. */
   onEnd?(): void;
 }
 
@@ -127,7 +127,7 @@ export class TransactionGrant implements Grant {
     return this.lock?.signal.reason as LockLostError | undefined;
   }
 
-  /** @throws LockLostError */
+  /** Whether the connection was returned to the pool or discarded. @throws LockLostError if the lock is lost and the connection failed */
   get #isOver(): boolean {
     if (this.connection.failure && this.#lostError) throw this.#lostError;
     return this.#hasReturnedConnection;
@@ -136,7 +136,7 @@ export class TransactionGrant implements Grant {
   #lose(cause: Error): void {
     const { connections, connection, onEnd } = this.init;
     if (!this.#hasReturnedConnection) {
-      // Do not discard the connection until release: mysql2 would never settle the critical section's statements.
+      // Keep the connection until the lock is released. If it were discarded now, the critical section's queries would hang in mysql2.
       connections.writeOff(connection);
       onEnd?.();
     }
@@ -174,7 +174,7 @@ export class TransactionGrant implements Grant {
     return validUntil;
   }
 
-  /** Renews the lock when its holder acquires it again. */
+  /** Renews the lock when its current holder requests the same lock again. */
   async extend(): Promise<this> {
     const validUntil = await this.renew().catch(() => undefined);
     if (typeof validUntil !== 'number') throw unavailable('The lock could not be renewed');

@@ -11,11 +11,12 @@ export function clientOf(lock: Lock, databaseName: string): unknown {
 /** Returns the grant that owns the lock's transaction. @throws LockConfigError, LockLostError */
 export function transactionGrantOf(lock: Lock, caller: string, databaseName?: string): TransactionGrant {
   const given = grantOf(lock, caller);
-  // Grants from an older copy of nestlock have no `transaction` property.
+  // Grants created by an older version of nestlock in the same process have no `transaction` property.
   const { transaction: grant = given } = given as Partial<TransactionGrant>;
   const isTransaction = grant instanceof TransactionGrant;
   if (isTransaction && (databaseName ?? grant.databaseName) === grant.databaseName) {
-    grant.lock = lock instanceof HoldSet ? lock.last : lock; // a multi-key lock (HoldSet) may end before the transaction does
+    // A multi-key lock (`HoldSet`) may be released before the transaction ends, so store the lock of its last key instead.
+    grant.lock = lock instanceof HoldSet ? lock.last : lock;
     return grant;
   }
   const got = isTransaction ? `a lock of ${grant.databaseName}` : 'a lock without a transaction';

@@ -86,7 +86,7 @@ export class MysqlWithin implements WithinStatements {
     const seen = new Map(answer.map((row) => [row['name'], textOf(row['fence'])]));
     if (locked.some(({ name, fence, version }) => (seen.get(name) ?? textOf(version)) !== textOf(fence)))
       return 'conflict';
-    // Tokens are timestamps. The clock was read under the lock, so it exceeds the tokens of all earlier holders, even rolled-back ones.
+    // Fencing tokens are timestamps. The time was read under the lock, so it exceeds all earlier tokens, even those that were rolled back.
     const least = [BigInt(seen.get('')!), ...locked.map(({ fence }) => BigInt(textOf(fence)) + 2n)];
     const fence = least.reduce((a, b) => (a > b ? a : b));
     await run(`UPDATE ${indexed} SET fence = ${fence}, used_at = ${NOW} ${where}`);
