@@ -58,7 +58,8 @@ export async function runCommand(
 
 /**
  * Whether to assume that a signal was sent to the CLI's whole process group. `Canary` cannot detect the signals below, as they terminate
- * no process. SIGTSTP and SIGCONT are always forwarded, at the risk of a duplicate, because SIGTSTP also suspends the CLI.
+ * no process. With `false`, the CLI always forwards the signal, so the command may receive it twice. SIGTSTP needs this, because the
+ * command must not keep running while the CLI is suspended.
  */
 const ASSUME_GROUP_RECEIVED: { readonly [name in NodeJS.Signals]?: boolean } = {
   SIGTSTP: false,

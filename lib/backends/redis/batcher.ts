@@ -257,7 +257,7 @@ export class Batcher {
       if (isDropped) dropped.push(operation);
     }
     const script = command === 'eval' ? SCRIPT : SHA;
-    // Do not wait for replicas after a lone one-argument operation, such as `release`: a lost release only makes the lock last longer.
+    // Skip the wait for replicas if the batch is a single `release` or similar: a lost release only makes the lock last longer.
     const request =
       replicas && args.length > 2
         ? this.#replicate(replicas, [command, script, keys.length, ...keys, ...args], batch)

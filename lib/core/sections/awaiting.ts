@@ -18,7 +18,7 @@ export interface Frame {
 /** The name, in stack traces, of the nestlock function that awaits a critical section. */
 export const SECTION = 'lockedSection';
 
-/** The name, in stack traces, of nestlock's async entry points. The frames that follow such a frame are the application's callers. */
+/** The function name of nestlock's async entry points in stack traces. All stack frames further out belong to the application. */
 export const OUTERMOST = 'lockedCall';
 
 /** Returns the current stack, innermost first: the synchronous callers, and then the async functions that await them. */

@@ -22,7 +22,7 @@ export async function resumeLease(backend: LockBackend, queue: KeyQueue, { key, 
   return lease;
 }
 
-/** Returns the lock's ttl in the store, in ms. A resumed lock keeps the ttl of `detach` if it is longer, so a retried job can resume it. */
+/** Returns the lock's ttl in the store, in ms: at least the ttl passed to `detach()`, so that a retried job has time to resume the lock. */
 export function storeTtlOf({ ttl, detached }: ResolvedOptions): number {
   return Math.max(ttl, detached?.ttl ?? 0);
 }

@@ -2,7 +2,7 @@ import type { Claim, Grant, LockBackend } from '../../core/backend';
 
 /** @internal A claim that was sent to a backend, and its state. */
 export class ObservedClaim {
-  /** The result of `acquire()`. A rejection is not reported as unhandled, even if the case ignores it. */
+  /** The result of `acquire()`. A rejection is not reported as unhandled, even if the test case ignores it. */
   readonly result: Promise<Grant | null>;
   /** How often the backend has called `contended()`. */
   contended = 0;

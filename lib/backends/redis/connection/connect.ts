@@ -51,7 +51,7 @@ const DEFAULTS = {
   retryStrategy,
   enableReadyCheck: false, // the check needs INFO, which some managed servers lack. Commands are retried while a server loads its data
   maxRetriesPerRequest: null, // each operation has its own timeout
-  keepAlive: 10_000, // in ms, so that firewalls drop fewer connections; ioredis ignores it for nodes of a Cluster
+  keepAlive: 10_000, // in ms. TCP keep-alive stops firewalls from dropping idle connections. ioredis ignores it for Cluster nodes
   disconnectTimeout: 200, // in ms; `close` has already waited for replies
   reconnectOnError: isReadOnly,
   maintNotifications: 'disabled', // server maintenance would swap the socket without the `close` and `ready` events that `grace` needs

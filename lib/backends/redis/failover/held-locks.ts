@@ -38,8 +38,8 @@ export class HeldLocks {
   }
 
   /**
-   * Inspects the next batch of detached or resumed locks. Stops tracking a lock if it has ended, or if another process has resumed it and
-   * is therefore responsible for restoring it.
+   * Inspects the next batch of locks that went through `LockService.detach()` or `resume()`. Stops tracking a lock if it has ended, or
+   * if another process has taken it over. After a failover, that process restores the lock.
    */
   async forgetResumed(
     inspect: (key: string) => Promise<{ readonly isHeld: boolean; readonly last: bigint }>,

@@ -56,7 +56,7 @@ interface MembershipSettings {
  * needs no extra commands. For the rules and their assumptions, see docs/decisions/0019-failovers-of-redis.md.
  */
 export class Membership {
-  /** Which operations may be sent. `unjoined`: only `reclaim`, which restores a lock. `joined`: all that grant no lock. `open`: all. */
+  /** Limits the Redis operations. `unjoined` allows only restoring locks, `joined` everything except granting locks, `open` everything. */
   #stage: 'unjoined' | 'joined' | 'open' = 'unjoined';
   readonly #member = randomUUID();
   /**

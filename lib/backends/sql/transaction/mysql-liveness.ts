@@ -39,7 +39,7 @@ export class Liveness {
     );
     const [thread] = result!.rows;
     if (!thread || thread['command'] === 'Killed') return false;
-    // An idle session is inconclusive: its last response may have been lost, and the server may then close it and release the lock.
+    // An idle session does not prove that the lock is safe: if a response was lost, the server may time out the session at any moment.
     if (!['Query', 'Execute'].includes(textOf(thread['command']))) return undefined;
     if (stamp === NOT_LOCKED) return true;
     if (stamp === SHARED) return this.#isLocked(database, row);
