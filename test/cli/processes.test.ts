@@ -135,10 +135,10 @@ test.each([
   }
 });
 
-test('with --once, does not repeat what was done while the store was away for the one that waits', async () => {
+test('with --once, a waiter does not repeat work that another process did while the waiter could not reach the store', async () => {
   const proxy = await startProxy(redis);
   try {
-    const once = ['run', 'once', '--once', '3s', '-c'];
+    const once = ['run', 'once', '--once', '1s', '-c'];
     // The second one calls before the first one, so that it is in time however slowly processes start.
     const lock = await locks.acquire('once');
     const second = new Command([...once, 'echo again'], { NESTLOCK_URL: proxy.url });
@@ -148,7 +148,8 @@ test('with --once, does not repeat what was done while the store was away for th
     await lock.release();
     const first = begin(...once, 'echo here; read end');
     await first.says('here');
-    await sleep(3_000); // longer ago than --once
+    // Longer than --once, `commandTimeout` and the retry delay together, so that the waiter's last attempt begins after the period.
+    await sleep(5_000);
     await proxy.restore();
     await until('the second one, back in the queue', async () => (await locks.inspect('once')).waiters === 1);
     first.tell('\n');
