@@ -81,7 +81,7 @@ function adviceForJob({ method, locks }: MethodLocks): string | undefined {
   );
 }
 
-/** Warns that a `@GrpcStreamMethod` can lose messages: Nest emits them when the method returns its Observable, before the lock is held. */
+/** Returns a warning if a `@GrpcStreamMethod` can lose messages: Nest emits them while the returned Observable still awaits the lock. */
 function adviceForClientStream({ method, locks }: MethodLocks): string | undefined {
   const patterns = [Reflect.getMetadata(PATTERNS, method)].flat() as readonly ({ streaming?: unknown } | undefined)[];
   const isClientStream = patterns.some((pattern) => pattern?.streaming === 'rx_stream');

@@ -4,7 +4,8 @@ const UNAMBIGUOUS =
 
 /**
  * Matches a word that may be meant as a placeholder: a word after a symbol (`$id`, `<id>`, `[id]`, `@id`, `%(id)s`), or after a separator
- * and a colon (`/:id`, `::id`). Keys often have ordinary words after a single colon, so there only a final `id`, `…Id` or `…_id` matches.
+ * and a colon (`/:id`, `::id`). After a single colon, where keys often have ordinary words, it matches only `id`, `…Id` or `…_id`
+ * at the end of the key.
  */
 const NAMED =
   /(?:(?<=[/:.-]):|(?<![\p{L}\p{N}])[^\p{L}\p{N}\s:/.,;|+{}_-]|:(?=(?:id|\w+Id|\w+_id)$))(?<name>[\p{L}_$][\p{L}\p{N}_$]*)/gu;

@@ -16,7 +16,7 @@ export function outlastingLocks(handler: object, locks: readonly LockedMethod[])
   return locks.filter(({ scope }) => (scope ? scope !== 'method' : !isSse(handler)));
 }
 
-/** The outermost `RequestContext` of each running handler, for when an interceptor defers `next.handle()` and loses the async context. */
+/** The outermost `RequestContext` of each running handler. Needed if an interceptor defers `next.handle()` and loses the async context. */
 const running = new WeakMap<ExecutionContext, RequestContext>();
 
 /** Intercepts a locked handler. The outermost `LockInterceptor` holds the locks, and the inner ones forward the result. */
@@ -52,7 +52,8 @@ function holdLocks(
     const retained = new RetainedLocks(() => warnOnce(outlasting[0]!, RELEASED_FOR_CALL));
     const context = new RequestContext(execution, { locks, outlasting, retained, acquired: [] });
     running.set(execution, context);
-    // Delay each value by one microtask. Most handlers complete within that time, so their response is sent after the lock is released.
+    // Buffer each value for one microtask. Most handlers complete within that time, and `complete()` emits the buffered values only
+    // after the release. The client therefore receives its response when the lock has already been released.
     const pending: unknown[] = [];
     const emit = (values: readonly unknown[]): void => values.forEach((value) => subscriber.next(value));
     const observer = {
@@ -106,7 +107,8 @@ function pausingCall<T>(execution: ExecutionContext, waiting: Promise<T>): Promi
 function forwardResult(outer: RequestContext, next: CallHandler): Observable<unknown> {
   const { outlasting, retained } = outer.handler!;
   return new Observable((subscriber) => {
-    // The second-outermost `LockInterceptor` creates a child context per subscription, so that unsubscribing stops waiting for the lock.
+    // Create a child context for each subscription, so that an interceptor that unsubscribes cancels only that subscription's wait for
+    // the lock. Only the second-outermost `LockInterceptor` creates the child; the ones further inside reuse it.
     const context = outer.isOutermost ? outer.createInner() : undefined;
     const observer = {
       next(value: unknown): void {

@@ -5,7 +5,7 @@ import type { Clock } from '../core/runtime/clock';
 import { LockConfigError } from '../core/errors';
 import type { Lock } from '../core/lock';
 
-/** After a client disconnects, Nest no longer subscribes to the handler's Observable. The lock is then released after this time, in ms. */
+/** How long the lock waits for a subscriber after the client has disconnected, in ms. It is short, since Nest no longer subscribes. */
 const DISCONNECT_TIMEOUT = 500;
 
 /** Runs a critical section under the lock of one subscription. A mock of `LockService` may pass no lock. */

@@ -2,7 +2,7 @@ import 'reflect-metadata';
 import type { LockedMethod } from './locked-method';
 import { parent } from './provided-instances';
 
-/** Metadata key for the locks of a method, outermost first. The list is stored twice: on the function, and on the prototype's property. */
+/** Metadata key for a method's locks, outermost first. Set on the property as well as the function, which a decorator may replace. */
 const LOCKS = Symbol.for('nestlock: locks');
 
 const NONE: readonly LockedMethod[] = [];

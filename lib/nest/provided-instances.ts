@@ -49,7 +49,7 @@ function* wrappersOf(modules: ModulesContainer) {
     yield* [...providers.values(), ...controllers.values(), ...injectables.values()];
 }
 
-/** Yields the undecorated methods that override a locked method. Skips locked methods of a `LockModule` other than that of `refToken`. */
+/** Yields the undecorated methods that override a locked method. Considers only locks of the `LockModule` that `refToken` names. */
 function* unlockedOverrides(prototype: object, refToken: symbol): Generator<{ method: PropertyKey; base: object }> {
   const unlocked = new Set<PropertyKey>();
   const locked = new Set<PropertyKey>();

@@ -15,7 +15,7 @@ const INTERCEPTORS = '__interceptors__';
 /** The global interceptor of each application, shared by its `LockModule` registrations. */
 const globals = new WeakMap<ApplicationConfig, LockInterceptor>();
 
-/** The interceptor for a locked method that lost its own interceptor because another decorator wrapped it without copying its metadata. */
+/** Replaces the interceptor that `@DistributedLock` added to a method, if another decorator wrapped the method and lost its metadata. */
 const fallback = new LockInterceptor();
 
 /**

@@ -161,7 +161,7 @@ class FaultyGrant implements Grant {
   }
 
   release(outcome: Outcome): Promise<ReleaseAnswer> {
-    // Only a failed release can be sent again.
+    // Repeated calls share one release request. If that request fails, the next call sends a new one.
     this.#released ??= this.onRelease(outcome).catch((error: unknown) => {
       this.#released = undefined;
       throw error;

@@ -57,7 +57,7 @@ export const onceCases: readonly CaseDefinition[] = [
       assert.equal(attempts, 2);
     },
   },
-  // `once()` compares the `remember` period with the time at which it was called, so time spent waiting for the lock does not count.
+  // A call made within the `remember` period must skip the work, even if the period ends while the call waits for the lock.
   {
     name: 'a call that came in time does not repeat work that took longer than its time',
     needs: ['acquire'],

@@ -81,7 +81,7 @@ export const operatorCases: readonly CaseDefinition[] = [
       await t.settle(next.release(), 'release()');
     },
   },
-  // Resuming with the same holder id issues no new fencing token. Of two attempts to resume, the one with the higher token wins.
+  // Resuming with the same holder id issues no new fencing token. A new holder id can resume only with a higher token than the last.
   {
     name: 'a holder that resumes its own lock keeps its token, and of two tries that with the greater token has the lock',
     needs: ['acquire'],

@@ -59,7 +59,8 @@ export const sharedCases: readonly CaseDefinition[] = [
         await t.expectRefused(a!, { mode: 'shared' });
         const late = await t.enqueue(c!, { mode: 'shared' });
         await t.release(holder);
-        // On a busy machine, the waiting writer may not contact the store for so long that the store treats it as crashed.
+        // On a busy machine, the waiting writer may be silent for so long that the store treats it as crashed and serves the later
+        // reader first. That is not a fault of the backend, so skip the remaining checks for this mode.
         if ((await t.firstSettled([writer, late])) === late && systemClock.now() - since > t.ttl) {
           await t.release(late, writer);
           continue;

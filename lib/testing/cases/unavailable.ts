@@ -78,10 +78,10 @@ export const unavailableCases: readonly CaseDefinition[] = [
           'renew()',
         );
       let answers = await renew();
-      if (answers.some((answer) => typeof answer === 'number')) answers = await renew(); // the reply predates the disconnect
+      if (answers.some((answer) => typeof answer === 'number')) answers = await renew(); // answered before the cut, so ask again
       assert.equal(answers.length, grants.length);
       for (const [i, answer] of answers.entries()) {
-        // The backend may know already that the session has ended.
+        // Accept null too if the backend has already reported the grant as lost, for example because its session has ended.
         if (lost.has(grants[i]!)) assert.ok(answer == null, `expected no renewal, got ${answer}`);
         else assert.equal(answer, undefined, `expected undefined, got ${answer}`);
       }
