@@ -7,7 +7,7 @@ export function source<T>(check: Check<T>): Option<T | undefined> {
 }
 
 /**
- * Checks that the options name exactly one connection source, or have only "options".
+ * Checks that `given` says where to connect: with exactly one source option, such as "url", or with the driver's "options" alone.
  *
  * @param names - the names of the source options. The first is the option that takes the application's own client
  * @throws LockConfigError if the check fails

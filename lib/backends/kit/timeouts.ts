@@ -8,7 +8,7 @@ const BLOCKED_MS = 100;
 
 /** An operation that is abandoned if its response does not arrive in time. */
 export interface Timeout extends Indexed {
-  /** The timeout in ms, or 0 once it has been extended. `Timeouts` sets both this field and `due`. */
+  /** The timeout in ms, or 0 once it has been extended because the event loop was blocked. `Timeouts` sets this field and `due`. */
   ms: number;
   due: number;
   onTimeout(): void;

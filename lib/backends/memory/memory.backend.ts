@@ -137,7 +137,7 @@ class MemoryBackend implements LockBackend {
   }
 
   async remember(key: string, work: Parameters<DoneWork['remember']>[1], holding: Holding): Promise<void> {
-    // `isHeld` is undefined if the caller passes no grant, or if a backend that wraps this one passes its own grant object.
+    // The check for a lost lock is skipped if `isHeld` is undefined: the caller passed no grant, or a wrapping backend passed its own.
     const { isHeld } = 'grant' in holding ? (holding.grant as Partial<MemoryGrant>) : {};
     if (isHeld === false) throw new LockLostError(key, { reason: 'stolen' });
     this.#done.remember(key, work);

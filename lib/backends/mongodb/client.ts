@@ -36,9 +36,9 @@ export async function createClient({ target, options, commandTimeout }: MongoSet
       socketTimeoutMS: Math.ceil(commandTimeout) + 2_000, // frees the connections of abandoned requests
       maxIdleTimeMS: 60_000,
       ...options,
-      retryWrites: false, // `LeaseStrategy` retries, and must know which requests were never sent
+      retryWrites: false, // `LeaseStrategy` retries instead, since a driver's retry would hide whether a failed request was ever sent
     });
-    const readConcern = { level: 'local' } as ReadConcern; // a compare-and-set confirms the read before a lock is granted
+    const readConcern = { level: 'local' } as ReadConcern; // enough, since a compare-and-set confirms the read before a lock is granted
     // A standalone MongoDB 4.2 does not journal majority writes by default.
     const writeConcern = { w: 'majority', journal: true, wtimeoutMS: Math.ceil(commandTimeout) } as const;
     return [client, client.db(options?.dbName ?? database, { readPreference: 'primary', readConcern, writeConcern })];
@@ -66,7 +66,7 @@ function copyOf(client: MongoClient, database?: string): ClientSpec {
     ...Object.fromEntries(Object.entries(client.options).filter(([name]) => names.includes(name))),
     ...(username && { auth: { username, password } }),
     ...{ authMechanism: mechanism, authMechanismProperties: mechanismProperties },
-    // Until the client has connected, the TXT record of an SRV host may still replace a default authSource.
+    // Do not copy a default authSource before the client has resolved its SRV host: it would override the one in the host's TXT record.
     authSource: hosts.length === 0 && source === dbName ? undefined : source,
   } as MongoClientOptions;
   const seeds = hosts.map((host) => (host.socketPath ? encodeURIComponent(host.socketPath) : host.toString()));

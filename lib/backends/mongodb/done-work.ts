@@ -14,7 +14,7 @@ export function doneWork({ retry }: LockCollection): Pick<LockBackend, 'recall' 
       return { now: now / 1_000, began: began === undefined ? undefined : began / 1_000 };
     },
     async remember(key, { began, ms }, holding) {
-      // `claim` is undefined if the caller passes no grant, or if a backend that wraps this one passes its own grant object.
+      // The check for a lost lock is skipped if `claim` is undefined: the caller passed no grant, or a wrapping backend passed its own.
       const { claim } = ('grant' in holding ? holding.grant : {}) as Partial<LeaseGrant>;
       const { matchedCount } = await retry(async (locks, serverTime) => {
         const now = await serverTime();

@@ -13,7 +13,7 @@ import { WakeFile } from './wake-file';
 
 /** Poll intervals, in ms. The first waiter polls to detect a holder that has exited. The others poll to detect a dead first waiter. */
 const POLL_INTERVAL = { first: 50, others: 400 };
-/** A process that waits for more keys than this ignores wake-ups and only polls, since each wake-up would cost a millisecond. */
+/** A process that waits for more keys than this only polls. It ignores wake-ups, since each rereads all those keys, which takes 1 ms. */
 const MAX_KEYS_FOR_WAKEUPS = 100;
 /** How many locks `list` reads at once. */
 const PAGE = 100;
@@ -199,7 +199,7 @@ export class SqliteStore implements LockStore {
   /** Grants a free lock to the next waiters if they are in this process. Otherwise wakes the next waiter's process. */
   #advance(entry: Entry): void {
     const waiting = this.#waiting.get(entry.key);
-    // Requeues our waiters if they were dropped as unresponsive.
+    // Requeue this process's waiters if they were dropped from the queue for not acquiring a free lock in time.
     waiting?.forEach(({ claim }, id) => entry.holders.has(id) || entry.join(claim, this.#wakeFile.id));
     for (let { next } = entry; next; next = entry.next) {
       const attempt = waiting?.get(next.id);
@@ -218,6 +218,7 @@ export class SqliteStore implements LockStore {
   }
 
   /**
+   * Adds the claim to the entry as a holder, and returns its grant.
    * @param token - the highest of the fencing tokens that were reserved for this grant
    * @param owner - the process whose exit releases the lock, if any
    */

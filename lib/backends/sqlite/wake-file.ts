@@ -21,8 +21,8 @@ export class WakeFile {
   }
 
   /**
-   * Wakes the process that watches the wake file `id`. Wakes all processes instead if that file belongs to another user or is missing, as
-   * with older versions of nestlock.
+   * Wakes the process that watches the wake file `id`. Wakes all processes instead if that file belongs to another user or is missing.
+   * Older versions of nestlock create no wake file.
    */
   wake(id: number | undefined): void {
     if (!touch(`${this.file}-wake-${Number(id)}`)) touch(this.file);

@@ -125,7 +125,8 @@ export function resolveZooKeeperOptions(target: string | OrUndefined<ZooKeeperBa
     );
   }
   const { url, taken } = takeParameters(typeof target.connect === 'string' ? target.connect : '');
-  if (url !== '') ensemble('connect', url); // validate this before the parameters, since a password may contain a question mark
+  // Validate the addresses first: if a password contains a question mark, the error about unknown parameters would show the rest of it.
+  if (url !== '') ensemble('connect', url);
   checkNames('the URL of ZooKeeper', taken, IN_URL);
   const given = { ...taken, ...target, ...(url !== '' && { connect: url }) };
   const { connect, curator, sessionTimeout, ...others } = resolveOptions('zookeeperBackend', given, OPTIONS);

@@ -2,8 +2,9 @@ import { provableUntil } from '../../core/backend';
 
 /**
  * The time within which a follower reports a client's activity to the leader, as a fraction of the session timeout. Followers report every
- * half `tickTime`, and a session timeout is at least twice `tickTime`, unless `minSessionTimeout` was set lower. Reports and writes reach
- * the leader in order, so a write that is sent this long after an earlier write's response proves that the earlier write was reported.
+ * half `tickTime`, and a session timeout is at least twice `tickTime`, unless `minSessionTimeout` was set lower. The fraction is thus at
+ * most 0.25, plus a margin. Reports and writes reach the leader in order, so a write that is sent this long after an earlier write's
+ * response proves that the earlier write was reported.
  */
 const REPORT_INTERVAL = 0.3;
 

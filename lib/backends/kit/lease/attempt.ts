@@ -85,7 +85,7 @@ export class LeaseAttempt implements RowWaiter {
     claim.contended();
     if (!claim.wait) {
       this.#pending.resolve(null);
-      this.#cancelIfSent(); // a retried request may still acquire the lock
+      this.#cancelIfSent(); // an earlier request that failed may still reach the server and acquire the lock
     } else if (!this.#pending.isSettled) this.#joinQueue();
   }
 
@@ -131,6 +131,7 @@ export class LeaseAttempt implements RowWaiter {
       }
       if (!isOrdered) return await this.#takeOrMark();
       // A new attempt must be in `RowQueue` before it adds its waiter entry to the row, or it could miss a notification for that entry.
+      // So its first request only returns 0 (not acquired). `#start` then joins the queue, which retries.
       return reason === 'new' ? 0 : await this.#takeInTurn();
     } catch (error) {
       if (this.#pending.isSettled) this.#cancelIfSent();
@@ -207,7 +208,7 @@ export class LeaseAttempt implements RowWaiter {
 
   #grant(fence: bigint, sentAt: number): undefined {
     const validUntil = provableUntil(sentAt, this.claim.ttl);
-    // A retried request may still reach the server after the release, and acquire the lock again.
+    // An earlier request that failed may still reach the server after the release, and acquire the lock again. `#cancel` undoes that.
     const onReleased = (): void => (this.#mayBeGranted ? this.#cancel() : undefined);
     const grant = new LeaseGrant(this.strategy.releases, this.rowClaim, fence, validUntil, onReleased);
     if (!this.#pending.resolve(grant)) this.#cancel();

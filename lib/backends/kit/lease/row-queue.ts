@@ -61,7 +61,8 @@ export class RowQueue {
     const [first] = this.#waiters;
     const rank = next && first?.markId !== undefined ? next.indexOf(first.markId) : 0;
     this.#isNotified ||= rank === 0;
-    // Fewer than `NOTIFIED_WAITERS` IDs list every waiter. If ours is not among them, it must retry to add its entry to the row.
+    // Each waiter listed before `first` gets `TURN` ms to acquire the lock. A list with fewer than `NOTIFIED_WAITERS` IDs is complete, so
+    // if it omits `first`, that waiter has no entry in the row and must retry to add one.
     if (rank > 0) this.#wakeWithin(rank * TURN);
     else if (rank === 0 || next!.length < NOTIFIED_WAITERS) this.#wake();
   };
