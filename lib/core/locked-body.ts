@@ -18,16 +18,17 @@ export interface LockedBody {
   method?: LockedBy;
   /** Returns whether any code waits for the method's promise: see `ReentryRule.watch`. */
   isTaken?: () => boolean;
-  /** Whether the request keeps the lock after the function has returned: see `RetainedLocks`. */
+  /** Whether the lock stays held after the function has returned, until the request's interceptors have finished: see `RetainedLocks`. */
   retains?: boolean;
   /** Whether the function runs the request handler itself. With several lock decorators, only the innermost lock's function does. */
   isHandler?: boolean;
   requester?: Requester | undefined;
 }
 
-/** Cancels a wait when the client disconnects. An `AbortSignal` is expensive, so `goneSignal` is read only if the call has to wait. */
+/** The client of an incoming request. If it disconnects, the wait for the lock is cancelled. */
 export interface Requester {
   /** Whether `goneSignal` is aborted. */
   readonly isGone: boolean;
+  /** Aborts when the client disconnects. Creating an `AbortSignal` is expensive, so read it only if the call has to wait. */
   readonly goneSignal: AbortSignal;
 }

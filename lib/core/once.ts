@@ -3,7 +3,7 @@ import { type Clock, sleep, systemClock } from './runtime/clock';
 import { LockLostError, LockUnavailableError } from './errors';
 import type { Hold } from './holding/hold';
 
-/** How long a success record outlives the `remember` period, in ms. A call made within the period may still be waiting for the lock. */
+/** How long a success record outlives the `remember` period, in ms, for calls that were made in the period but still wait for the lock. */
 const EXTRA_RETENTION = 600_000;
 
 /** The delay before retrying a failed write of the record, in ms. */

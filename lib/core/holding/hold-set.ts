@@ -116,7 +116,7 @@ export class HoldSet implements Lock {
 }
 sameInAllCopies('HoldSet', HoldSet);
 
-/** Combines the `Hold` objects of one call into a single `Lock`. The parameters are those of `HoldSet`. */
+/** Combines the `Hold` objects of one call into a single `Lock`. `own` are those that the call acquired itself, not re-entered. */
 export function lockOf(holds: readonly Hold[], own = holds): Hold | HoldSet {
   return holds.length === 1 ? holds[0]! : new HoldSet(holds, own);
 }

@@ -258,7 +258,7 @@ export class Hold implements Lock, Indexed {
     this.#abort?.(this.lostError());
   }
 
-  /** Releases the lock at shutdown if it has `onShutdown: 'release'`. If `minHold` remains, lets the lock expire at its end instead. */
+  /** Releases the lock at shutdown if it has `onShutdown: 'release'`. A lock kept only for `minHold` is set to expire when that ends. */
   finish(): void {
     if (!this.#end && !this.#isAwaited) {
       this.#endedBy = 'shutdown';
@@ -318,7 +318,8 @@ export class Hold implements Lock, Indexed {
       (answer) => this.onAnswer(answer),
       (error: unknown) => {
         const isCommit = context.isTransactional && 'ok' in outcome;
-        const isKnown = isCommit || ('error' in outcome && outcome.error === error); // another key already failed with this error
+        // Do not log an error that the caller receives anyway: that of this commit, or of the commit of another key of the same call.
+        const isKnown = isCommit || ('error' in outcome && outcome.error === error);
         if (!this.#loss && !isKnown) context.events.releaseFailed(lease, error, this);
         this.onAnswer('unknown');
         if (isCommit) throw withKey(error, this.key);
@@ -327,7 +328,7 @@ export class Hold implements Lock, Indexed {
     );
   }
 
-  /** Leaves the lock to expire, since the shutdown has stopped waiting for it. If the lock is a transaction, rolls back to free its connection. */
+  /** Leaves the lock to expire, since the shutdown no longer waits for it. Rolls back a transactional lock, to free its connection. */
   #releaseAbandoned(): Promise<EndAnswer> {
     if (this.#context.isTransactional) this.#lease.grant.release({ error: this.lostError() }).catch(() => undefined);
     return UNKNOWN;

@@ -4,7 +4,7 @@ import type { Clock } from '../runtime/clock';
 import type { Indexed } from '../runtime/indexed-set';
 import type { ResolvedOptions } from '../input/options';
 
-/** How long local callers may pass one grant to each other, in ms. After that, it is released so that other processes can get the lock. */
+/** The longest time for which callers in this process pass one grant to each other, in ms. The limit gives other processes a chance. */
 const HANDOFF_MS = 1_000;
 
 /** The operations that a lease needs from the `KeyQueue` of its key. */

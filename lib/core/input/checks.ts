@@ -199,7 +199,7 @@ export function plainObject(what: string): Check<object> {
   };
 }
 
-/** Checks for an options object. A class instance without own properties, such as a promise, fails: it would pass as empty options. */
+/** Checks for an options object. Excludes class instances without own properties, such as promises, which would look like `{}`. */
 function isPlainObject(value: unknown): value is Record<string, unknown> {
   return isObject(value) && (Object.keys(value).length > 0 || show(value) === 'an object');
 }

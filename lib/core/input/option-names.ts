@@ -56,7 +56,8 @@ export function suggestName(name: string, known: readonly string[]): string | un
     .map((candidate) => ({ candidate, edits: editDistance(name.toLowerCase(), candidate.toLowerCase()) }))
     .sort((a, b) => a.edits - b.edits);
   const isClose = (best?.edits ?? Infinity) <= Math.max(2, name.length / 3);
-  // Two edits can turn a short name into an unrelated word, so also require the same first letter. Swapped later letters still pass.
+  // Two edits can turn a short name into an unrelated word, so in that case also require the same first letter. A typo that swaps two
+  // later letters counts as two edits, and is still recognised.
   if (best && isClose && (best.edits < 2 || name.length > 5 || best.candidate[0] === name[0])) return best.candidate;
   const names = SYNONYMS.flatMap(([words, ours]) => (words.test(name) ? ours : []));
   return names.find((each) => known.includes(each));

@@ -5,7 +5,7 @@ import { LockConfigError } from '../errors';
 /** One lock in a ticket, which is the string that `detach()` returns and `resume()` accepts. */
 export interface Detached {
   readonly key: string;
-  /** The prefix that the lock's holder ID keeps, however often the lock is resumed. */
+  /** The first part of the holder ID. Each `resume()` creates a new holder ID with this prefix, by which the store recognises it. */
   readonly holderPrefix: string;
   /** The lock's fencing token when it was detached. */
   readonly fence?: bigint | undefined;

@@ -30,7 +30,8 @@ export class Alarm {
   }
 
   /**
-   * Schedules the callback for this clock time, unless the alarm is set for an earlier one. Passes `time` to it, not the actual time.
+   * Schedules the callback for the clock time `time`, unless `setBy` has already scheduled a callback for that time or an earlier one.
+   * The callback receives `time`, not the time at which it actually runs.
    */
   setBy(time: number, callback: (time: number) => void): void {
     if (time >= this.time) return;

@@ -30,7 +30,7 @@ export function isFake(value: object): boolean {
   return 'clock' in value || '_isMockFunction' in value;
 }
 
-// Locks use real time even in tests with fake timers, as their store does. So the real functions are captured at load time.
+// The store uses real time even in tests with fake timers, so locks must too. The real functions are therefore captured at load time.
 export const nextTick = original('nextTick', process.nextTick);
 export const setImmediate = original('setImmediate', timers.setImmediate);
 const setTimeout = original('setTimeout', timers.setTimeout);

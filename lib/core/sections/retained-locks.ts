@@ -15,7 +15,7 @@ interface Slot {
   isInUse: boolean;
 }
 
-/** One call's temporary use of locks that its request already holds. See `RetainedLocks`. */
+/** One call's temporary use of locks that are already held for the same incoming request. See `RetainedLocks`. */
 export interface Loan {
   /** The locks that the request already holds and the call reuses. The call acquires its other keys itself. */
   readonly holds: readonly Hold[];

@@ -33,7 +33,7 @@ async function prepare(hold: Hold, ms: number): Promise<Detached> {
   const minHoldLeft = Math.max(0, hold.minHoldLeft);
   const ttl = Math.max(ms, minHoldLeft);
   context.keeper.delete(lease);
-  await lease.renewal; // a renewal that reached the store after the extension would shorten the lock again
+  await lease.renewal; // in some stores, a renewal that arrived after `setTtl` would overwrite the new ttl
   lease.isDetaching = true;
   const grant = await setTtl(hold, ttl);
   if (!grant) lease.lose({ reason: 'stolen' });
@@ -50,7 +50,8 @@ function rollBack(hold: Hold): void {
   lease.isDetaching = false;
   if (lease.hasEnded || !lease.expire(now)) return;
   context.keeper.add(lease, now, 0);
-  if (wasExtended) setTtl(hold, storeTtlOf(lease.claim.options)).catch(() => undefined); // a renewal cannot undo the extension
+  // In some stores, a renewal never shortens a lock, so restore the ttl explicitly.
+  if (wasExtended) setTtl(hold, storeTtlOf(lease.claim.options)).catch(() => undefined);
 }
 
 /** Sets the lock's ttl in the store, for the same holder. Resolves with `null` if the lock has expired or has a newer fencing token. */

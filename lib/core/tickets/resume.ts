@@ -35,7 +35,7 @@ export function tokenRelativeTo(token: bigint, first: Detached, { fence }: Detac
   return fence === undefined || first.fence === undefined ? undefined : token + fence - first.fence;
 }
 
-/** The `Hold` of a resumed lock. A retried job must be able to resume the lock again until the holder releases it, but not afterwards. */
+/** The `Hold` of a resumed lock. Its overrides let a retried job resume the lock until the holder releases it, but not afterwards. */
 export class ResumedHold extends Hold {
   /** Leaves the lock in the store for the next `resume`. Releases the lock instead if another lock of the same ticket was lost. */
   override cancel(error: unknown): void {

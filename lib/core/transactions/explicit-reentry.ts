@@ -34,8 +34,9 @@ export class ExplicitReentry implements ReentryRule {
   }
 
   /**
-   * Keeps the call in the transaction if the critical section that made the call is still running, and is nested in the `holders` of the
-   * same transaction. The commit waits for that section, so a call that left the transaction and waited for the commit would deadlock.
+   * Keeps the call in the transaction if the critical section that made the call is still running, and is nested in every critical
+   * section of this transaction that holds a key of the call (`holders`). The commit waits for the section that made the call, so a
+   * call that left the transaction and waited for the commit would deadlock.
    */
   staysInTransaction({ section, depth, isApart }: EnclosingSection, holders: readonly Holder[]): boolean {
     return (

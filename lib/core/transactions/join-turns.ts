@@ -31,7 +31,7 @@ export class JoinTurns {
   }
 }
 
-/** Names a separate queue for a critical section's reentrant calls. In the key's main queue, they would wait for that section to end. */
+/** Names a separate queue for a critical section's reentrant calls. In the key's main queue, they would deadlock behind that section. */
 export function queueInside(section: Section, key: string): string {
   return `${key}\n${String(idOf(section))}`;
 }

@@ -27,7 +27,7 @@ export function idOf(object: unknown): number | undefined {
   return id;
 }
 
-/** Returns a transaction's id, or `undefined` outside transactions. A savepoint has the id of its parent, if the ORM exposes the parent. */
+/** Returns an id for a transaction, or for an ordinary ORM client. A savepoint has the id of its parent, if the ORM exposes that. */
 export function transactionId(transaction: unknown): number | undefined {
   return idOf(rootOf(transaction));
 }

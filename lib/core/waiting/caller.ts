@@ -3,7 +3,7 @@ import type { Lease } from '../holding/lease';
 import type { ResolvedOptions } from '../input/options';
 import type { Linked } from '../runtime/linked-list';
 
-/** A call that is waiting to acquire one key. It is granted or rejected once, which also removes its timer and abort listener. */
+/** A call that is waiting to acquire one key. Either `grant` or `refuse` ends the wait, and removes the timer and the abort listener. */
 export class Caller implements Linked<Caller> {
   previous: Caller | undefined;
   next: Caller | undefined;

@@ -47,7 +47,7 @@ export class Callers extends LinkedList<Caller> {
     this.#undecided.delete(caller);
   }
 
-  /** Empties `#undecided` and returns its callers. Does nothing if `holders` is below every caller's `permits`, since no caller waits. */
+  /** Empties `#undecided` and returns its callers. Returns none if `holders` is below every caller's `permits`: the lock is not busy. */
   takeUndecided(holders: number): readonly Caller[] {
     if (this.#undecided.size === 0 || holders < this.#fewestPermits) return [];
     const callers = [...this.#undecided];

@@ -5,7 +5,7 @@ export class HeldLeases {
   /** The exclusive leases. There is rarely more than one. */
   exclusive: readonly Lease[] = [];
   #shared: Set<Lease> | undefined;
-  /** A lower bound of the deadlines of the shared leases. */
+  /** No shared lease expires before this clock time, so until then `countOccupied` need not check each lease. */
   #sharedUntil = Infinity;
 
   get size(): number {

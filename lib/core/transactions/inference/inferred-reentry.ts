@@ -5,7 +5,7 @@ import { type EnclosingSection, findAwaiting, isInSection } from '../../sections
 import { callerFailed, type NestedCall, type ReentryRule } from '../reentry-rule';
 import { watchPromise } from './watch-promise';
 
-/** After unidentified code has awaited a nested call for this many ms, that code counts as the holder, and the call re-enters the lock. */
+/** If a stack trace cannot show that the critical section is what awaits a nested call, assume so after this many ms, and re-enter. */
 const JOIN_AFTER = 1_000;
 
 /** Replaces `JOIN_AFTER` for a call in another transaction, which is rejected after this delay. Capped at half of `waitTimeout`. */
@@ -20,7 +20,7 @@ const LEARNED_FOR = 600_000;
 /** The shortest and the longest pause between two stack traces, in ms. */
 const [MIN_PAUSE, MAX_PAUSE] = [5, 100];
 
-/** Stack frames below these functions are unrelated to the call. They may belong to a timer, since microtasks run between timers. */
+/** A call site ends at these functions. Frames further out are unrelated: they may belong to a timer, as microtasks run between timers. */
 const STACK_ROOTS: readonly (string | null)[] = [SECTION, 'processTicksAndRejections'];
 
 /**
@@ -30,7 +30,7 @@ const STACK_ROOTS: readonly (string | null)[] = [SECTION, 'processTicksAndReject
  * docs/decisions/0020-sections-in-one-transaction.md.
  */
 export class InferredReentry implements ReentryRule {
-  /** For each call site: how many consecutive calls re-entered the lock only because `JOIN_AFTER` had elapsed, and the latest time. */
+  /** For each call site: how many consecutive calls re-entered the lock only because `JOIN_AFTER` had elapsed, and when the last did. */
   readonly #sites = new Map<string, { count: number; at: number }>();
   #hasWarned = false;
 
@@ -65,7 +65,8 @@ export class InferredReentry implements ReentryRule {
       }
       options.signal?.throwIfAborted();
       const now = clock.now();
-      // Nest awaits event handlers, but the emitter waits for them only with emitAsync(), which uses Promise.all.
+      // In an event handler (`isApart`), finding an awaiter proves nothing, because Nest's wrapper awaits every handler. The code that
+      // emitted the event waits only if it used emitAsync(), which shows as Promise.all (`isCombined`).
       const isAwaited = holder.isApart ? awaiting.isCombined : awaiting.hasAwaiter || call.isTaken();
       if (isAwaited) {
         if (site === undefined) [site, since] = [siteOf(awaiting.callers, call.stack), now];
@@ -107,7 +108,7 @@ export class InferredReentry implements ReentryRule {
     return count >= LEARN_AFTER && this.engine.clock.now() - at < LEARNED_FOR ? 0 : JOIN_AFTER;
   }
 
-  /** Counts a call that waited for the full delay at this call site. Overlapping calls count once, since one slowdown can delay them all. */
+  /** Counts a call that waited for the full delay at this call site. Overlapping calls count once, as one slowdown can delay them all. */
   #learn(site: string, since: number): void {
     const { count, at } = this.#sites.get(site) ?? { count: 0, at: -Infinity };
     if (since >= at) this.#sites.set(site, { count: count + 1, at: this.engine.clock.now() });
