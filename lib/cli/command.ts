@@ -57,9 +57,9 @@ export async function runCommand(
 }
 
 /**
- * Whether to assume that a signal was sent to the CLI's whole process group. `Canary` cannot detect the signals below, as they terminate
- * no process. With `false`, the CLI always forwards the signal, so the command may receive it twice. SIGTSTP needs this, because the
- * command must not keep running while the CLI is suspended.
+ * Whether to assume that a signal was sent to the CLI's whole process group. `Canary` detects that by the death of an idle process in the
+ * group, but the signals below terminate no process. With `false`, the CLI always forwards the signal, so the command may receive it twice.
+ * SIGTSTP is always forwarded, because the command must not keep running while the CLI is suspended.
  */
 const ASSUME_GROUP_RECEIVED: { readonly [name in NodeJS.Signals]?: boolean } = {
   SIGTSTP: false,

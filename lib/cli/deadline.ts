@@ -46,8 +46,8 @@ export class Deadline {
     if (this.stopped) return;
     const left = this.lock.remainingTime();
     this.guard.send({ until: machineNow() + left - Math.min(MARGIN, left / 6) });
-    // If the store's session timeout is shorter than the TTL, up to three quarters of the remaining time can pass before the next renewal.
-    // In that case, schedule SIGTERM closer to the expiry.
+    // `left` is well below the TTL if the store has a shorter session timeout, as ZooKeeper may. Up to three quarters of `left` can then
+    // pass before the next renewal, so schedule SIGTERM closer to the expiry.
     this.#expectRenewal(left, Math.min(GRACE_PERIOD, left / (left > 0.9 * this.ttl ? 3 : 8)));
   };
 
@@ -84,7 +84,7 @@ export class Deadline {
     this.stopped ??= error;
   }
 
-  /** Handles a killed command. Reports the lock as lost unless it is still held, in which case the watchdog did not kill the command. */
+  /** Handles a killed command. If the lock is no longer held, assumes that the watchdog killed the command, and reports the loss. */
   onKill(): void {
     if (!this.lock.held) this.#lose();
   }

@@ -65,7 +65,7 @@ function targetsOf(process: number | 'self'): ReadonlyMap<number, string> {
   }
 }
 
-/** Returns the target of a file descriptor, or an empty array if the descriptor is closed, as the one that listed /proc/<pid>/fd is. */
+/** Returns the target of a file descriptor, or `[]` if it is closed. The descriptor that listed /proc/self/fd is closed by now. */
 function targetOf(path: string): [string] | [] {
   try {
     return [readlinkSync(path)];

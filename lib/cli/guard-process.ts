@@ -27,8 +27,8 @@ function kill(): void {
 }
 
 /**
- * The time at which this watchdog last forwarded or received each signal. It has its own process group, so a signal that reaches it
- * directly was sent to all processes, including the command, and needs no forwarding.
+ * The time at which this watchdog last forwarded or received each signal. The watchdog has its own process group, so a signal that
+ * reaches it directly was sent to all processes, including the command, and needs no forwarding.
  */
 const lastSignalAt = new Map<string, number>();
 

@@ -40,7 +40,7 @@ export class ProcessTree {
     const all = processes();
     const known = new Set(this.#members.map(idOf));
     const members = new Map<number, Process>();
-    // Parents are listed before their children, unless pids have wrapped around.
+    // One pass finds the descendants, since parents are listed before their children (unless pids have wrapped around).
     for (const each of all) if (known.has(idOf(each)) || this.#isMember(each, members)) members.set(each.pid, each);
     this.#members = [...members.values()];
     if (!IS_WINDOWS && !this.#members.some(({ session }) => session === this.#rootPid)) this.#rootPid = undefined; // the pid can be reused

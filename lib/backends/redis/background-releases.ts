@@ -82,7 +82,7 @@ export class BackgroundReleases {
 
   /** Sends a release, and retries after any error until the claim must have expired. */
   async #release({ key, id, ttl, last, isForced }: Released, request?: Promise<unknown>): Promise<void> {
-    if (request) await request.catch(() => undefined); // an acquire request that arrived after the release would take the lock
+    if (request) await request.catch(() => undefined); // wait, or the release could overtake the acquire request and miss it
     // Retry a force-release for longer, because the `grace` option delays it after a failover.
     const until = this.clock.now() + 2 * Math.max(ttl, isForced ? 10_000 : 1_000);
     for (let delay = FIRST_DELAY; !this.#isClosed && this.clock.now() < until; delay = Math.min(2 * delay, MAX_DELAY)) {

@@ -44,7 +44,7 @@ export interface OperationCallbacks {
 /** One operation of the Lua script on one lock. Operations are idempotent, so they are retried until `commandTimeout` has elapsed. */
 export class Operation implements Timeout {
   readonly isRelease: boolean;
-  /** The last Redis command that carried this operation. Before the first send, `Attempt` sets it to its previous operation's command. */
+  /** The last Redis command that carried this operation. Until the first send, a retried lock request keeps its previous command here. */
   request: Promise<unknown> | undefined;
   /** The local time just before `request` was sent. */
   sentAt = 0;
@@ -257,7 +257,7 @@ export class Batcher {
       if (isDropped) dropped.push(operation);
     }
     const script = command === 'eval' ? SCRIPT : SHA;
-    // Skip the wait for replicas if the batch is a single `release` or similar: a lost release only makes the lock last longer.
+    // Skip the wait for replicas if the batch is one two-argument operation, such as `release`: a lost release only prolongs the lock.
     const request =
       replicas && args.length > 2
         ? this.#replicate(replicas, [command, script, keys.length, ...keys, ...args], batch)

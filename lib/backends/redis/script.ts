@@ -31,6 +31,7 @@
  * - `resume id ttl fences rest`, where `rest` is the string `token from`. A negative token requests the next fencing token
  * - `acquire` or `acquireShared id ttl fences rest`, where `rest` is the string `permits wait countable channel`. 0 permits means
  *   no limit, `countable` is 1 if the server can count the channel's subscribers, and the channel `-` means no notifications
+ * `fences` is the number of fencing tokens to reserve, `last` is the holder's last token, and `from` is the holder to take the lock from.
  *
  * The Redis user needs an ACL permission for each command in the script: see docs/backends/redis.md.
  *

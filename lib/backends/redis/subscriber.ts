@@ -33,7 +33,7 @@ export class Subscriber {
       onFailure: (error, isRepeated) => this.#onFailure(error, isRepeated),
     };
     this.notifications = new Notifications(line, systemClock, new Timeouts(systemClock));
-    this.#follow(client); // after a failover, the subscription may still be on the old primary
+    this.#follow(client); // retest when the main client reconnects: after a failover, the subscription may still be on the old primary
   }
 
   close(): void {

@@ -96,7 +96,7 @@ class UrlStore implements LockStore {
   async #detectCluster(key: string): Promise<RedisStore> {
     const single = this.#store;
     try {
-      // Both operations are batched into one command, and their keys never share a slot. A Cluster rejects that with CROSSSLOT.
+      // Both operations go into one command. Their slots differ unless `key` contains `}`, so a Cluster rejects it with CROSSSLOT.
       await Promise.all([single.recall(`${key}1`), single.recall(`${key}2`)]);
     } catch (error) {
       // After a permanent error, continue: the caller's own operation will report the problem.

@@ -112,7 +112,7 @@ export function createClient({
   return keepReconnecting(followNewestPrimary(create, sentinels ? { ...all, sentinels, name } : all));
 }
 
-/** Options of ioredis that have no default value. */
+/** Matches the valid ioredis options that have no default value, and are therefore missing from `defaultOptions`. */
 const WITHOUT_DEFAULT = /^(path|tls|Connector|scripts|monitor|preferredSlaves|himport.*|.*Queue|sentinel.*|.*Timeout)$/;
 
 /** Warns of unknown options, which ioredis silently ignores. A misspelt option may put the locks on another server or under other keys. */
@@ -176,7 +176,8 @@ function databaseOf(client: RedisClient): { readonly db?: number } {
   const db = (prevCondition ?? condition)?.select;
   if (db !== undefined) return { db };
   const hasConnected = ['connecting', 'connect', 'ready'].includes(client.status);
-  if (hasConnected && 'isCluster' in client) throw unsupportedDriver('ioredis or iovalkey', 'the selected database'); // mocks are exempt
+  // Only a real client has the `isCluster` property, so a mock does not cause this error.
+  if (hasConnected && 'isCluster' in client) throw unsupportedDriver('ioredis or iovalkey', 'the selected database');
   return {};
 }
 

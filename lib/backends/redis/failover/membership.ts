@@ -17,7 +17,7 @@ const MEMBER_TIMEOUT = 15_000;
 /** A typical failover is assumed to lose only writes that are more recent than this, in ms. */
 const DATA_LOSS_WINDOW = 5_000;
 
-/** How long a primary is trusted after a heartbeat that its replicas confirmed, in ms. A partitioned primary may have been replaced. */
+/** How long a primary is trusted after a heartbeat that its replicas confirmed, in ms. After that, a failover may have replaced it. */
 const CONFIRMATION_TTL = 6_000;
 
 /** How long the old primary may still answer commands, or keep a replica, after a failover, in ms. */
@@ -29,7 +29,7 @@ const NEEDS_ALL_LOCKS = new Set(['acquire', 'acquireShared', 'resume', 'free']);
 /** The operations that are safe to send to a primary that was replaced. */
 const HARMLESS = new Set(['release', 'outdate', 'inspect', 'recall', 'forget']);
 
-/** After this many attempts to join the registry, a process gives up if the error is permanent or only the JOIN script fails. */
+/** After this many failed runs of the JOIN script (registry.ts), a process gives up if the error is permanent or other scripts work. */
 const MAX_ATTEMPTS = 5;
 
 /** The longest delay between two runs of the JOIN script while new locks are blocked, in ms. */
@@ -52,8 +52,8 @@ interface MembershipSettings {
  * Prevents a server that has lost its latest writes, in a failover or restart, from granting a lock that another process still holds. New
  * locks wait until all processes (the members) have restored their locks, or `grace` has passed.
  *
- * On each new connection, a process restores its locks and joins the registry before it sends anything else. Acquiring a lock therefore
- * needs no extra commands. For the rules and their assumptions, see docs/decisions/0019-failovers-of-redis.md.
+ * On each new connection, a process restores its locks and joins the registry (the list of members in Redis) before it sends anything
+ * else. Acquiring a lock therefore needs no extra commands. For the rules and assumptions, see docs/decisions/0019-failovers-of-redis.md.
  */
 export class Membership {
   /** Limits the Redis operations. `unjoined` allows only restoring locks, `joined` everything except granting locks, `open` everything. */
@@ -61,13 +61,14 @@ export class Membership {
   readonly #member = randomUUID();
   /**
    * The server times of two heartbeats. `known` is a heartbeat that a typical failover would not lose. `last` is a later heartbeat, which
-   * becomes `known` once it is older than `DATA_LOSS_WINDOW`.
+   * becomes `known` once it is older than `DATA_LOSS_WINDOW`. A new server that lacks `known` has lost more than the latest writes, and
+   * may not know all members.
    */
   #heartbeatTimes: readonly [known: number, last: number] | undefined;
   readonly #confirmations: Confirmations;
   /** Until when the server is provably the primary, on the local clock. */
   #primaryUntil = 0;
-  /** Until this local time, shortly after joining, replicas must confirm the heartbeats even if `min-replicas-to-write` is not set. */
+  /** A newly joined server may be the old primary. Until this local time, replicas must confirm it even without `min-replicas-to-write`. */
   #newUntil = 0;
   /** Incremented for each connection, so that the `#join` loop of an earlier connection stops. */
   #round = 0;
@@ -171,7 +172,7 @@ export class Membership {
           await this.#sendHeartbeat(server);
         if (isOver()) return;
         if (current === undefined) return this.#giveUp('INFO does not name the server');
-        if (server !== '' && server !== current) return void this.#join(); // there was a failover behind a proxy
+        if (server !== '' && server !== current) return void this.#join(); // a failover behind a proxy: start again
         server = current;
         if (isNew) [this.#newUntil, this.#primaryUntil] = [sentAt + OLD_PRIMARY_OVERLAP, 0];
         const lasts = needsReplicas ? CONFIRMATION_TTL : MEMBER_TIMEOUT; // how long the server is trusted to stay primary, in ms

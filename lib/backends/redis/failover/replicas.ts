@@ -33,7 +33,10 @@ export class Confirmations {
     this.#heartbeats = [];
   }
 
-  /** Records a heartbeat, and returns the latest newly confirmed heartbeat, if any. Replicas report their offsets once a second. */
+  /**
+   * Records a heartbeat, and returns the latest earlier heartbeat that is newly confirmed, if any. `written` is the primary's replication
+   * offset, and `applied` has each replica's offset. Confirmations lag, since replicas report their offsets only once a second.
+   */
   onHeartbeat(heartbeat: Heartbeat, written: string, applied: readonly string[]): Heartbeat | undefined {
     const byProgress = applied.map(Number).sort((a, b) => b - a);
     const known = byProgress[majorityOf(applied.length) - 1] ?? 0;

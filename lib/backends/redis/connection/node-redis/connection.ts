@@ -166,7 +166,7 @@ export class NodeRedisConnection extends NodeRedisCommands implements OwnRedisCl
     const connect = (): void => {
       if (!this.#isClosed) this.#attempt = this.#connect();
     };
-    const delayFactor = 'sentinels' in this.options ? 4 : 1; // node-redis needs 0.1 s of CPU time to query the sentinels
+    const delayFactor = 'sentinels' in this.options ? 4 : 1; // retry less often: node-redis needs 0.1 s of CPU time to query sentinels
     systemClock.setTimeout(connect, retryStrategy(delayFactor * ++this.#failures)).unref?.();
   }
 }
