@@ -32,7 +32,8 @@ export async function* inBatches<T extends { readonly next: string | undefined }
     try {
       batch = await use(next, size);
     } catch (error) {
-      const isTooSlow = !(error as Error).cause || dialect.diagnose(error) === 'cancelled'; // client timeouts lack `cause`
+      // An error without a `cause` counts as a client-side timeout. The server's own timeout is diagnosed as 'cancelled'.
+      const isTooSlow = !(error as Error).cause || dialect.diagnose(error) === 'cancelled';
       if (size === 1 || !isTooSlow) throw error;
       size = Math.ceil(size / FIRST_SIZE);
       continue;

@@ -81,8 +81,8 @@ export class Purge {
 
   #warn(error: unknown): void {
     const { diagnose, isRefusal } = this.dialect;
-    // Do not warn about an outage, but do warn about a timeout. Neither a timeout nor pg's lost connection has a code, so check the
-    // message.
+    // Warn about a timeout, but not about an outage. Most outages have an error code. pg's error for a lost connection has none, like a
+    // timeout, so only the message tells the two apart.
     const isUnavailable = !isRefusal(error) && (codeOf(error) !== undefined || /connection/i.test(messageOf(error)));
     if (this.#isClosed || isUnavailable || TEMPORARY_FAULTS.includes(diagnose(error))) return;
     emitWarning(

@@ -44,7 +44,8 @@ export class SessionLimit {
   async reserve(): Promise<void> {
     if (this.#requests.size === 0 && this.#hasRoom) return void this.#inUse++;
     const { timeouts, commandTimeout } = this.context;
-    const ms = this.#running > 0 ? commandTimeout / 2 : commandTimeout; // half, to fail before the caller's less specific timeout
+    // If abandoned statements are still running, time out before the caller does, because `#timeoutError` names that cause.
+    const ms = this.#running > 0 ? commandTimeout / 2 : commandTimeout;
     let stopTimeout!: () => void;
     await new Promise<void>((resolve, reject) => {
       const request = { resolve, reject };

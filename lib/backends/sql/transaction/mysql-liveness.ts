@@ -15,8 +15,9 @@ export class Liveness {
   constructor(private readonly names: { readonly table: string }) {}
 
   /**
-   * Checks that the lock's transaction is still open. Its fencing token is an uncommitted write, so only its own connection must see the
-   * token. If the transaction wrote no token, any open transaction passes this check, and only `commit` detects a replaced transaction.
+   * Checks that the lock's transaction is still open. While it is, its fencing token is uncommitted: visible on the transaction's own
+   * connection, but on no other. If the transaction wrote no token, any open transaction on the connection passes this check. Only
+   * `MysqlTransaction.commit` or `commitVersioned` then detects that the lock's transaction has ended and another has begun.
    */
   async ping(
     connection: Connection,
@@ -39,7 +40,7 @@ export class Liveness {
     );
     const [thread] = result!.rows;
     if (!thread || thread['command'] === 'Killed') return false;
-    // An idle session does not prove that the lock is safe: if a response was lost, the server may time out the session at any moment.
+    // An idle session is inconclusive: its last response may have been lost, and the server closes it once it has idled for the ttl.
     if (!['Query', 'Execute'].includes(textOf(thread['command']))) return undefined;
     if (stamp === NOT_LOCKED) return true;
     if (stamp === SHARED) return this.#isLocked(database, row);

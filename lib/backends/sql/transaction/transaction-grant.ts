@@ -23,7 +23,7 @@ export interface TransactionGrantInit {
   readonly connection: Connection;
   readonly id: TransactionId;
   readonly claim: RowClaim;
-  /** When the request that began the transaction was sent. */
+  /** When the last request of the acquisition was sent. The ttl counts from this time. */
   readonly sentAt: number;
   /** The fencing token, or `undefined` for the strategy `'optimistic'`. */
   readonly fence?: bigint;
@@ -41,7 +41,7 @@ export class TransactionGrant implements Grant {
   #pinging: Promise<boolean | undefined> | undefined;
   #released: Promise<ReleaseAnswer> | undefined;
   readonly #deadline: Alarm;
-  /** Set by `transactionOf()` and `managerOf()`. Once this lock is lost, statements in the transaction fail with its LockLostError. */
+  /** The `Lock` passed to `transactionOf()` or `managerOf()`. Once it is lost, the transaction's statements fail with its LockLostError. */
   lock: Lock | undefined;
   /** TypeORM's managers for this transaction, by DataSource. */
   readonly managers = new Map<object, unknown>();

@@ -6,7 +6,7 @@ import { literal } from '../database/names';
 import type { Statements } from './application-transaction';
 import type { WithinAnswer, WithinRow, WithinStatements, WithinWait } from './statements';
 
-/** A savepoint that proves that a transaction is open. Without a transaction, each statement would release its lock at once. */
+/** A savepoint that can be released only if a transaction is open. Without a transaction, each statement would unlock its row at once. */
 const SAVEPOINT = 'nestlock_within';
 const RELEASE = `RELEASE SAVEPOINT ${SAVEPOINT}`;
 
@@ -81,7 +81,7 @@ export class MysqlWithin implements WithinStatements {
     const indexed = `${table} FORCE INDEX (PRIMARY)`;
     const where = `WHERE \`key\` IN (${rows.map(({ name }) => inHex(name)).join(', ')})`;
     // Detect a stale snapshot by comparing fencing tokens. FOR UPDATE has read the latest rows, but in REPEATABLE READ this plain SELECT
-    // reads the transaction's snapshot. If a row is newer than the snapshot, compare with its initial token, which equals its version.
+    // reads the transaction's snapshot. If the snapshot lacks a row, compare with the row's initial token, which equals its `version`.
     const answer = await run(`SELECT \`key\` AS name, fence FROM ${indexed} ${where} UNION ALL SELECT '', ${NOW}`);
     const seen = new Map(answer.map((row) => [row['name'], textOf(row['fence'])]));
     if (locked.some(({ name, fence, version }) => (seen.get(name) ?? textOf(version)) !== textOf(fence)))

@@ -19,7 +19,7 @@ export interface WithinStatements {
   cancel(database: Database, id: string): Promise<void>;
 }
 
-/** A row to lock. Its `version` reveals if the application's transaction sees a different row of that name, in another database. */
+/** A row to lock, as nestlock's connection sees it. A transaction that sees a different `version` may be using another database. */
 export interface WithinRow {
   readonly name: string;
   readonly version: string;

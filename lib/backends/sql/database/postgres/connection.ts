@@ -15,7 +15,7 @@ const NO_TIMEOUT = 2 ** 31 - 1;
 const TEXT = { getTypeParser: () => String };
 
 export class PostgresConnection extends Connection<PostgresPoolClient> {
-  readonly #release = this.client.release; // pg replaces this method on each checkout
+  readonly #release = this.client.release; // saved, because pg replaces `client.release` on each checkout
   /** The last statement that nestlock has sent. */
   statement = '';
   #isUnconfirmed = false;

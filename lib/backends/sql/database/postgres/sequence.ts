@@ -3,7 +3,10 @@ import { literal } from '../names';
 import { NOW } from './sql';
 import type { PostgresNames } from './table';
 
-/** A session variable, set once the session has checked that the fencing sequence is not behind the clock. Lost in a crash or failover. */
+/**
+ * A session variable, set once the session has checked that the fencing sequence is not behind the clock. A crash or failover ends all
+ * sessions, so the check then runs again.
+ */
 const CHECKED = 'nestlock.checked';
 
 /** A SQL expression that yields 'true' if `FenceSequence.check` has run in this session. */

@@ -12,7 +12,7 @@ export function epochMicros(time: string): string {
 /** A statement prefix that forces an index scan. On a table without statistics, the planner might otherwise scan all rows for a range. */
 export const BY_INDEX = 'SET LOCAL enable_seqscan = off; SET LOCAL enable_bitmapscan = off; ';
 
-/** The channel that notifies waiters of a release. The payload is the name of the row. */
+/** The channel that notifies waiters of a release. The payload is `<row name>`, or `next <ids of the first waiters> <row name>`. */
 export const CHANNEL = 'nestlock';
 
 /** Reads a column that the statement has cast to text, since applications can set their own parsers for other types. */
