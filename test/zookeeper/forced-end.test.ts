@@ -1,6 +1,7 @@
+import { execFileSync } from 'node:child_process';
 import type ZooKeeper from 'zookeeper';
 import { until } from '../servers/until';
-import { lined, serviceOn, SESSION, sessionsOn, timed, useZooKeeper } from './support';
+import { lined, serviceOn, timed, useZooKeeper } from './support';
 
 const zookeeper = useZooKeeper();
 
@@ -15,34 +16,39 @@ jest.mock('zookeeper', () => {
   };
 });
 
-/** Ends the session of the client that was made last, as somebody who has got hold of its password could. */
-async function endSession(): Promise<void> {
+/** A session timeout and ttl far longer than any delay on a busy machine, in ms. */
+const LONG = 60_000;
+
+const longService = (): ReturnType<typeof serviceOn> =>
+  serviceOn({ connect: zookeeper.server.connectString, sessionTimeout: LONG }, { ttl: LONG, waitTimeout: LONG });
+
+const CLOSE_SESSION = `
+  const client = new (require('zookeeper'))(JSON.parse(process.argv[1]));
+  client.once('connect', () => setImmediate(() => client.close())).init({});
+`;
+
+/**
+ * Resumes the newest client's session in a child process, and closes the session there. Blocks this process meanwhile: if the owner
+ * reconnected during the close, it would take the session back, or get a connection whose requests the server silently drops.
+ */
+function endSession(): void {
   const { client_id, client_password } = mockClients.at(-1)!;
-  const Client = jest.requireActual<typeof ZooKeeper>('zookeeper');
-  const connect = zookeeper.server.connectString;
-  do {
-    const thief = new Client({ connect, timeout: SESSION, debug_level: 0, client_id, client_password });
-    const connected = new Promise((resolve) => thief.once('connect', resolve).once('close', resolve));
-    thief.init({});
-    await connected;
-    thief.close(); // in vain if its owner has come back meanwhile
-  } while ((await sessionsOn(zookeeper.server)).includes(`0x${client_id}`));
+  const config = { connect: zookeeper.server.connectString, timeout: LONG, debug_level: 0, client_id, client_password };
+  execFileSync(process.execPath, ['--eval', CLOSE_SESSION, JSON.stringify(config)], { cwd: __dirname });
 }
 
 describe('when a session is closed by force', () => {
   it('the holder learns its loss at once, and can acquire the lock again', async () => {
     const { server } = zookeeper;
-    const other = await serviceOn(server.connectString);
-    const locks = await serviceOn(server.connectString);
+    const other = await longService();
+    const locks = await longService();
     let waiting: Promise<bigint> | undefined;
     const run = locks.run('k', async (lock) => {
       waiting = other.run('k', async (next) => next.fencingToken);
       await lined(server, 'k', 2);
-      const took = await timed(async () => {
-        await endSession();
-        await until('the news', () => lock.signal.aborted);
-      });
-      expect(took).toBeLessThan(SESSION); // not by the end of its validity
+      endSession();
+      const took = await timed(() => until('the aborted signal', () => lock.signal.aborted));
+      expect(took).toBeLessThan(LONG / 3); // long before the lock expires
       expect(lock.held).toBe(false);
       expect(await waiting).toBeGreaterThan(lock.fencingToken);
       return 'done';
@@ -53,11 +59,11 @@ describe('when a session is closed by force', () => {
 
   it('a waiter queues again, and gets the lock', async () => {
     const { server } = zookeeper;
-    const [one, other] = [await serviceOn(server.connectString), await serviceOn(server.connectString)];
+    const [one, other] = [await longService(), await longService()];
     const lock = await one.acquire('k');
     const waiting = other.acquire('k');
     const [, before] = await lined(server, 'k', 2);
-    await endSession();
+    endSession();
     const [, after] = await until('another place', async () => {
       const nodes = await lined(server, 'k', 2);
       return nodes[1] !== before && nodes;
