@@ -48,16 +48,16 @@ const serviceOf = (backend: LockBackend): LockService => new LockService({ backe
 const commandAt = (url: string): LockService => serviceOf(storeOf(url, { table: undefined, createTable: true }));
 
 /** Whether the locks of an application are those of the command with this URL. */
-async function expectSameLocks(application: LockBackend, url: string): Promise<void> {
+async function expectSameLocks(application: LockBackend, url: string, key = 'k'): Promise<void> {
   const [there, here] = [serviceOf(application), commandAt(url)];
   try {
-    const lock = await there.acquire('k', { label: 'the application' });
-    const { holders } = await until('an answer', () => here.inspect('k'));
+    const lock = await there.acquire(key, { label: 'the application' });
+    const { holders } = await until('an answer', () => here.inspect(key));
     expect(holders).toMatchObject([{ label: 'the application' }]);
-    expect(await here.tryAcquire('k')).toBeNull();
+    expect(await here.tryAcquire(key)).toBeNull();
     await lock.release();
-    const own = await here.acquire('k');
-    expect(await there.tryAcquire('k')).toBeNull();
+    const own = await here.acquire(key);
+    expect(await there.tryAcquire(key)).toBeNull();
     await own.release();
   } finally {
     await Promise.all([here.close(), there.close()]);
@@ -128,6 +128,19 @@ describe('the command has the same locks as an application', () => {
     } finally {
       await Promise.all([here.close(), application.close()]);
       await away.close();
+      await stop();
+    }
+  });
+
+  test('in a Cluster, from the URL of any node, with a hash tag in the key or the keyPrefix', async () => {
+    const { nodes, stop } = await startCluster();
+    const cluster = nodes.map(({ host, port }) => ({ host, port }));
+    try {
+      for (const { url } of nodes) {
+        await expectSameLocks(redisBackend({ cluster }), url, 'job:{a}');
+        await expectSameLocks(redisBackend({ cluster, options: { keyPrefix: '{shop}:' } }), `${url}?keyPrefix={shop}:`);
+      }
+    } finally {
       await stop();
     }
   });

@@ -5,7 +5,7 @@ import { ConnectingBackend, type LockStore } from '../kit/connecting-backend';
 import { Timeouts } from '../kit/timeouts';
 import type { OwnRedisClient } from './connection/client';
 import { createClient, createClusterClient } from './connection/connect';
-import { isPermanent, describeTimeout, unavailable } from './connection/failures';
+import { isMoved, isPermanent, describeTimeout, unavailable } from './connection/failures';
 import { type RedisSettings, resolveRedisOptions } from './connection/options';
 import { RedisStore } from './store';
 
@@ -95,14 +95,18 @@ class UrlStore implements LockStore {
    */
   async #detectCluster(key: string): Promise<RedisStore> {
     const single = this.#store;
+    let isOnOtherNode = false;
     try {
-      // Both operations go into one command. Their slots differ unless `key` contains `}`, so a Cluster rejects it with CROSSSLOT.
+      // Both operations go into one command, which a Cluster rejects with CROSSSLOT. With a hash tag in `key` or `keyPrefix`, the keys share
+      // a slot: the node then replies MOVED, or owns the slot and can be used like a single server.
       await Promise.all([single.recall(`${key}1`), single.recall(`${key}2`)]);
     } catch (error) {
+      const { cause } = error as Error;
+      isOnOtherNode = isMoved(cause);
       // After a permanent error, continue: the caller's own operation will report the problem.
-      if (!single.batcher.hasSeveralSlots && !isPermanent((error as Error).cause)) throw error;
+      if (!single.batcher.hasSeveralSlots && !isPermanent(cause)) throw error;
     }
-    if (!single.batcher.hasSeveralSlots || (await this.#hidesShards())) return single;
+    if (!isOnOtherNode && (!single.batcher.hasSeveralSlots || (await this.#hidesShards()))) return single;
     this.#store = new RedisStore(createClusterClient(this.#client, this.settings), this.settings);
     void single.close();
     return this.#store;

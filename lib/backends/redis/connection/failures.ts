@@ -108,6 +108,11 @@ export function isCrossSlot(error: unknown): boolean {
   return /\bCROSSSLOT/.test(messageOf(error));
 }
 
+/** Checks whether a Cluster node has rejected a command because another node owns its slot. */
+export function isMoved(error: unknown): boolean {
+  return /^MOVED/.test(messageOf(error));
+}
+
 /** Checks whether ioredis gave up on a request because the connection was lost. The connection's own error is more informative. */
 export function isAbandoned(error: unknown): boolean {
   return (error as Error | undefined)?.name === 'MaxRetriesPerRequestError';
