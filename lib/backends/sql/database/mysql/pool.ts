@@ -93,12 +93,12 @@ export class MysqlPools implements PoolDriver<MysqlPool> {
     return socketPath ? { host: socketPath, database } : { host, port, database };
   }
 
-  connect(pool: CorePool): Promise<MysqlConnection> {
+  connect(pool: MysqlPool): Promise<MysqlConnection> {
     const { pool: application } = this.settings;
     // Critical sections receive `mysql2/promise` connections, unless the application's pool is callback-based.
     const hasPromises = !application || isPromisePool(application);
     return new Promise((resolve, reject) => {
-      pool.getConnection((error, connection) => {
+      coreOf(pool).getConnection((error, connection) => {
         if (error) reject(error);
         else resolve(new MysqlConnection(connection, hasPromises));
       });
@@ -109,10 +109,9 @@ export class MysqlPools implements PoolDriver<MysqlPool> {
     return diagnoseMysql(error) === 'full';
   }
 
-  async borrow(application: MysqlPool): Promise<MysqlConnection> {
-    const connection = await this.connect(coreOf(application));
+  async prepareBorrowed(connection: MysqlConnection): Promise<void> {
     const [result] = await connection.query('SELECT @@autocommit AS autocommit');
-    if (Number(result!.rows[0]!['autocommit']) === 1) return connection;
+    if (Number(result!.rows[0]!['autocommit']) === 1) return;
     connection.release();
     throw new Error(
       "the server accepts no further connection, and the pool's connections have autocommit = 0. Allow the user more connections",

@@ -102,11 +102,9 @@ export class PostgresPools implements PoolDriver<Pool> {
     return diagnosePostgres(error) === 'full';
   }
 
-  async borrow(application: Pool): Promise<PostgresConnection> {
-    const connection = await this.connect(application);
+  async prepareBorrowed(connection: PostgresConnection): Promise<void> {
     const status = connection.client.getTransactionStatus?.() ?? 'I';
     if (status !== 'I') await connection.query('ROLLBACK'); // the application has left a transaction open
-    return connection;
   }
 
   close(pool: Pool): Promise<void> {
