@@ -72,7 +72,8 @@ export const permitCases: readonly CaseDefinition[] = [
       const claim = t.claim(a!, { permits: 2, wait: false });
       await t.granted(claim);
       const again = await t.acquire(a!, { permits: 2, holder: claim.holder });
-      const other = await t.granted(t.claim(b!, { permits: 2 })); // may wait until the store has dropped the first of the two grants of `a`
+      // `b` may have to wait: a store may record the repeated claim separately, and remove the original record shortly afterwards.
+      const other = await t.granted(t.claim(b!, { permits: 2 }));
       await t.expectRefused(b!, { permits: 2 });
       await t.release(again);
       await t.release(await t.acquire(b!, { permits: 2 }), other);

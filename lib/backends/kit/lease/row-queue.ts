@@ -15,9 +15,9 @@ export interface RowWaiter {
   /** The ID that identifies this waiter in release notifications. If it is unset, every release wakes the waiter. */
   readonly markId?: string | undefined;
   /**
-   * Tries to acquire the lock. Resolves with how long the lock remains held, in ms, or with `undefined` if this waiter is done.
+   * Tries to acquire the lock. Resolves with the remaining time of the holder's lease, in ms, or with `undefined` if this waiter is done.
    *
-   * @param isNotified - whether a notification listed this waiter first, or listed no waiters
+   * @param isNotified - true after a release notification that named this waiter as the next one, or that woke all waiters
    */
   tryAcquire(isNotified: boolean): Promise<number | undefined>;
 }

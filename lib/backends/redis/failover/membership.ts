@@ -60,9 +60,9 @@ export class Membership {
   #stage: 'unjoined' | 'joined' | 'open' = 'unjoined';
   readonly #member = randomUUID();
   /**
-   * The server times of two heartbeats. `known` is a heartbeat that a typical failover would not lose. `last` is a later heartbeat, which
-   * becomes `known` once it is older than `DATA_LOSS_WINDOW`. A new server that lacks `known` has lost more than the latest writes, and
-   * may not know all members.
+   * When two heartbeats ran, on the server's clock. The heartbeat at `known` is old enough to survive a typical failover. `last` replaces
+   * `known` once it is older than `DATA_LOSS_WINDOW`. If a new server has no record of the heartbeat at `known`, it has lost more than the
+   * latest writes, so other members may be missing from its registry too.
    */
   #heartbeatTimes: readonly [known: number, last: number] | undefined;
   readonly #confirmations: Confirmations;

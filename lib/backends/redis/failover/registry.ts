@@ -26,7 +26,8 @@ export const KEYS = ['server', 'members', 'missing', 'wait'].map((name) => `{nes
  * 3. how long to wait for missing members
  * 4. the extra wait if `min-replicas-to-write` is set
  * 5. how long a membership lasts
- * 6. the membership expiry from this member's last durable heartbeat, or 0. A server with a lower expiry has lost older writes too
+ * 6. the membership expiry that a heartbeat wrote long enough ago to survive a typical failover, or 0. If the new server has an earlier
+ *    expiry, its member list is outdated, so it also waits for unknown members (the entry `others`)
  */
 export const JOIN = `
 redis.call('PEXPIRE', KEYS[1], 86400000) -- first: if memory is full, Redis refuses ZADD unless the script has already written

@@ -9,7 +9,7 @@ export interface WithinStatements {
   /** Inserts the row if it is missing, using one of nestlock's own connections. Resolves with the row's version. */
   addRow(database: Database, row: string): Promise<string>;
   /**
-   * Locks the rows in order, and generates one fencing token for all. The waiting statement contains `id`, so `cancel` can find it.
+   * Locks the rows in order, and generates one fencing token for all. Embeds `options.id` in the SQL text, so `cancel` can find it.
    *
    * @param runOutside - runs a statement on one of nestlock's connections
    * @throws LockConfigError if the isolation level allows stale reads under the lock. Also throws the errors of `run`

@@ -1,8 +1,8 @@
 import { nameInTraces } from '../../sections/awaiting';
 
 /**
- * Set as a promise's `constructor` to make `await` call its `then`, which `await` skips for native promises. Promises derived from that
- * promise stay native.
+ * `await` bypasses the `then` method of a native promise. A watched promise gets this class as its `constructor`, so that `await` calls
+ * `then`. Promises derived from the watched promise stay native.
  */
 class Watched extends Promise<unknown> {
   static override get [Symbol.species](): PromiseConstructor {
