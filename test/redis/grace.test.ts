@@ -256,13 +256,12 @@ it('a process that has closed is not waited for, unless its lock lasts longer', 
 
 it('locks work while the memory is full as they do without', async () => {
   const { server } = redis;
-  const a = await protectedOn(server.url, 8_000);
+  const a = await protectedOn(server.url, 20_000);
   const lock = await a.acquire('k');
   await server.command('config', 'set', 'maxmemory', 1);
   try {
     await server.command('client', 'kill', 'type', 'normal');
-    const before = lock.remainingTime();
-    await until('a renewal', () => lock.remainingTime() > before);
+    await untilRenewed(lock);
     await lock.release();
   } finally {
     await server.command('config', 'set', 'maxmemory', 0);
