@@ -10,6 +10,7 @@ export class Ledger {
   tickets: number[] = [];
   /** The longest time between two sales, in ms, and who bought the seat after it. */
   longestPause = { time: 0, buyer: '' };
+  #countsPause = (_buyer: string): boolean => true;
   #lastSaleAt = 0;
   #eventId = '';
   #sales = 0;
@@ -32,6 +33,12 @@ export class Ledger {
     if (list === 'runs') this.#addReport(entry as ReportRun);
   }
 
+  /** Resets `longestPause`. From now on, a pause counts only if `counts` accepts the buyer whose sale ended the pause. */
+  measurePauses(counts: (buyer: string) => boolean): void {
+    this.longestPause = { time: 0, buyer: '' };
+    this.#countsPause = counts;
+  }
+
   /** Resolves when there have been `count` more sales of this event. */
   sale(count: number): Promise<void> {
     return new Promise((resolve) => this.#waiting.set(this.#sales + count, resolve));
@@ -47,7 +54,7 @@ export class Ledger {
     const first = this.tickets.length - firstSeat;
     for (let seat = first; seat < first + seats; seat++) this.tickets[seat]!++;
     const time = performance.now() - this.#lastSaleAt;
-    if (time > this.longestPause.time) this.longestPause = { time, buyer };
+    if (time > this.longestPause.time && this.#countsPause(buyer)) this.longestPause = { time, buyer };
     this.#lastSaleAt += time;
     this.#waiting.get(++this.#sales)?.();
   }

@@ -95,7 +95,8 @@ export class Shops {
     await this.#with.ledger.sale(SEATS_BEFORE_CRASH);
     const { running } = this.#with;
     const instance = running[this.#rushes % running.length]!;
-    this.#with.ledger.longestPause = { time: 0, buyer: '' };
+    // The instance may finish a slow sale before it is killed.
+    this.#with.ledger.measurePauses((buyer) => this.#with.sellerOf(buyer) !== instance);
     await instance.killWithLock();
     this.#crash = { killed: instance.name };
     await this.#with.ledger.sale(1);
