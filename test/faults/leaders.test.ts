@@ -2,7 +2,6 @@ import type { ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { Random } from '../chaos/random';
 import { spawnScript } from '../processes/spawn';
 import { until } from '../servers/until';
 import type { Term } from './leader.fixture';
@@ -30,9 +29,12 @@ class Candidate {
   /** Ends the process. What it has not said any more cannot have lasted longer than itself. */
   async end(signal: 'SIGKILL' | 'SIGTERM'): Promise<void> {
     const ended = once(this.#child, 'exit');
+    const sentAt = now();
     this.#child.kill(signal);
     await ended;
-    for (const [token, term] of this.terms) this.terms.set(token, { to: String(now()), ...term });
+    // With SQLite, the next leader can start before this process receives the "exit" event of a killed leader.
+    const to = String(signal === 'SIGKILL' ? sentAt : now());
+    for (const [token, term] of this.terms) this.terms.set(token, { to, ...term });
   }
 
   /** Stops it for longer than its lock can last, and waits until it has found that out. */
@@ -50,16 +52,14 @@ const { 'postgres-transaction': _, 'mysql-transaction': __, ...stores } = STORES
 test.concurrent.each(Object.entries<Store>(stores).filter(([, store]) => !store.isLeftOut))(
   '%s: when leaders are shut down, killed and stopped, there is always a next one, and never two at once',
   async (name, store) => {
-    const random = new Random(1);
     const server = await store.start();
     const choice = store.connect(server, { ttl: TTL, commandTimeout: 10_000 });
     const start = (): Candidate => new Candidate([choice, { ttl: TTL }, 'leader']);
     const all = [start(), start()];
     let current = [...all];
     try {
-      for (let i = 0; i < 6; i++) {
+      for (const fate of ['SIGTERM', 'SIGKILL', 'SIGTERM', 'SIGTERM', 'pause', 'SIGTERM'] as const) {
         const leader = await until('a leader', () => current.find(({ isLeader }) => isLeader), 60_000);
-        const fate = random.pick(['SIGTERM', 'SIGKILL', 'pause'] as const);
         if (fate === 'pause') {
           await leader.pause();
         } else {
