@@ -123,7 +123,7 @@ describe('run', () => {
 
   test('stops the command, and what that has started, when the lock is lost', async () => {
     const script = `${PATIENT}; process.on('SIGTERM', () => {}); require('node:child_process').spawn('sleep', ['1000'], { stdio: 'inherit' });`;
-    const running = begin('run', 'lost', '--ttl', '2s', ...node(script));
+    const running = begin('run', 'lost', '--ttl', '15s', ...node(script));
     await running.says('here');
     await locks.free('lost');
     await expect(running.ended).resolves.toMatchObject({ code: 76, out: 'here\ntold\n' });

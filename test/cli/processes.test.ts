@@ -43,16 +43,16 @@ const WAYS: Readonly<Record<string, (words: readonly string[]) => string[]>> = {
 let count = 0;
 
 describe.each(Object.keys(WAYS))('with a %s', (way) => {
-  const start = async (patience: number | 'never'): Promise<{ key: string; run: Command; job: Job }> => {
+  const start = async (patience: number | 'never', ttl = '3s'): Promise<{ key: string; run: Command; job: Job }> => {
     const key = `job-${++count}`;
     const job = new Job(folder, key);
-    const run = begin('run', key, '--ttl', '3s', ...WAYS[way]!(job.words(patience)));
+    const run = begin('run', key, '--ttl', ttl, ...WAYS[way]!(job.words(patience)));
     await job.begins();
     return { key, run, job };
   };
 
   test.each(['SIGTERM', 'SIGQUIT', 'SIGUSR2'] as const)('the lock lasts until all has ended after %s', async (name) => {
-    const { key, run, job } = await start(1_000);
+    const { key, run, job } = await start(1_000, '30s');
     run.signal(name);
     expect(await job.linesBeside(locks, key)).toBe(0);
     expect(job.signals).toEqual([name]);

@@ -172,7 +172,8 @@ it.each([
       await expect(locks.tryAcquire('k')).rejects.toThrow(LockUnavailableError);
     },
   ],
-  ['by its heartbeats', () => sleep(3_000)],
+  // The second request proves that the process has handled the first error.
+  ['by its heartbeats', (_: LockService, proxy: { refusals: number }) => until('a retry', () => proxy.refusals >= 2)],
 ])(
   'a proxy that reports an outage may lead to another server: a process that learns of it %s joins that first',
   async (_, learn) => {
@@ -184,7 +185,7 @@ it.each([
     await second.command('replicaof', 'no', 'one');
     const lock = await holder.acquire('k');
     proxy.lead(undefined);
-    await learn(other);
+    await learn(other, proxy);
     proxy.lead(second);
     await expect(other.tryAcquire('k')).rejects.toThrow(LockUnavailableError);
     expect(await second.command('exists', '{nestlock:k}')).toBe(0);

@@ -6,13 +6,17 @@ import type { Target } from '../servers/proxy';
 /** Like Envoy: keeps the connections of its clients when the server goes, and answers each command with an error until there is another. */
 export async function startReportingProxy(first: Target) {
   let target: Target | undefined = first;
+  let refusals = 0;
   const all = new Set<Socket>();
   const server = createServer((client) => {
     let upstream: Socket | undefined;
     all.add(client.on('error', () => undefined));
     client.on('data', (data) => {
       const commands = data.toString('latin1').match(/(^|\r\n)\*\d+\r\n\$/g) ?? [];
-      if (!target) return client.write('-upstream failure\r\n'.repeat(commands.length));
+      if (!target) {
+        refusals++;
+        return client.write('-upstream failure\r\n'.repeat(commands.length));
+      }
       if (!upstream || upstream.destroyed) {
         upstream = connect(target.port, target.host).on('error', () => undefined);
         upstream.on('data', (answer) => client.write(answer));
@@ -27,6 +31,10 @@ export async function startReportingProxy(first: Target) {
   };
   return {
     url: `redis://${HOST}:${(server.address() as AddressInfo).port}`,
+    /** How many requests the proxy has answered with errors. */
+    get refusals(): number {
+      return refusals;
+    },
     /** @param next - nobody for an outage */
     lead(next: Target | undefined): void {
       const last = target?.port;

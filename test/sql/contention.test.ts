@@ -110,7 +110,8 @@ describe.each(DATABASES)('$name', (database) => {
     const release = await locks.acquire('k').then((lock) => () => lock.release());
     const waiting = Array.from({ length: 10 }, () => locks.run('k', () => 'done'));
     await new Promise((resolve) => setTimeout(resolve, 200));
-    expect(await on().ids(...database.transactions)).toHaveLength(1);
+    // The background purge may briefly have a transaction too.
+    await until('a single transaction', async () => (await on().ids(...database.transactions)).length === 1);
     await release();
     expect(await Promise.all(waiting)).toEqual(Array<string>(10).fill('done'));
   });

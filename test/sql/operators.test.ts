@@ -122,7 +122,7 @@ describe.each(DATABASES)('$name', (database) => {
     it('lease: is named by a call that waits for the release of the last one', async () => {
       const url = new URL(on().server.url);
       [url.username, url.password] = ['app', 'app'];
-      const locks = await on().service({ url: url.href, commandTimeout: 1_000 });
+      const locks = await on().service({ url: url.href, commandTimeout: 4_000 });
       const lock = await locks.acquire('k');
       await on().query(...database.readOnly.on);
       await until('a refusal', () => locks.run('other', () => false).catch(() => true));

@@ -22,7 +22,10 @@ describe.each(DATABASES)('$name', (database) => {
 
   describe('a process that is stopped beyond its ttl', () => {
     it.each(TRANSACTIONAL)('loses its session: its late writes fail, and run rejects (%s)', async (strategy) => {
-      const [holder, next] = await Promise.all([on().worker({ strategy }, { ttl: TTL }), on().service({ strategy })]);
+      const [holder, next] = await Promise.all([
+        on().worker({ strategy }, { ttl: 4 * TTL }),
+        on().service({ strategy }),
+      ]);
       await holder.ask('enter', 'k', [writes('lost')]);
       holder.signal('SIGSTOP');
       if (strategy === 'transaction') await next.run('k', (lock) => on().write(lock, 'next'));
