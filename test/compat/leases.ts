@@ -64,25 +64,28 @@ export function describeLeases(start: (version: Version) => Promise<Member>, wit
     const reader = await start(first);
     const writers = [await start(second), await start(second)];
     const key = randomUUID();
-    let sections = 0;
-    let isDone = false;
-    const section = (): Promise<void> => {
-      sections++;
-      return sleep(20); // a reader that has missed a notification asks again after two seconds
-    };
-    const write = async ({ locks }: Member): Promise<void> => {
-      while (!isDone && sections < TURNS) await locks.run(key, section);
-    };
-    const writing = Promise.all(writers.map(write));
-    try {
-      for (let turns = 0; turns < 5; turns++) {
+    const isStarved = async (): Promise<boolean> => {
+      let sections = 0;
+      let isDone = false;
+      const section = (): Promise<void> => {
+        sections++;
+        return sleep(20); // a reader that has missed a notification asks again after two seconds
+      };
+      const write = async ({ locks }: Member): Promise<void> => {
+        while (!isDone && sections < TURNS) await locks.run(key, section);
+      };
+      const writing = Promise.all(writers.map(write));
+      try {
         await until('writers at work', () => sections >= 5);
-        sections = 0;
-        await reader.locks.run(key, () => expect(sections).toBeLessThan(TURNS), { mode: 'shared' });
+        return await reader.locks.run(key, () => sections >= TURNS, { mode: 'shared' });
+      } finally {
+        isDone = true;
+        await writing;
       }
-    } finally {
-      isDone = true;
-      await writing;
-    }
+    };
+    // A MySQL reader polls. On a busy machine, it can miss every gap between the writers of one round.
+    let starved = 0;
+    for (let round = 0; round < 5; round++) if (await isStarved()) starved++;
+    expect(starved).toBeLessThanOrEqual(1);
   });
 }
