@@ -227,3 +227,62 @@ test('detach waits for a renewal that is on its way, which would shorten the loc
   await clock.advance(1);
   expect([detaching.state, resume.mock.calls.length]).toEqual(['fulfilled', 1]);
 });
+
+describe('a lock whose ttl detach shortens', () => {
+  const SHORT = 3_000;
+
+  async function holdFor10Minutes() {
+    const clock = new FakeClock();
+    const store = memoryBackend({ clock });
+    const faults: BackendFaults = {};
+    const locks = new LockService({ backend: faultyBackend(store, faults), ttl: SHORT });
+    const lock = await locks.acquire('export', { ttl: '10m' });
+    const { signal } = lock;
+    /** Waits for the next holder, and returns whether the signal had aborted by then. Does not read `held`, which would abort it. */
+    const wasAbortedFirst = async (): Promise<unknown> => {
+      const next = track(new LockService({ backend: store }).run('export', () => signal.aborted));
+      await clock.advance(2 * SHORT);
+      return next.value;
+    };
+    return { clock, store, faults, locks, lock, wasAbortedFirst };
+  }
+
+  test.each([
+    ['lost', { lose: 'reply' }],
+    ['late', { delayReply: 60_000 }],
+  ] as const)('is reported as lost before the next holder starts, if the reply is %s', async (_, fault) => {
+    const { store, faults, locks, lock, wasAbortedFirst } = await holdFor10Minutes();
+    const resume = store.resume!.bind(store);
+    jest.spyOn(store, 'resume').mockRejectedValue(new LockUnavailableError('down')).mockImplementationOnce(resume);
+    faults.acquire = fault;
+    faults.renew = { lose: 'request' };
+    track(locks.detach(lock));
+    expect(await wasAbortedFirst()).toBe(true);
+  });
+
+  test('relies only on the short ttl after a failure, since the request may still arrive', async () => {
+    const { clock, store, faults, locks, lock, wasAbortedFirst } = await holdFor10Minutes();
+    const resume = store.resume!.bind(store);
+    const requests = jest.spyOn(store, 'resume').mockRejectedValue(new LockUnavailableError('timed out'));
+    await expect(locks.detach(lock)).rejects.toThrow(LockUnavailableError);
+    await clock.advance(10 * SHORT);
+    expect(lock.held).toBe(true);
+    await resume(requests.mock.calls[0]![0]);
+    faults.renew = { lose: 'request' };
+    expect(await wasAbortedFirst()).toBe(true);
+  });
+});
+
+test('a lock expires on time while detach waits for a renewal', async () => {
+  const clock = new FakeClock();
+  const backend = faultyBackend(memoryBackend({ clock }), { renew: { delayRequest: 10 * TTL } });
+  const locks = new LockService({ backend });
+  const lock = await locks.acquire('export');
+  const { signal } = lock;
+  await clock.advance(TTL / 2);
+  const detaching = track(locks.detach(lock));
+  await clock.advance(TTL / 2);
+  expect(signal.aborted).toBe(true);
+  await clock.advance(10 * TTL);
+  expect(detaching.error).toBeInstanceOf(LockLostError);
+});

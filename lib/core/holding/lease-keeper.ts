@@ -34,6 +34,13 @@ export class LeaseKeeper {
     this.#wake(wakeTime(lease), now);
   }
 
+  /** Stops renewing the lease until the next `add`. The lease still expires, at `deadline` if that is earlier than its own. */
+  suspend(lease: Lease, deadline: number): void {
+    lease.isInFlight = true;
+    lease.validUntil = Math.min(lease.validUntil, deadline);
+    this.#wake(lease.validUntil, this.clock.now());
+  }
+
   /** Stops renewing the lease, and ignores the reply to a renewal in flight. */
   delete(lease: Lease): void {
     this.#leases.delete(lease);

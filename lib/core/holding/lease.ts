@@ -26,7 +26,7 @@ export class Lease implements Indexed {
   validUntil: number;
   /** The clock time at which the next renewal is due. */
   dueAt = 0;
-  /** Whether a renewal was sent and is not answered yet. */
+  /** Whether a renewal is not answered yet, or `detach` has suspended the renewals. */
   isInFlight = false;
   /** The last renewal, which may be in flight. Never rejects. */
   renewal: Promise<void> | undefined;
@@ -58,8 +58,8 @@ export class Lease implements Indexed {
     readonly grant: Grant,
     readonly owner: LeaseOwner,
     clock: Clock,
-    /** How long the store keeps the lock beyond this lease's deadline, in ms. Zero except for a resumed lock. */
-    readonly surplus = 0,
+    /** How much of each renewal does not count towards the deadline, in ms. Zero except after `resume` or a failed `detach`. */
+    public surplus = 0,
   ) {
     this.options = claim.options;
     this.validUntil = grant.validUntil - surplus;

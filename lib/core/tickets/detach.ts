@@ -1,6 +1,6 @@
-// Detaches locks in two phases, so that either all locks are detached or none. First, the renewal of each lock stops, and the lock is
-// extended in the store. Then every `Hold` ends without a release. If an extension fails, renewal restarts for all locks.
-import { type Grant, holderPrefixOf } from '../backend';
+// Detaches locks in two phases, so that either all locks are detached or none. First, the renewal of each lock stops, and its ttl is
+// set in the store. Then every `Hold` ends without a release. If a request fails, renewal restarts for all locks.
+import { type Grant, holderPrefixOf, provableUntil } from '../backend';
 import { OwnClaim } from '../claim';
 import type { Hold } from '../holding/hold';
 import { type Detached, ticketFor } from '../input/ticket';
@@ -11,7 +11,7 @@ import { storeTtlOf } from './resume';
  * Leaves the locks in the store for `ttl` ms, and resolves with their ticket: the string that `LockService.resume` accepts.
  *
  * @throws LockLostError if a lock was lost or released
- * @throws LockUnavailableError if the store is unavailable. The caller still holds the locks
+ * @throws LockUnavailableError if the store is unavailable. The caller holds the locks until they expire
  */
 export async function detach(holds: readonly Hold[], ttl: number): Promise<string> {
   const detached: Detached[] = [];
@@ -19,7 +19,7 @@ export async function detach(holds: readonly Hold[], ttl: number): Promise<strin
     for (const hold of holds) detached.push(await prepare(hold, ttl));
     for (const hold of holds) if (hold.hasEnded) throw hold.lostError();
   } catch (error) {
-    for (const hold of holds) if (!hold.hasEnded) rollBack(hold);
+    for (const hold of holds) if (!hold.hasEnded && hold.lease.isDetaching) rollBack(hold);
     throw error;
   }
   for (const hold of holds) hold.leaveInStore();
@@ -28,13 +28,15 @@ export async function detach(holds: readonly Hold[], ttl: number): Promise<strin
 
 /** Stops renewing the lock, and sets its ttl in the store to `ms` or to the rest of its `minHold`, whichever is longer. */
 async function prepare(hold: Hold, ms: number): Promise<Detached> {
-  hold.assertHeld();
   const { key, lease, context } = hold;
+  if (hold.held) await lease.renewal; // in some stores, a renewal that arrived after `setTtl` would overwrite the new ttl
+  hold.assertHeld();
   const minHoldLeft = Math.max(0, hold.minHoldLeft);
   const ttl = Math.max(ms, minHoldLeft);
-  context.keeper.delete(lease);
-  await lease.renewal; // in some stores, a renewal that arrived after `setTtl` would overwrite the new ttl
   lease.isDetaching = true;
+  // The request may shorten the lease, and may arrive long after it has timed out. From now on, rely only on the shorter ttl.
+  lease.surplus = Math.max(lease.surplus, provableUntil(0, storeTtlOf(lease.claim.options)) - provableUntil(0, ttl));
+  context.keeper.suspend(lease, provableUntil(context.clock.now(), ttl));
   const grant = await setTtl(hold, ttl);
   if (!grant) lease.lose({ reason: 'stolen' });
   if (!grant || hold.hasEnded) throw hold.lostError();
@@ -46,12 +48,11 @@ async function prepare(hold: Hold, ms: number): Promise<Detached> {
 function rollBack(hold: Hold): void {
   const { lease, context } = hold;
   const now = context.clock.now();
-  const wasExtended = lease.isDetaching;
   lease.isDetaching = false;
   if (lease.hasEnded || !lease.expire(now)) return;
   context.keeper.add(lease, now, 0);
   // In some stores, a renewal never shortens a lock, so restore the ttl explicitly.
-  if (wasExtended) setTtl(hold, storeTtlOf(lease.claim.options)).catch(() => undefined);
+  setTtl(hold, storeTtlOf(lease.claim.options)).catch(() => undefined);
 }
 
 /** Sets the lock's ttl in the store, for the same holder. Resolves with `null` if the lock has expired or has a newer fencing token. */
