@@ -18,6 +18,7 @@ import type { RedisSettings, Replicas } from './connection/options';
 import { addressOf } from './connection/location';
 import { ConnectionProbe } from './connection/probe';
 import { SCRIPT } from './script';
+import { type Topology, topologyOf } from './topology';
 
 const SHA = createHash('sha1').update(SCRIPT).digest('hex');
 
@@ -30,6 +31,9 @@ const MIN_BATCH = 32;
 
 /** The minimum delay before a Cluster client silently resends a command, in ms. A slower reply may mean that the command ran twice. */
 const RESEND_DELAY = 100;
+
+/** The delay before the topology is checked again after a temporary error, such as LOADING, in ms. */
+const RECHECK_AFTER = 10_000;
 
 /** While an operation has no reply, the connection is probed every `commandTimeout / PARTS` ms. */
 const PARTS = 4;
@@ -56,7 +60,7 @@ export class Operation implements Timeout {
   unconfirmed: Error | undefined;
   /** Whether the operation has succeeded, failed or been cancelled. */
   isDone = false;
-  /** Whether the operation is held back because the client is disconnected, or because `Membership` blocks it after a failover. */
+  /** Whether the operation is held back because the client is disconnected, the server is being checked, or `Membership` blocks it. */
   isWaiting = false;
   // The fields that `Timeouts` manages: see the `Timeout` interface.
   setIndex = -1;
@@ -117,7 +121,7 @@ export class Operation implements Timeout {
 }
 
 /**
- * Batches the operations of one event loop iteration into shared script calls. On a sharded server, each operation is sent separately.
+ * Batches the operations of one event loop iteration into shared script calls, if the server has shown that it is a single Redis.
  * Sends nothing before the client is ready, since the client would queue commands for as long as the server is down.
  */
 export class Batcher {
@@ -133,24 +137,31 @@ export class Batcher {
   /** The number of lost connections. After a reconnection, the client may resend the requests that were in flight. */
   #disconnects = 0;
   #isClosed = false;
+  /** Checked before the first batch of a connection. All operations wait for that check. */
+  #topology: Topology | 'checking' | undefined;
   /** The last connection error. Cleared when the client connects. */
   connectionError: unknown;
-  /** Whether locks may be on different shards: on a Cluster, or behind one address that has replied with CROSSSLOT. */
+  /** Whether locks may be on different shards: on a Cluster, or behind one address (see `#split`). */
   hasSeveralSlots: boolean;
 
   constructor(
     private readonly client: OwnRedisClient,
-    readonly settings: Pick<RedisSettings, 'commandTimeout' | 'replicas' | 'options'>,
+    readonly settings: Pick<RedisSettings, 'commandTimeout' | 'notifications' | 'replicas' | 'options'>,
     /** Decides which operations may be sent after a failover. If undefined, no operation is blocked. */
     readonly membership?: Membership,
   ) {
     this.hasSeveralSlots = this.#isCluster = isCluster(client);
+    if (!settings.notifications) this.#topology = 'unknown'; // the option is meant for proxies
     this.#probe = new ConnectionProbe(client, settings.commandTimeout / PARTS);
     client.on(
       'error',
       (error: unknown) => (this.connectionError = withAddress(explainHost(error, settings.options), addressOf(client))),
     );
-    client.on('close', () => this.#disconnects++);
+    client.on('close', () => {
+      this.#disconnects++;
+      // The address may lead to another server next. An interrupted check is not repeated at once: INFO makes some proxies disconnect.
+      this.#topology = this.#topology === 'single' ? undefined : this.#topology && 'unknown';
+    });
     client.on('ready', () => {
       this.connectionError = undefined;
       this.resume();
@@ -230,18 +241,29 @@ export class Batcher {
     const operations: Operation[] = []; // releases first, so that the same command can grant the released locks
     const others: Operation[] = [];
     const now = systemClock.now();
+    if (!this.#topology && this.#queue.length > 1 && !this.hasSeveralSlots) void this.#checkTopology();
     for (const operation of this.#queue) {
       if (operation.isDone) continue;
-      operation.isWaiting = this.membership?.admits(operation.args[0]!, now) === false;
+      operation.isWaiting = this.#topology === 'checking' || this.membership?.admits(operation.args[0]!, now) === false;
       if (!operation.isWaiting) (operation.isRelease ? operations : others).push(operation);
     }
     operations.push(...others);
     this.#queue = [];
     // With `replicas`, every command waits for the replicas, so use as few commands as possible.
     const spread = this.settings.replicas ? Infinity : Math.max(MIN_BATCH, Math.ceil(operations.length / BATCHES));
-    const size = this.hasSeveralSlots ? 1 : Math.min(MAX_BATCH, spread);
+    const size = this.hasSeveralSlots || this.#topology !== 'single' ? 1 : Math.min(MAX_BATCH, spread);
     for (let i = 0; i < operations.length; i += size) this.#send(operations.slice(i, i + size), 'evalsha', now);
   };
+
+  async #checkTopology(): Promise<void> {
+    this.#topology = 'checking';
+    this.#topology = await topologyOf(this.client, this.#queue[0]!.keys[0]!).catch((error: unknown) => {
+      if (!isPermanent(error)) systemClock.setTimeout(() => (this.#topology = undefined), RECHECK_AFTER).unref?.();
+      return 'unknown' as const;
+    });
+    if (this.#topology === 'sharded') this.#split([]);
+    this.resume();
+  }
 
   #send(batch: readonly Operation[], command: 'evalsha' | 'eval', sentAt: number): void {
     const { replicas } = this.settings;
@@ -282,7 +304,7 @@ export class Batcher {
     });
   }
 
-  /** Disables batching after a CROSSSLOT error, and requeues the rejected operations, none of which has run. */
+  /** Disables batching, since there are several shards. Requeues the operations of a batch that CROSSSLOT has rejected before they ran. */
   #split(batch: readonly Operation[]): void {
     if (!this.hasSeveralSlots) this.membership?.warnOfShards();
     this.hasSeveralSlots = true;

@@ -5,8 +5,9 @@ import { ConnectingBackend, type LockStore } from '../kit/connecting-backend';
 import { Timeouts } from '../kit/timeouts';
 import type { OwnRedisClient } from './connection/client';
 import { createClient, createClusterClient } from './connection/connect';
-import { isMoved, isPermanent, describeTimeout, unavailable } from './connection/failures';
+import { isCrossSlot, isMoved, isPermanent, describeTimeout, unavailable } from './connection/failures';
 import { type RedisSettings, resolveRedisOptions } from './connection/options';
+import { doneKeyOf } from './keys';
 import { RedisStore } from './store';
 
 /** Creates the CLI's backend from a URL. Unlike in `redisBackend`, the URL may name a Cluster node. @throws LockConfigError */
@@ -95,18 +96,18 @@ class UrlStore implements LockStore {
    */
   async #detectCluster(key: string): Promise<RedisStore> {
     const single = this.#store;
-    let isOnOtherNode = false;
+    const recall = ['recall', '-', '-'];
+    let cause: unknown;
     try {
-      // Both operations go into one command, which a Cluster rejects with CROSSSLOT. With a hash tag in `key` or `keyPrefix`, the keys share
-      // a slot: the node then replies MOVED, or owns the slot and can be used like a single server.
-      await Promise.all([single.recall(`${key}1`), single.recall(`${key}2`)]);
+      // Read two keys in one command, which a Cluster rejects with CROSSSLOT. With a hash tag in `key` or `keyPrefix`, the keys share a
+      // slot: the node then replies MOVED, or owns the slot and can be used like a single server.
+      await single.batcher.request([doneKeyOf(`${key}1`), doneKeyOf(`${key}2`)], [...recall, ...recall]);
     } catch (error) {
-      const { cause } = error as Error;
-      isOnOtherNode = isMoved(cause);
-      // After a permanent error, continue: the caller's own operation will report the problem.
-      if (!single.batcher.hasSeveralSlots && !isPermanent(cause)) throw error;
+      ({ cause } = error as Error);
+      if (!isPermanent(cause)) throw error; // the caller's own operation will report a permanent error
     }
-    if (!isOnOtherNode && (!single.batcher.hasSeveralSlots || (await this.#hidesShards()))) return single;
+    single.batcher.hasSeveralSlots = isCrossSlot(cause);
+    if (!isMoved(cause) && (!isCrossSlot(cause) || (await this.#hidesShards()))) return single;
     this.#store = new RedisStore(createClusterClient(this.#client, this.settings), this.settings);
     void single.close();
     return this.#store;
