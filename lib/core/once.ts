@@ -1,6 +1,6 @@
 import type { Holding, LockBackend, Recollection } from './backend';
 import { type Clock, sleep, systemClock } from './runtime/clock';
-import { LockLostError, LockUnavailableError } from './errors';
+import { LockLostError, LockShutdownError, LockUnavailableError } from './errors';
 import type { Hold } from './holding/hold';
 
 /** How long a success record outlives the `remember` period, in ms, for calls that were made in the period but still wait for the lock. */
@@ -81,6 +81,7 @@ export class OnceCall {
         return await this.remember(holding);
       } catch (error) {
         if (error instanceof LockLostError) return lock.onLoss({ reason: error.reason, cause: error.cause });
+        if (error instanceof LockShutdownError) return; // `shutdownTimeout` has passed, so `run` reports the lock as lost
         if (this.memory.isTransactional || !(error instanceof LockUnavailableError)) throw error;
         if (clock.now() < until && !signal?.aborted) continue;
         const message = `The work was done, but may be repeated, since the store did not remember it: ${error.message}`;

@@ -1,5 +1,6 @@
 import { memoryBackend } from '../../lib/backends/memory/memory.backend';
 import { LockConfigError, LockKeyError, LockLostError, LockUnavailableError } from '../../lib/core/errors';
+import { LockShutdownError } from '../../lib/core/errors';
 import type { Lock } from '../../lib/core/lock';
 import { LockService } from '../../lib/core/lock-service';
 import { type BackendFaults, FakeClock, faultyBackend, TestLockBackend } from '../../lib/testing';
@@ -253,3 +254,28 @@ function withMemoryTransactions() {
   const clock = new FakeClock();
   return { clock, locks: new LockService({ backend: new TestLockBackend({ clock }) }) };
 }
+
+describe('a request that is in flight when the shutdown begins', () => {
+  /** Returns a service whose store answers after 100 ms, unless it has been closed. */
+  function withSlowStore(shutdownTimeout: number) {
+    const clock = new FakeClock();
+    const store = memoryBackend({ clock });
+    const faults = { remember: { delayRequest: 100 }, inspect: { delayRequest: 100 } };
+    store.close = async () => {
+      const closed = () => Promise.reject(new LockUnavailableError('The backend was closed'));
+      Object.assign(store, { recall: closed, forget: closed, inspect: closed, free: closed });
+    };
+    return { clock, locks: new LockService({ backend: faultyBackend(store, faults), shutdownTimeout }) };
+  }
+
+  test.each([10_000, 0])('does not report the store as unavailable; shutdownTimeout: %p', async (shutdownTimeout) => {
+    const { clock, locks } = withSlowStore(shutdownTimeout);
+    const once = track(locks.once('k', () => undefined, { remember: '1h' }));
+    const others = [locks.forget('k'), locks.free('k'), locks.inspect('k')].map((call) => track<unknown>(call));
+    void locks.close();
+    while (once.state === 'pending') await clock.advance(100).then(() => new Promise(setImmediate));
+    expect(once.error).toBeInstanceOf(LockShutdownError);
+    const expected = shutdownTimeout === 0 ? expect.any(LockShutdownError) : undefined;
+    expect(others.map(({ error }) => error)).toEqual(Array(3).fill(expected));
+  });
+});

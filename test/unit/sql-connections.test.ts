@@ -17,7 +17,7 @@ function contextOf(clock: FakeClock, connection: object, statements = {}): Trans
     database: { connect: async () => connection },
     dialect: { name: 'SQL', diagnose: () => undefined },
     statements: { prepare: async () => undefined, ...statements },
-    tables: { addRow: async () => undefined, use: (run: () => unknown) => run() },
+    tables: { use: (run: () => unknown) => run() },
   } as unknown as TransactionContext;
 }
 
