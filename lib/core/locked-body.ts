@@ -23,6 +23,8 @@ export interface LockedBody {
   /** Whether the function runs the request handler itself. With several lock decorators, only the innermost lock's function does. */
   isHandler?: boolean;
   requester?: Requester | undefined;
+  /** Receives the function that records the success of `once`, and calls it only when the whole request has succeeded. */
+  deferRecord?: ((record: () => Promise<void>) => void) | undefined;
 }
 
 /** The client of an incoming request. If it disconnects, the wait for the lock is cancelled. */

@@ -3,6 +3,7 @@ import { Catch, Inject, Injectable, Optional } from '@nestjs/common';
 import { HttpAdapterHost } from '@nestjs/core';
 import { throwError } from 'rxjs';
 import { LockConflictError, LockShutdownError, LockTimeoutError, LockUnavailableError } from '../core/errors';
+import { logUnhandled } from './log-unhandled';
 
 /** Errors after which the client can retry. */
 type TemporaryError = LockTimeoutError | LockUnavailableError | LockConflictError | LockShutdownError;
@@ -21,6 +22,7 @@ const RETRY_AFTER = '1';
 /**
  * Maps lock errors to responses: `LockTimeoutError` (423, or `busyStatus`), `LockConflictError` (409), `LockUnavailableError` and
  * `LockShutdownError` (503). The response has a `Retry-After` header and does not contain the key. Other errors are not caught.
+ * A message that fails with one of these errors is also logged.
  *
  * `LockModule` registers this filter globally unless `exceptionFilter` is `false`. Nest does not apply global filters to gateways or to
  * the message handlers of hybrid applications: put `@UseFilters(LockExceptionFilter)` on those classes.
@@ -34,6 +36,7 @@ export class LockExceptionFilter implements ExceptionFilter<TemporaryError> {
     const type: string = host.getType();
     const message = MESSAGES[error.code];
     if (type === 'http') return this.answerHttp(error, host, message);
+    logUnhandled(error, host);
     const answer = { status: 'error', code: error.code, message };
     if (type === 'rpc') return throwError(() => answer);
     if (type === 'ws') return emit(host.switchToWs().getClient(), answer);

@@ -1,12 +1,15 @@
 import { Readable } from 'node:stream';
 import type { CallHandler, ExecutionContext } from '@nestjs/common';
-import { concatMap, from, isObservable, Observable, of } from 'rxjs';
+import { concatMap, filter, from, fromEvent, isObservable, Observable, of, takeUntil, throwError } from 'rxjs';
+import { LockLostError } from '../core/errors';
 import { setImmediate } from '../core/runtime/clock';
 import { RetainedLocks } from '../core/sections/retained-locks';
 import { currentRetained, runWithRetained } from '../core/sections/sections';
 import { type LockedMethod, lockRequest } from './locked-method';
-import { loggerOf } from './nest-copies';
+import { isEventHandler, logUnhandled } from './log-unhandled';
+import { loggerOf, warnOnce } from './nest-copies';
 import { isSse, RequestContext } from './request-context';
+import { RequestProgress, USE_METHOD_SCOPE } from './request-progress';
 
 /**
  * Returns the locks that stay held until the interceptors have finished. By default, an `@Sse` handler has none, because its interceptors
@@ -48,17 +51,31 @@ function holdLocks(
   next: CallHandler,
 ): Observable<unknown> {
   return new Observable((subscriber) => {
-    const outlasting = outlastingLocks(execution.getHandler(), locks);
-    const retained = new RetainedLocks(() => warnOnce(outlasting[0]!, RELEASED_FOR_CALL));
-    const context = new RequestContext(execution, { locks, outlasting, retained, acquired: [] });
+    const handler = execution.getHandler();
+    const warn = (problem: string): void => warnOnce(handler, `The lock of ${locks[0]!.where} ${problem}`);
+    const retained = new RetainedLocks(() => warn(RELEASED_FOR_CALL));
+    const progress = new RequestProgress(retained, warn);
+    const outlasting = outlastingLocks(handler, locks);
+    const context = new RequestContext(execution, { locks, outlasting, retained, acquired: [], progress });
     running.set(execution, context);
+    const isOneWay = !context.hasResponse && (execution.getType() === 'ws' || isEventHandler(handler));
+    let isStream = locks.some(({ returns }) => returns === 'observable');
+    progress.onStream = (): void => {
+      isStream = true;
+      if (subscriber.closed) stop();
+    };
     // Buffer each value for one microtask. Most handlers complete within that time, and `complete()` emits the buffered values only
     // after the release. The client therefore receives its response when the lock has already been released.
     const pending: unknown[] = [];
     const emit = (values: readonly unknown[]): void => values.forEach((value) => subscriber.next(value));
+    const emitPending = (): void => {
+      if (pending.length > 0) progress.onStream!();
+      emit(pending.splice(0));
+    };
     const observer = {
       next(value: unknown): void {
-        if (pending.push(value) === 1) void Promise.resolve().then(() => emit(pending.splice(0)));
+        progress.waitFor(value);
+        if (pending.push(value) === 1) void Promise.resolve().then(emitPending);
       },
       complete(): void {
         context.end();
@@ -67,29 +84,45 @@ function holdLocks(
           emit(values);
           subscriber.complete();
         };
-        retained.release(values.at(-1)).then(respond, (loss: unknown) => subscriber.error(loss));
+        progress.end(!context.hasErrorStatus, values.at(-1)).then(respond, (loss: unknown) => subscriber.error(loss));
       },
       error(error: unknown): void {
         context.cancel();
         emit(pending.splice(0));
+        progress.onError();
+        logUnhandled(error, execution, subscriber.closed);
         const fail = (): void => subscriber.error(error); // a LockLostError never replaces the application's error
-        retained.release().then(fail, fail);
+        progress.end(false).then(fail, fail);
       },
     };
     const handle = (): Observable<unknown> =>
       locks.some(({ scope }) => scope === 'request')
         ? from(pausingCall(execution, lockRequest(locks, interceptor))).pipe(
-            concatMap((busy) => (busy ? of(busy.answer) : next.handle())),
+            concatMap((busy) => (busy ? of(busy.answer) : next.handle().pipe(takeUntil(leftEarly(context))))),
           )
         : next.handle();
     const handling = context.run(() => runWithRetained(retained, () => handle().subscribe(observer)));
-    return () => {
+    const stop = (): void => {
       context.cancel();
-      handling.unsubscribe();
       if (running.get(execution) === context) running.delete(execution); // reduces the work of the garbage collector
-      if (!retained.hasEnded) retained.release().catch(() => undefined); // a lost lock is logged where the loss is detected
+      if (progress.isEnding) return;
+      if (isOneWay && !progress.hasStarted) loggerOf('DistributedLock').warn(`${locks[0]!.where} ${CANCELLED}`);
+      progress.isCommitting = false; // makes the inner `LockInterceptor`s unsubscribe too
+      handling.unsubscribe();
+      progress.end(false).catch(() => undefined); // a lost lock is logged where the loss is detected
     };
+    // If Nest unsubscribes, finish a commit, and a message that its sender will not repeat. Stop a stream, which might never finish.
+    return () => (!isStream && !progress.isEnding && (isOneWay || progress.isCommitting) ? undefined : stop());
   });
+}
+
+/** Fails if the client disconnects before the method starts. An interceptor that reads a cancelled upload may never finish. */
+function leftEarly({ goneSignal, handler }: RequestContext): Observable<unknown> {
+  const gone: Observable<unknown> = goneSignal.aborted ? of(true) : fromEvent(goneSignal, 'abort');
+  return gone.pipe(
+    filter(() => !handler!.progress!.hasStarted && handler!.acquired.length > 0),
+    concatMap(() => throwError(() => goneSignal.reason as unknown)),
+  );
 }
 
 /**
@@ -103,48 +136,60 @@ function pausingCall<T>(execution: ExecutionContext, waiting: Promise<T>): Promi
   return waiting.finally(() => setImmediate(() => setImmediate(() => call.resume())));
 }
 
-/** Passes the handler's result to the outer interceptors. */
+/** Passes the handler's result to the outer interceptors, or an error if the lock no longer protects their commit. */
 function forwardResult(outer: RequestContext, next: CallHandler): Observable<unknown> {
-  const { outlasting, retained } = outer.handler!;
+  const { outlasting, retained, progress } = outer.handler!;
   return new Observable((subscriber) => {
     // Create a child context for each subscription, so that an interceptor that unsubscribes cancels only that subscription's wait for
     // the lock. Only the second-outermost `LockInterceptor` creates the child; the ones further inside reuse it.
     const context = outer.isOutermost ? outer.createInner() : undefined;
+    let hasInnerEnded = false;
+    const failIfLate = (result?: unknown): void => {
+      if (!retained.hasEnded || !retained.isRequested || subscriber.closed) return;
+      warnOnce(outer.execution.getHandler(), `The lock of ${outlasting[0]!.where} ${LATE_RESULT}`);
+      subscriber.error(new LockLostError(retained.key ?? '', { reason: 'released', result }));
+    };
     const observer = {
       next(value: unknown): void {
-        if (retained.hasEnded && retained.isRequested) warnOnce(outlasting[0]!, RELEASED_AFTER_END);
+        hasInnerEnded = progress?.isCommitting === true;
+        progress?.waitFor(value);
+        if (subscriber.closed) handling.unsubscribe();
+        failIfLate(value);
         // Values are emitted inside the method's critical section. Restore the request's async context, so that interceptors can share the
         // request's locks.
         runWithRetained(retained, () => subscriber.next(value));
       },
-      error: (error: unknown) => subscriber.error(error),
+      error(error: unknown): void {
+        hasInnerEnded = true;
+        progress?.onError();
+        subscriber.error(error);
+      },
       complete(): void {
+        hasInnerEnded = true;
         context?.end();
+        failIfLate();
         subscriber.complete();
+        progress?.onResult();
       },
     };
     const handling = (context ?? outer).run(() => runWithRetained(retained, () => next.handle().subscribe(observer)));
     return () => {
       context?.cancel();
-      handling.unsubscribe();
+      if (hasInnerEnded || !progress?.isCommitting) return handling.unsubscribe();
+      // An outer timeout has fired during the commit, which can no longer be prevented. Keep the lock until the commit has finished.
+      progress.isAbandoned = true;
+      progress.waitFor(new Promise((resolve) => handling.add(() => resolve(undefined))));
     };
   });
 }
 
 const RELEASED_FOR_CALL =
-  'an interceptor or pipe needs the same key for acquire(), for "minHold", or in a stronger mode. Use run() there, which borrows the lock';
+  'was released before its interceptors had finished, so it did not protect their commit: an interceptor or pipe needs the same key for ' +
+  `acquire(), for "minHold", or in a stronger mode. Use run() there, which borrows the lock. ${USE_METHOD_SCOPE}`;
 
-const RELEASED_AFTER_END =
-  'the request had already ended, for example with a timeout. Put the timeout interceptor inside the interceptor that commits';
+const LATE_RESULT =
+  'was released before its interceptors had finished, for example after a timeout. They received a LockLostError, so that they roll ' +
+  `back. ${USE_METHOD_SCOPE}`;
 
-const warned = new WeakMap<object, Set<string>>();
-
-function warnOnce(locked: { readonly where: string }, reason: string): void {
-  const reasons = warned.get(locked) ?? new Set();
-  if (reasons.has(reason)) return;
-  warned.set(locked, reasons.add(reason));
-  loggerOf('DistributedLock').warn(
-    `The lock of ${locked.where} was released before its interceptors had finished, so it did not protect their commit: ${reason}. ` +
-      "If no interceptor needs the lock, set scope: 'method'.",
-  );
-}
+const CANCELLED =
+  'did not handle a message, because its sender disconnected, which cancels an Observable. To handle every message, return a promise.';

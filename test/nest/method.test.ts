@@ -1,7 +1,8 @@
 import { Injectable, NotFoundException, SetMetadata } from '@nestjs/common';
 import { Reflector } from '@nestjs/core';
+import { Timeout } from '@nestjs/schedule';
 import { DistributedLock, Leader, LockConfigError } from 'nestlock';
-import { POSITIONS, arrange, boot, errorOf, thrownBy, withBackend } from './support';
+import { POSITIONS, arrange, boot, errorOf, thrownBy, until, withBackend } from './support';
 
 const Tag = Reflector.createDecorator<string>();
 
@@ -208,5 +209,34 @@ describe('@DistributedLock checks its arguments when the class is defined:', () 
     });
     expect(error.message).toContain(message);
     expect(error.code).toMatch(/LOCK_(CONFIG|KEY)/);
+  });
+});
+
+describe.each([
+  ['a method', () => undefined],
+  ['a scheduled job', Timeout(2 ** 31 - 1)],
+])('%s with several lock decorators', (_, kind) => {
+  it('does not start if an outer lock is lost while it waits for an inner lock', async () => {
+    const body = jest.fn();
+    @Injectable()
+    class Transfers {
+      @kind
+      @DistributedLock('a')
+      @DistributedLock('b')
+      @DistributedLock('c', { waitTimeout: '1m' })
+      async transfer() {
+        body();
+      }
+    }
+    const { backend, locks } = withBackend();
+    const transfers = (await boot({ imports: [locks], providers: [Transfers] })).get(Transfers);
+    const release = await backend.holdElsewhere('c');
+    const failure = errorOf(transfers.transfer());
+    await until(() => backend.asked('c').length > 0);
+    backend.lose('a');
+    await release();
+    expect([await failure, body.mock.calls]).toEqual([expect.objectContaining({ code: 'LOCK_LOST', key: 'a' }), []]);
+    await transfers.transfer();
+    expect(body).toHaveBeenCalledTimes(1);
   });
 });

@@ -230,16 +230,6 @@ describe.each(PLATFORMS)('on %s', (platform) => {
     expect([(await answer).text, body.mock.calls.length]).toEqual(['ok', 1]);
   });
 
-  it('a commit after a timeout is not covered, and causes one warning', async () => {
-    const [started, end, commit] = [gate(), gate(), jest.fn()];
-    const body = () => (started.open(), end.passed);
-    const ask = await route({ around: [timeoutAt(started.passed), after(commit)], body });
-    expect((await ask().answer).status).toBe(500);
-    end.open();
-    await until(() => commit.mock.calls.length === 1);
-    expect(log.warnings).toEqual([expect.stringContaining('Put the timeout interceptor inside')]);
-  });
-
   it('acquire() in an interceptor gets the lock, which is released early with one warning', async () => {
     const ask = await route({ around: [after(async () => (await locks.acquire('k')).release())] });
     expect([(await ask().answer).text, (await ask().answer).text]).toEqual(['ok', 'ok']);

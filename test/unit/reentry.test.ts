@@ -3,6 +3,7 @@ import type * as heldLocks from '../../lib/core/sections/sections';
 import { runOutsideSection } from '../../lib/core/sections/sections';
 import type { LockKey } from '../../lib/core/input/key';
 import type { Lock } from '../../lib/core/lock';
+import { LockService } from '../../lib/core/lock-service';
 import type { RunOptions } from '../../lib/core/options';
 import { TTL, begin, gate, track, withMemory, withScript } from './support';
 
@@ -84,8 +85,8 @@ test('a call without waiting is told that the lock is held, also by its own sect
 test('another copy of nestlock in the process knows the sections of the first', async () => {
   const { locks } = withMemory();
   jest.resetModules();
-  const { isWithin } = jest.requireActual<typeof heldLocks>('../../lib/core/sections/sections');
-  const body = (): boolean => isWithin((each) => each === body);
+  const { findBody } = jest.requireActual<typeof heldLocks>('../../lib/core/sections/sections');
+  const body = (): boolean => findBody((each) => each === body) !== undefined;
   expect([await locks.run('k', body), body()]).toEqual([true, false]);
 });
 
@@ -614,3 +615,19 @@ describe('a section that has joined a lock', () => {
     expect([outer.state, other.value]).toEqual(['fulfilled', 'ran']);
   });
 });
+
+test.each(['infer', 'explicit'] as const)(
+  'a reentrant call does not start if it loses the re-entered lock while it waits for another key; reentry: %p',
+  async (reentry) => {
+    const { clock, backend, locks } = withMemory({ reentry });
+    const other = new LockService({ backend });
+    const second = await other.acquire('b');
+    const work = jest.fn();
+    const outer = track(locks.run('a', () => locks.run(['a', 'b'], work, { reentrant: true }), { maxHold: 500 }));
+    await clock.advance(1_000);
+    await second.release();
+    await clock.advance(0);
+    expect([outer.error, work.mock.calls]).toEqual([expect.objectContaining({ code: 'LOCK_LOST', key: 'a' }), []]);
+    await expect(other.tryAcquire(['a', 'b'])).resolves.not.toBeNull();
+  },
+);

@@ -35,6 +35,8 @@ export class RetainedLocks {
   hasEnded = false;
   /** Whether the handler has asked for a lease that the request will keep after the handler's critical section has ended. */
   isRequested = false;
+  /** The first key of that request, for error messages. */
+  key: string | undefined;
 
   /** @param onEarlyRelease - called when a lease is released before `release()`, because a call needs its key but cannot reuse it */
   constructor(private readonly onEarlyRelease: () => void) {}
@@ -54,6 +56,7 @@ export class RetainedLocks {
   /** Lets a call reuse the request's locks on these keys. If `retains` is true, the request also keeps the locks that the call acquires. */
   lend(owner: object, keys: readonly string[], { mode, minHold }: ResolvedOptions, retains: boolean): Loan {
     this.isRequested ||= retains;
+    if (retains) this.key ??= keys[0];
     const lent: Slot[] = [];
     const releases: Promise<unknown>[] = [];
     for (const slot of this.#slotsOf(owner, keys)) {

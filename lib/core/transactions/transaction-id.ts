@@ -45,7 +45,8 @@ export function hasEnded(transaction: unknown): boolean {
   return (sequelize !== undefined && finished !== undefined) || queryRunner?.isReleased === true;
 }
 
-function rootOf(transaction: unknown): OrmTransaction | undefined {
+/** Returns the outermost transaction, as an object that does not depend on the async context. */
+export function rootOf(transaction: unknown): OrmTransaction | undefined {
   const given = transaction as OrmTransaction | null | undefined;
   let root = typeof given?.getTransactionContext === 'function' ? given.getTransactionContext() : given;
   for (let parent = parentOf(root); parent; parent = parentOf(parent)) root = parent;

@@ -193,4 +193,28 @@ export const redis: readonly Mutant[] = [
     to: '? nextTick : nextTick',
     suspects: ['redis/batching.test.ts'],
   },
+  {
+    name: 'batch-for-any-server',
+    breaks: 'Different locks share a script only on a single Redis.',
+    file: 'backends/redis/batcher.ts',
+    from: " || this.#topology !== 'single'",
+    to: '',
+    suspects: ['redis/sharding-proxy.test.ts'],
+  },
+  {
+    name: 'topology-from-info-alone',
+    breaks: 'A proxy that forwards INFO is detected by its routing.',
+    file: 'backends/redis/topology.ts',
+    from: "if (others.length > 0) return 'sharded';",
+    to: "return 'single';",
+    suspects: ['redis/sharding-proxy.test.ts'],
+  },
+  {
+    name: 'topology-kept-after-reconnect',
+    breaks: 'The topology is checked again after a reconnection.',
+    file: 'backends/redis/batcher.ts',
+    from: "=== 'single' ? undefined :",
+    to: "=== 'single' ? 'single' :",
+    suspects: ['redis/sharding-proxy.test.ts'],
+  },
 ];

@@ -1,0 +1,46 @@
+import 'reflect-metadata';
+import type { ArgumentsHost, ExecutionContext } from '@nestjs/common';
+import { LockError } from '../core/errors';
+import { loggerOf, warnOnce } from './nest-copies';
+
+/** The errors that an interceptor has logged, so that `LockExceptionFilter` does not log them again. */
+const logged = new WeakSet<object>();
+
+/** Checks whether the handler has `@EventPattern`. The metadata is copied, since nestlock does not import `@nestjs/microservices`. */
+export function isEventHandler(handler: object): boolean {
+  return Reflect.getMetadata('microservices:handler_type', handler) === 2;
+}
+
+/**
+ * Logs a message that failed because a lock was busy or unavailable. Nest logs the other lock errors, which no filter catches.
+ *
+ * @param host - an `ExecutionContext`, except in a filter
+ * @param isLost - whether no client receives the error. Default: whether the message is, or may be, an event
+ */
+export function logUnhandled(error: unknown, host: ArgumentsHost & Partial<ExecutionContext>, isLost?: boolean): void {
+  const type = host.getType();
+  if ((type !== 'rpc' && type !== 'ws') || !(error instanceof LockError && 'status' in error)) return;
+  const handler = host.getHandler?.();
+  if (!handler && logged.has(error)) return;
+  logged.add(error);
+  const where = handler ? `${host.getClass!().name}.${handler.name}` : 'A handler';
+  const text = `${where} did not handle a message (lock ${JSON.stringify(error.key)}). ${error.message}`;
+  if (isLost || (handler ? isEventHandler(handler) : type === 'rpc')) loggerOf('DistributedLock').error(text + REMEDY);
+  else loggerOf('DistributedLock').warn(text);
+  if (handler) warnIfUnacknowledged(host as ExecutionContext);
+}
+
+const REMEDY =
+  ' The message is lost unless it is delivered again. To retry it, lock in a service that the handler calls, catch the error, and ' +
+  'requeue the message.';
+
+/** Warns once per handler that a RabbitMQ message may never be acknowledged. The context does not say whether `noAck` is set. */
+export function warnIfUnacknowledged(execution: ExecutionContext): void {
+  if (execution.getType() !== 'rpc' || !('getChannelRef' in Object(execution.getArgByIndex(1)))) return;
+  warnOnce(
+    execution.getHandler(),
+    `${execution.getClass().name}.${execution.getHandler().name} could not acknowledge a RabbitMQ message, because of a lock or ` +
+      '"once". With noAck: false, the consumer stops after "prefetchCount" such messages. Lock in a service that the handler calls, and ' +
+      'call ack() or nack() in the handler, also after an error.',
+  );
+}
