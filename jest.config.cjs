@@ -20,7 +20,7 @@ const esModules = ['@nestjs', '@tokenizer', '@borewit', 'file-type', 'strtok3', 
 const releases = ['\\.cache/nestlock', 'nestlock'];
 
 /** These tests need Wine, servers from conda-forge or a newer Node.js. They run only if an argument names their folder. */
-const omitted = ['matrix/failover', 'matrix/git', 'matrix/windows'].filter(
+const omitted = ['matrix/failover', 'matrix/git', 'matrix/rabbitmq', 'matrix/windows'].filter(
   (name) => !process.argv.some((arg) => arg.includes(name)),
 );
 

@@ -41,6 +41,7 @@ const RUN = {
   typeorm: 'quick-starts.test.ts',
   'move the table': 'test/sql/own-schema.test.ts',
   'service without nest': 'quick-starts.test.ts',
+  rabbitmq: 'test/matrix/rabbitmq/recipe.test.ts',
   'one machine': 'test/package/pm2.test.ts',
   'health check': 'health.test.ts, and test/package/nest-cases.ts',
   mongoose: 'mongodb.test.ts',

@@ -5,6 +5,7 @@ export const SERVERS = {
   PostgreSQL: 'postgresql',
   MySQL: 'mysql-server',
   MongoDB: 'mongodb',
+  RabbitMQ: 'rabbitmq-server',
 } as const;
 
 interface DriverPackage {

@@ -5,6 +5,7 @@ import { startMariaDb } from '../servers/mariadb';
 import { startMongo } from '../servers/mongodb';
 import { packageVersion } from '../servers/package-version';
 import { startPostgres } from '../servers/postgres';
+import { startRabbitMq } from '../servers/rabbitmq';
 import { startRedis } from '../servers/redis';
 import { startZooKeeper } from '../servers/zookeeper';
 import { type Component, importName, isDriver, type Versions } from './components';
@@ -57,6 +58,8 @@ async function probe(component: Component): Promise<Versions> {
       return ask(startMongo(), async (server) => ({
         MongoDB: (await server.command({ buildInfo: 1 }))['version'] as string,
       }));
+    case 'RabbitMQ':
+      return ask(startRabbitMq(), async (server) => ({ RabbitMQ: /RabbitMQ (\d[\d.]+)/.exec(server.log())![1]! }));
     case 'Wine':
       return ask(Wine.start(), async (wine) => ({
         Wine: numberIn(await wine.output(['--version'])),

@@ -176,6 +176,11 @@ export const ROWS: readonly Row[] = [
     ],
   },
   {
+    name: 'rabbitmq',
+    versions: { RabbitMQ: '4.2.5' },
+    suites: [{ uses: ['RabbitMQ'], files: ['matrix/rabbitmq/recipe'] }],
+  },
+  {
     name: 'git',
     versions: { 'Node.js': '24.24.0' },
     suites: [{ uses: ['node:sqlite'], files: ['matrix/git/install'] }],
