@@ -54,22 +54,21 @@ function holdLocks(
     const handler = execution.getHandler();
     const warn = (problem: string): void => warnOnce(handler, `The lock of ${locks[0]!.where} ${problem}`);
     const retained = new RetainedLocks(() => warn(RELEASED_FOR_CALL));
-    const progress = new RequestProgress(retained, warn);
+    let isStream = locks.some(({ returns }) => returns === 'observable');
+    const progress = new RequestProgress(retained, warn, () => {
+      isStream = true;
+      if (subscriber.closed) stop();
+    });
     const outlasting = outlastingLocks(handler, locks);
     const context = new RequestContext(execution, { locks, outlasting, retained, acquired: [], progress });
     running.set(execution, context);
     const isOneWay = !context.hasResponse && (execution.getType() === 'ws' || isEventHandler(handler));
-    let isStream = locks.some(({ returns }) => returns === 'observable');
-    progress.onStream = (): void => {
-      isStream = true;
-      if (subscriber.closed) stop();
-    };
     // Buffer each value for one microtask. Most handlers complete within that time, and `complete()` emits the buffered values only
     // after the release. The client therefore receives its response when the lock has already been released.
     const pending: unknown[] = [];
     const emit = (values: readonly unknown[]): void => values.forEach((value) => subscriber.next(value));
     const emitPending = (): void => {
-      if (pending.length > 0) progress.onStream!();
+      if (pending.length > 0) progress.onStream();
       emit(pending.splice(0));
     };
     const observer = {

@@ -17,8 +17,6 @@ export class RequestProgress {
   isCommitting = false;
   /** Whether an outer interceptor, such as a timeout, has stopped waiting for the commit. The response then does not wait either. */
   isAbandoned = false;
-  /** Called when the handler turns out to be a stream, which may never end. */
-  onStream: (() => void) | undefined;
   readonly #commits = new Set<Promise<unknown>>();
   /** The functions that record the success of `once`. */
   readonly #records: (() => Promise<void>)[] = [];
@@ -26,6 +24,8 @@ export class RequestProgress {
   constructor(
     private readonly retained: RetainedLocks,
     private readonly warn: (problem: string) => void,
+    /** Called if the handler turns out to be a stream. Not assigned later: V8 puts such a closure in the old generation, which is slow. */
+    readonly onStream: () => void,
   ) {}
 
   readonly deferRecord = (record: () => Promise<void>): void => {

@@ -325,7 +325,7 @@ export const nest: readonly Mutant[] = [
     name: 'stream-outlives-sender',
     breaks: 'A stream releases its lock after its sender has left.',
     file: 'nest/locked-method.ts',
-    from: 'request?.handler!.progress?.onStream?.();',
+    from: 'request?.handler!.progress?.onStream();',
     to: '',
     suspects: ['nest/lost-messages.test.ts'],
   },
