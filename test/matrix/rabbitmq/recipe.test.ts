@@ -56,9 +56,13 @@ async function consume(parts: ModuleMetadata, store = redis.url) {
   return app;
 }
 
-async function recipe(work: (id: string) => unknown = () => undefined): Promise<ModuleMetadata> {
+async function recipe(
+  work: (id: string) => unknown = () => undefined,
+  name = 'ShippingService',
+): Promise<ModuleMetadata> {
   const block = readPage('docs/guide/messages.md').blocks.find(({ notes }) => notes.get('run') === 'rabbitmq');
-  const { ShippingService, OrdersConsumer } = await run(block!, { replace: { 'sleep(1_000)': 'sleep(50)' } });
+  const replace = { 'sleep(1_000)': 'sleep(50)', ShippingService: name };
+  const { [name]: ShippingService, OrdersConsumer } = await run(block!, { replace });
   ShippingService.prototype.send = async (id: string) => {
     await work(id);
     shipped.push(id);
@@ -66,10 +70,13 @@ async function recipe(work: (id: string) => unknown = () => undefined): Promise<
   return { providers: [ShippingService], controllers: [OrdersConsumer] };
 }
 
+const skipped = (service = 'ShippingService'): number =>
+  log.messages.filter((text) => text.includes(`${service}.ship was skipped`)).length;
+
 const requeued = (cause: RegExp): number =>
   log.warnings.filter((text) => /requeued/.test(text) && cause.test(text)).length;
 
-/** Waits until the consumers have settled every message. An unsettled message would return to the queue when its consumer closes. */
+/** Checks that the consumer still works, and has settled all earlier messages. Those would return to the queue when it closes. */
 async function expectAllSettled(app: { close(): Promise<void> }): Promise<void> {
   const last = Array.from({ length: 2 * PREFETCH }, (_, i) => `last-${i}`);
   publish(...last);
@@ -88,7 +95,7 @@ it('messages for a busy lock are requeued, and duplicates are acknowledged witho
   publish(...Array<string>(2 * PREFETCH).fill('7'));
   await until('more rejections than the prefetch count', () => requeued(/LockTimeoutError/) > PREFETCH);
   await holder.release();
-  await until('the order', () => shipped.includes('7'));
+  await until('the duplicates', () => skipped() === 2 * PREFETCH - 1);
   await expectAllSettled(app);
   expect(shipped).toEqual(['7']);
   expect(log.warnings.filter((text) => /acknowledge/.test(text))).toEqual([]);
@@ -125,10 +132,10 @@ it('after a shutdown during the work, another instance settles the redelivered m
   await Promise.all([started.passed, isWaiting]);
   const closing = first.close();
   await until('no consumer', async () => (await channel.checkQueue(queue)).consumerCount === 0);
-  const second = await consume(await recipe());
+  const second = await consume(await recipe(undefined, 'SecondService'));
   end.open();
   await closing;
-  await until('a skipped duplicate', () => log.messages.some((text) => text.includes('it was done before')));
+  await until('both redelivered messages', () => skipped('SecondService') === 2);
   await expectAllSettled(second);
   expect(shipped).toEqual(['7']);
 });
