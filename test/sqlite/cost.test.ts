@@ -119,7 +119,9 @@ describe('wake-ups', () => {
     await queued(locks, 1);
     const touched = jest.spyOn(fs, 'utimesSync');
     await first.release();
-    expect(touched.mock.calls.map(([path]) => path)).toContain(file);
+    // The fourth release has no wake files, and watches the database file.
+    const watched = release === releases[3] ? file : expect.stringContaining(`${file}-wake-`);
+    expect(touched.mock.calls.map(([path]) => path)).toContainEqual(watched);
     const lock = await second;
     const third = locks.acquire('k');
     await queued(locks, 1);

@@ -36,8 +36,12 @@ describe.each(DATABASES)('after $name has ended the connection of a critical sec
         const [connection] = await query(database.whoAmI);
         await at().kill(connection!['id']);
         const { queryRunner } = transactions.tx as { queryRunner: { isReleased: boolean } };
-        // TypeORM's MySQL driver does not release a query runner by itself.
-        if (database.name !== 'PostgreSQL') await (queryRunner as any).release();
+        // TypeORM's MySQL driver does not release a query runner by itself. Wait until the pool has dropped the connection first.
+        if (database.name !== 'PostgreSQL') {
+          const isClosed = (error: Error): boolean => error.message.includes('closed state');
+          await until('mysql2 to notice', () => query('SELECT 1').then(() => false, isClosed));
+          await (queryRunner as any).release();
+        }
         await until('TypeORM to notice', () => queryRunner.isReleased);
         const call = () => locks.run(key, credit, options);
         failure = await (isNew ? requiresNew(call) : call()).catch((error: unknown) => error);
