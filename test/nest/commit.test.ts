@@ -6,11 +6,7 @@ import { TestLockBackend } from 'nestlock/testing';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { catchError, concatMap, defer, from, lastValueFrom, map, type Observable, of, raceWith } from 'rxjs';
 import { retry, take, takeUntil } from 'rxjs';
-import { boot, contended, gate, get, log, PLATFORMS, serve, settle, until, withBackend } from './support';
-
-const piping = (change: (result: Observable<unknown>) => Observable<unknown>): NestInterceptor => ({
-  intercept: (_, next) => change(next.handle()),
-});
+import { boot, contended, gate, get, log, piping, PLATFORMS, serve, settle, until, withBackend } from './support';
 
 const fail = () => Promise.reject(new Error('failed'));
 

@@ -1,4 +1,4 @@
-import type { CallHandler, NestInterceptor } from '@nestjs/common';
+import type { NestInterceptor } from '@nestjs/common';
 import { applyDecorators, Controller, Get, Injectable, Param, Sse, UseInterceptors } from '@nestjs/common';
 import { APP_INTERCEPTOR } from '@nestjs/core';
 import { DistributedLock, type DistributedLockOptions, LockModule, LockService } from 'nestlock';
@@ -7,7 +7,20 @@ import { faultyBackend, TestLockBackend } from 'nestlock/testing';
 import { AsyncResource } from 'node:async_hooks';
 import { catchError, concatMap, defer, from, lastValueFrom, map, mergeWith, NEVER, Observable } from 'rxjs';
 import { of, raceWith, retry, startWith } from 'rxjs';
-import { boot, errorOf, gate, get, log, PLATFORMS, serve, settle, thrownBy, until, withBackend } from './support';
+import {
+  boot,
+  errorOf,
+  gate,
+  get,
+  log,
+  piping,
+  PLATFORMS,
+  serve,
+  settle,
+  thrownBy,
+  until,
+  withBackend,
+} from './support';
 
 @Injectable()
 class Service {
@@ -24,10 +37,6 @@ const after = (then: () => unknown): NestInterceptor => ({
     await then();
     return of(value);
   },
-});
-
-const piping = (change: (result: Observable<unknown>) => Observable<unknown>): NestInterceptor => ({
-  intercept: (_, next: CallHandler) => change(next.handle()),
 });
 
 const fail = () => Promise.reject(new Error('failed'));

@@ -1,4 +1,4 @@
-import type { INestApplication, LoggerService, ModuleMetadata, Type } from '@nestjs/common';
+import type { INestApplication, LoggerService, ModuleMetadata, NestInterceptor, Type } from '@nestjs/common';
 import { Module, applyDecorators } from '@nestjs/common';
 import { type AbstractHttpAdapter, NestFactory } from '@nestjs/core';
 import { ExpressAdapter } from '@nestjs/platform-express';
@@ -10,6 +10,7 @@ import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import { once } from 'node:events';
 import { type IncomingHttpHeaders, type IncomingMessage, request } from 'node:http';
 import type { AddressInfo } from 'node:net';
+import type { Observable } from 'rxjs';
 import { until as waitUntil } from '../servers/until';
 
 /** What Nest's Logger was told, by everything that runs in the test file. */
@@ -137,6 +138,11 @@ export const until = (condition: () => unknown, what = condition.toString()): Pr
 export async function settle(): Promise<void> {
   for (let i = 0; i < 5; i++) await new Promise((resolve) => setImmediate(resolve));
 }
+
+/** Returns an interceptor that applies RxJS operators to the handler's result. */
+export const piping = (change: (result: Observable<unknown>) => Observable<unknown>): NestInterceptor => ({
+  intercept: (_, next) => change(next.handle()),
+});
 
 export interface Gate {
   readonly passed: Promise<void>;

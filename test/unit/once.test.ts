@@ -1,6 +1,11 @@
 import { memoryBackend } from '../../lib/backends/memory/memory.backend';
-import { LockConfigError, LockKeyError, LockLostError, LockUnavailableError } from '../../lib/core/errors';
-import { LockShutdownError } from '../../lib/core/errors';
+import {
+  LockConfigError,
+  LockKeyError,
+  LockLostError,
+  LockShutdownError,
+  LockUnavailableError,
+} from '../../lib/core/errors';
 import type { Lock } from '../../lib/core/lock';
 import { LockService } from '../../lib/core/lock-service';
 import { type BackendFaults, FakeClock, faultyBackend, TestLockBackend } from '../../lib/testing';
