@@ -39,7 +39,11 @@ describe('when one of three servers is killed', () => {
       waiting.push(second.acquire('k'));
       await lined(await ensemble.leader(), 'k', 3);
       const before = await nodesOn(await ensemble.leader());
-      const sessions = await sessionsOn(await ensemble.leader());
+      // Wait until any session that none of the three clients uses has expired.
+      const sessions = await until('three sessions', async () => {
+        const all = await sessionsOn(await ensemble.leader());
+        return all.length === 3 && all;
+      });
       expect(await connectionsTo(victim)).toBe(2);
 
       await victim.kill();
@@ -52,10 +56,7 @@ describe('when one of three servers is killed', () => {
       expect(await holder.ask('find', 'k')).toMatchObject({ held: true, aborted: false });
       expect(shared.held).toBe(true);
       expect(await nodesOn(leader)).toEqual(before);
-      // `sessions` may include a session that none of the three clients uses, and that has expired since.
-      const remaining = await sessionsOn(leader);
-      expect(remaining.length).toBeGreaterThanOrEqual(3);
-      expect(sessions).toEqual(expect.arrayContaining(remaining));
+      expect((await sessionsOn(leader)).sort()).toEqual(sessions.sort());
 
       await holder.ask('release', 'k');
       for (const next of waiting) {
