@@ -217,4 +217,12 @@ export const redis: readonly Mutant[] = [
     to: "=== 'single' ? 'single' :",
     suspects: ['redis/sharding-proxy.test.ts'],
   },
+  {
+    name: 'topology-never-rechecked',
+    breaks: 'A topology check that fails with a temporary error is repeated.',
+    file: 'backends/redis/batcher.ts',
+    from: '(this.#topology = undefined), RECHECK_AFTER',
+    to: 'undefined, RECHECK_AFTER',
+    suspects: ['redis/sharding-proxy.test.ts'],
+  },
 ];
