@@ -2,6 +2,8 @@ export * from './without-nest';
 export { DistributedLock } from './nest/distributed-lock.decorator';
 export { Leader } from './nest/leader.decorator';
 export type { LeaderOptions } from './nest/leader.decorator';
+export { OncePerTick } from './nest/once-per-tick.decorator';
+export type { OncePerTickOptions } from './nest/once-per-tick.decorator';
 export { LockExceptionFilter } from './nest/lock-exception.filter';
 export type { LockModuleExtras, LockModuleOptions, LockOptionsFactory } from './nest/lock-module.options';
 export type {

@@ -25,6 +25,21 @@ export interface LockedBody {
   requester?: Requester | undefined;
   /** Receives the function that records the success of `once`, and calls it only when the whole request has succeeded. */
   deferRecord?: ((record: () => Promise<void>) => void) | undefined;
+  /** Makes `once` deduplicate the ticks of a scheduled job, instead of the calls within a period. */
+  tick?: Tick | undefined;
+}
+
+/** The tick that a call of a scheduled job belongs to. Times are Unix timestamps, and durations are in ms. */
+export interface Tick {
+  readonly time: number;
+  /** The time of the next tick. */
+  readonly next: number;
+  /** A run that was recorded less than this before `time` counts as a run of this tick. */
+  readonly tolerance: number;
+  /** The interval of a job whose instances fire at different times, or 0 for a cron expression. */
+  readonly period: number;
+  /** Whether a failed or crashed run is repeated. */
+  readonly takeover: boolean;
 }
 
 /** The client of an incoming request. If it disconnects, the wait for the lock is cancelled. */

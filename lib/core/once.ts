@@ -44,29 +44,32 @@ export interface OnceRecords {
  * Otherwise, work that starts late because an earlier attempt failed late would suppress the next scheduled run.
  */
 export class OnceCall {
-  #madeAt = Infinity;
+  /** The time to record. */
+  protected madeAt = Infinity;
+  /** The start of the error message if the record cannot be written. */
+  protected failure = 'The work was done, but may be repeated, since the store did not remember it';
   #calledAt: number | undefined;
 
   /** @param ms - the `remember` period: the work is skipped if a successful call was made less than `ms` before this call */
   constructor(
-    private readonly memory: OnceRecords,
+    protected readonly memory: OnceRecords,
     private readonly ms: number,
-    private readonly clock: Clock = systemClock,
+    protected readonly clock: Clock = systemClock,
   ) {}
 
   /** Checks whether the work is already done. Use it at the start of `once()`, and again under the lock. */
-  async isDone(holding?: Holding): Promise<boolean> {
+  async isDone(holding?: Holding, _hold?: Hold): Promise<boolean> {
     const sentAt = this.clock.now();
     this.#calledAt ??= sentAt;
     const { now, began } = await this.memory.recall(holding);
     // Estimate the store's time at the start of `once()`. Keep the earliest estimate, since a delayed request yields too late a time.
-    this.#madeAt = Math.min(this.#madeAt, now - (sentAt - this.#calledAt));
-    return began !== undefined && this.#madeAt - began < this.ms;
+    this.madeAt = Math.min(this.madeAt, now - (sentAt - this.#calledAt));
+    return began !== undefined && this.madeAt - began < this.ms;
   }
 
   /** Records the work as done. @throws LockLostError if the lock was already lost */
   async remember(holding: Holding): Promise<void> {
-    await this.memory.remember({ began: this.#madeAt, ms: this.ms + EXTRA_RETENTION }, holding);
+    await this.memory.remember({ began: this.madeAt, ms: this.ms + EXTRA_RETENTION }, holding);
   }
 
   /**
@@ -84,8 +87,7 @@ export class OnceCall {
         if (error instanceof LockShutdownError) return; // `shutdownTimeout` has passed, so `run` reports the lock as lost
         if (this.memory.isTransactional || !(error instanceof LockUnavailableError)) throw error;
         if (clock.now() < until && !signal?.aborted) continue;
-        const message = `The work was done, but may be repeated, since the store did not remember it: ${error.message}`;
-        throw new LockUnavailableError(message, { key: error.key, cause: error });
+        throw new LockUnavailableError(`${this.failure}: ${error.message}`, { key: error.key, cause: error });
       }
     }
   }

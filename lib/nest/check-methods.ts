@@ -2,13 +2,18 @@ import 'reflect-metadata';
 import { types } from 'node:util';
 import type { ApplicationConfig, ModulesContainer } from '@nestjs/core';
 import type { LockBackend } from '../core/backend';
+import { checkCall } from '../core/capabilities';
+import { defaultsOf } from '../core/input/checks';
+import { resolveCall, SERVICE_OPTIONS } from '../core/input/options';
 import { LockConfigError } from '../core/errors';
 import { canRemember } from '../core/once';
 import { isRepeated } from './called-by-nest';
+import { adviceForJob, checkJob, useOncePerTick } from './check-jobs';
 import { LockInterceptor } from './lock.interceptor';
 import type { LockServiceRef } from './lock-service-ref';
 import { getLockBackendToken } from './lock.tokens';
 import { outlastingLocks } from './locked-handler';
+import type { LockedMethod } from './locked-method';
 import { lockedMethodsOf, type MethodLocks } from './method-locks';
 import { loggerOf } from './nest-copies';
 import { classesWith, nameOf } from './provided-instances';
@@ -16,13 +21,14 @@ import { classesWith, nameOf } from './provided-instances';
 /** Nest's metadata keys of routes, GraphQL resolvers and message handlers. */
 const [ROUTE, RESOLVER, PATTERNS] = ['path', 'graphql:resolver_type', 'microservices:pattern'];
 
-/** Warns at boot about locks that would not do what their author expects. @throws LockConfigError for a scope that cannot work */
+/** Warns at boot about locks that would not do what their author expects. @throws LockConfigError for a scope or job that cannot work */
 export function checkMethods(modules: ModulesContainer, config: ApplicationConfig, ref: LockServiceRef): void {
   const logger = loggerOf('LockModule');
   const globals = config.getGlobalInterceptors();
   const [outermost] = [...globals, ...config.getGlobalRequestInterceptors()];
   const hasInterceptorName = outermost?.constructor.name === LockInterceptor.name; // each copy of nestlock has its own class
   const areGlobalsOutside = outermost !== undefined && !hasInterceptorName && !(outermost instanceof LockInterceptor);
+  const backend = backendOf(modules, ref);
   const uncovered: string[] = [];
   for (const prototype of classesWith(modules, ref)) {
     for (const each of lockedMethodsOf(prototype)) {
@@ -38,7 +44,11 @@ export function checkMethods(modules: ModulesContainer, config: ApplicationConfi
       }
       const isHandler = [ROUTE, RESOLVER, PATTERNS].some((key) => Reflect.hasMetadata(key, method));
       if (areGlobalsOutside && isHandler && outlasting.length > 0 && ref.service?.canRetain) uncovered.push(where);
-      const advice = locks[0]!.instance === ref.instance && (adviceForJob(each) ?? adviceForClientStream(each));
+      const own = locks.filter(({ instance }) => instance === ref.instance);
+      for (const locked of own) checkJob(method, locked, where, backend);
+      const advice =
+        own.map((locked) => backend && adviceForBackend(method, locked, backend)).find(Boolean) ??
+        (own[0] === locks[0] && (adviceForJob(each) ?? adviceForClientStream(each)));
       if (advice) logger.warn(`${where} ${advice}`);
     }
   }
@@ -54,10 +64,7 @@ export function checkMethods(modules: ModulesContainer, config: ApplicationConfi
 
 /** Warns about methods with `once` if the backend cannot record successes, since every call of those methods would fail. */
 export function warnIfOnceUnsupported(modules: ModulesContainer, ref: LockServiceRef): void {
-  const token = getLockBackendToken(ref.instance);
-  const backend = [...modules.values()]
-    .map(({ providers }) => providers.get(token)?.instance as LockBackend | undefined)
-    .find(Boolean);
+  const backend = backendOf(modules, ref);
   if (!backend || canRemember(backend)) return;
   const locks = [...classesWith(modules, ref)].flatMap(lockedMethodsOf).flatMap((method) => method.locks);
   const names = new Set(
@@ -70,15 +77,25 @@ export function warnIfOnceUnsupported(modules: ModulesContainer, ref: LockServic
   );
 }
 
-function adviceForJob({ method, locks }: MethodLocks): string | undefined {
-  if (!isRepeated(method) || locks.some(({ hasBusyPolicy }) => hasBusyPolicy)) return undefined;
-  const { template, hasFilledKeys } = locks[0]!;
-  const key = hasFilledKeys && !template.includes(',') ? `'${template}'` : 'key';
-  return (
-    'is scheduled, and every instance waits for its lock and then runs it, one after the other. To run it once per tick, write ' +
-    `@DistributedLock(${key}, { onBusy: 'skip', minHold: '5s' }), with "minHold" shorter than the interval, or set "once" to half the ` +
-    'interval. If every instance should run it, set "waitTimeout".'
-  );
+function backendOf(modules: ModulesContainer, ref: LockServiceRef): LockBackend | undefined {
+  const token = getLockBackendToken(ref.instance);
+  return [...modules.values()]
+    .map(({ providers }) => providers.get(token)?.instance as LockBackend | undefined)
+    .find(Boolean);
+}
+
+/** Returns a warning if every call would fail, because the backend does not support an option. */
+function adviceForBackend(method: object, locked: LockedMethod, backend: LockBackend): string | undefined {
+  try {
+    const options = resolveCall('run', locked.options, defaultsOf(SERVICE_OPTIONS));
+    checkCall(backend, [], options);
+    // Of the stores with transactional locks, only MariaDB has shared locks.
+    const mayShare = backend.name === 'mysql' && backend.attempts === undefined && options.permits === Infinity;
+    if (options.mode === 'exclusive' || !backend.transactional || mayShare) return undefined;
+    return `cannot run: the backend "${backend.name}" does not support this shared lock with its strategy. Use the strategy 'lease'.`;
+  } catch (error) {
+    return `cannot run: ${(error as Error).message}${isRepeated(method) ? ` ${useOncePerTick(locked)}` : ''}`;
+  }
 }
 
 /** Returns a warning if a `@GrpcStreamMethod` can lose messages: Nest emits them while the returned Observable still awaits the lock. */

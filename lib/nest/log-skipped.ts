@@ -19,7 +19,11 @@ export async function logSkipped(where: string, key: string | undefined, locks: 
   const { label = 'another caller', remainingTime } = holder ?? {};
   const time =
     remainingTime === undefined ? '' : `, for another ${Math.ceil(remainingTime / 1_000)} s unless it is renewed`;
-  loggerOf('DistributedLock').debug(`${where} was skipped: ${label} holds the lock "${key}"${time}.`);
+  logSkippedBecause(where, `${label} holds the lock "${key}"${time}`);
+}
+
+export function logSkippedBecause(where: string, reason: string): void {
+  loggerOf('DistributedLock').debug(`${where} was skipped: ${reason}.`);
 }
 
 /** Logs that `once` skipped a call. The first skip of each key may be unexpected, so it uses the level `log`; later skips use `debug`. */

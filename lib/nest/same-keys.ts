@@ -1,29 +1,41 @@
 import type { ModulesContainer } from '@nestjs/core';
+import { LockConfigError } from '../core/errors';
 import { leaderMethodsOf } from './leader.decorator';
 import type { LockServiceRef } from './lock-service-ref';
 import { lockedMethodsOf } from './method-locks';
 import { loggerOf } from './nest-copies';
 import { classesWith, nameOf } from './provided-instances';
 
-/** The methods with `once` that use the same key. */
+/** The methods with `once` or `@OncePerTick` that use the same key. */
 interface KeyUsers {
   readonly template: string;
   readonly names: string[];
   /** The methods without `reentrant: true`. If a `@Leader` method holds the same key, they would wait for its lock. */
   readonly waiting: string[];
+  /** The method with `@OncePerTick`. */
+  job?: string;
 }
 
-/** Warns about methods with `once` that share a key with each other (one success skips them all) or with a `@Leader` method. */
+/**
+ * Warns about methods with `once` that share a key with each other (one success skips them all) or with a `@Leader` method.
+ *
+ * @throws LockConfigError if two methods with `@OncePerTick` share a key
+ */
 export function warnOfSameKeys(modules: ModulesContainer, ref: LockServiceRef): void {
   const methods = new Map<string, KeyUsers>();
   const leaders = new Map<string, string>();
   for (const prototype of classesWith(modules, ref)) {
     const name = (property: PropertyKey): string => `${nameOf(prototype)}.${String(property)}`;
     const locks = lockedMethodsOf(prototype).flatMap((method) => method.locks);
-    for (const { property, template, instance, options, once, hasFilledKeys } of locks) {
-      if (instance !== ref.instance || once === undefined || !hasFilledKeys) continue;
+    for (const { property, template, instance, options, once, job, hasFilledKeys } of locks) {
+      if (instance !== ref.instance || (once === undefined && !job) || !hasFilledKeys) continue;
       const shape = shapeOf(template);
       const same = methods.get(shape) ?? { template, names: [], waiting: [] };
+      if (job && same.job)
+        throw new LockConfigError(
+          `${same.job} and ${name(property)} have the same key "${template}" for @OncePerTick. Use different keys.`,
+        );
+      if (job) same.job = name(property);
       same.names.push(name(property));
       if (!options.reentrant) same.waiting.push(name(property));
       methods.set(shape, same);

@@ -1,7 +1,14 @@
 import { Injectable } from '@nestjs/common';
 import { EventEmitter2, EventEmitterModule, OnEvent } from '@nestjs/event-emitter';
 import { Cron, Interval, ScheduleModule, SchedulerRegistry, Timeout } from '@nestjs/schedule';
-import { DistributedLock, type DistributedLockOptions, LockService } from 'nestlock';
+import {
+  DistributedLock,
+  type DistributedLockOptions,
+  type LockBackend,
+  LockModule,
+  LockService,
+  memoryBackend,
+} from 'nestlock';
 import { arrange, boot, log, type Position, POSITIONS, until, withBackend } from './support';
 
 /** A provider whose jobs have their lock in this place. */
@@ -99,19 +106,82 @@ describe('a scheduled method', () => {
   }
 
   it.each(POSITIONS)('with a bare lock %s causes one warning at boot, with the line to write', async (position) => {
-    const warning = /^Job\.send is scheduled.* @DistributedLock\('report', \{ onBusy: 'skip', minHold: '5s' \}\)/;
+    const warning = /^Job\.send is scheduled.* @OncePerTick\('report'\)/;
     expect(await warningsFor(Cron('0 3 * * *'), {}, position)).toEqual([expect.stringMatching(warning)]);
     expect(await warningsFor(Interval(60_000), { ttl: '1m' }, position)).toEqual([expect.stringMatching(warning)]);
   });
 
-  it.each([{ once: '1h' }, { onBusy: 'skip' }, { onBusy: 'throw' }, { waitTimeout: 0 }] as const)(
-    'with %p causes no warning',
-    async (options) => {
-      expect(await warningsFor(Cron('0 3 * * *'), options)).toEqual([]);
-    },
-  );
+  const [DAILY, IRREGULAR, MINUTELY] = [Cron('0 3 * * *'), Cron('0 3,4 * * *'), Interval(60_000)];
+
+  it.each<[DistributedLockOptions, MethodDecorator, RegExp]>([
+    [{ onBusy: 'skip' }, DAILY, /a short run is repeated .*@OncePerTick\('report'\).* minHold: 0/],
+    [{ onBusy: 'skip', waitTimeout: '0s' }, MINUTELY, /a short run is repeated/],
+    [{ onBusy: () => undefined }, DAILY, /a short run is repeated/],
+    [{ once: '1d' }, DAILY, /ticks are dropped, because "once" \(86400000 ms\)/],
+    [{ once: '12h' }, IRREGULAR, /ticks are dropped, .* the 3600000 ms between them/],
+    [{ onBusy: 'skip', minHold: '1m' }, MINUTELY, /ticks are dropped, because "minHold"/],
+    [{ once: '30s' }, MINUTELY, /more than once per interval/],
+    [{ onBusy: 'skip', minHold: '5s' }, MINUTELY, /more than once per interval/],
+    [{ once: '12h', waitTimeout: Infinity }, DAILY, /queue up.*@OncePerTick\('report', \{ takeover: true \}\)/],
+    [{ instance: 'other' }, DAILY, /@OncePerTick\('report', \{ instance: 'other' \}\)/],
+  ])('with %p causes one warning that recommends @OncePerTick', async (options, schedule, text) => {
+    const warnings = await warningsFor(schedule, options);
+    expect(warnings).toEqual([expect.stringMatching(text)]);
+    expect(warnings[0]).toMatch(/^Job\.send is scheduled.*@OncePerTick\('report'/);
+  });
+
+  it.each<[DistributedLockOptions, MethodDecorator]>([
+    [{ once: '1h' }, DAILY],
+    [{ once: '12h', waitTimeout: '3h' }, DAILY],
+    [{ onBusy: 'skip', minHold: '5s' }, DAILY],
+    [{ onBusy: 'skip', minHold: 0 }, DAILY],
+    [{ onBusy: 'skip', permits: 2 }, DAILY],
+    [{ onBusy: 'throw' }, DAILY],
+    [{ waitTimeout: 0 }, DAILY],
+    [{ waitTimeout: Infinity }, DAILY],
+    [{ once: '57s' }, MINUTELY],
+  ])('with %p causes no warning', async (options, schedule) => {
+    expect(await warningsFor(schedule, options)).toEqual([]);
+  });
 
   it('with @Timeout, which has no ticks, causes no warning', async () => {
     expect(await warningsFor(Timeout(60_000), {})).toEqual([]);
+  });
+});
+
+describe('an option that the backend does not support', () => {
+  async function warningsFor(options: DistributedLockOptions, features: Partial<LockBackend>) {
+    class Service {
+      @Cron('0 3 * * *')
+      @DistributedLock('report', { waitTimeout: 0, ...options })
+      async job() {}
+
+      @DistributedLock('order', options)
+      async method() {}
+    }
+    const backend = Object.assign(memoryBackend(), { transactional: true }, features);
+    await boot({ imports: [LockModule.forRoot({ backend })], providers: [Service] });
+    return log.warnings;
+  }
+
+  it.each<[DistributedLockOptions, Partial<LockBackend>, string]>([
+    [{ minHold: '5s' }, {}, '"minHold" cannot be used'],
+    [{ confirmRelease: false }, {}, '"confirmRelease: false" cannot be used'],
+    [{ mode: 'shared' }, { name: 'postgres' }, 'shared lock'],
+    [{ permits: 2 }, { name: 'mysql' }, 'shared lock'],
+    [{ mode: 'shared' }, { name: 'mysql', attempts: 5 }, 'shared lock'],
+  ])('%p with %p causes a warning for each method', async (options, features, text) => {
+    expect(await warningsFor(options, features)).toEqual(
+      ['job', 'method'].map((name) => expect.stringMatching(`^Service.${name} cannot run: .*${text}`) as string),
+    );
+  });
+
+  it('recommends @OncePerTick only for the scheduled method', async () => {
+    const warnings = await warningsFor({ minHold: '5s' }, {});
+    expect(warnings.map((text) => text.includes("@OncePerTick('report')"))).toEqual([true, false]);
+  });
+
+  it('does not include a shared lock on MariaDB', async () => {
+    expect(await warningsFor({ mode: 'shared' }, { name: 'mysql' })).toEqual([]);
   });
 });

@@ -2,6 +2,7 @@ import { AsyncResource } from 'node:async_hooks';
 import { setMaxListeners } from 'node:events';
 import { Alarm } from '../runtime/alarm';
 import type { Grant, LockBackend, Loss, Outcome, ReleaseAnswer } from '../backend';
+import { OwnClaim } from '../claim';
 import type { Clock } from '../runtime/clock';
 import { sameInAllCopies } from '../runtime/copies';
 import { LockConfigError, LockLostError, LockTransactionError } from '../errors';
@@ -61,6 +62,8 @@ export class Hold implements Lock, Indexed {
   #end: Promise<EndAnswer> | undefined;
   /** Whether the caller has finished with the lock, but the lock stays held until `minHold` has passed. */
   #isLingering = false;
+  /** The clock time set by `keepFor`. */
+  #keptUntil: number | undefined;
   #setIndex = -1;
   /** One timer with three uses: the end of `maxHold`, the forced release one ttl later, and the end of `minHold`. */
   #alarm: Alarm | undefined;
@@ -279,6 +282,11 @@ export class Hold implements Lock, Indexed {
     return this.since + this.#options.minHold - this.#context.clock.now();
   }
 
+  /** Keeps the lock for at least `ms` from now, if the store can. Unlike with `minHold`, a later crash does not prolong the lock. */
+  keepFor(ms: number): void {
+    if (this.#context.backend.resume) this.#keptUntil = this.#context.clock.now() + ms;
+  }
+
   #endWith(outcome: Outcome, minHold = this.#options.minHold): Promise<EndAnswer> {
     const { loss } = this;
     this.#alarm?.stop();
@@ -288,6 +296,8 @@ export class Hold implements Lock, Indexed {
       const released = this.#release({ error: this.lostError() });
       return loss.reason === 'maxHold' ? released.then(() => LOST) : LOST;
     }
+    const kept = this.#keptUntil === undefined ? 0 : this.#keptUntil - this.#context.clock.now();
+    if (kept > 0) return this.leaveFor(kept, () => void this.#lease.grant.release(outcome).catch(() => undefined));
     const left = minHold === 0 ? 0 : this.minHoldLeft;
     if (left <= 0) {
       const released = this.#release(outcome);
@@ -303,6 +313,22 @@ export class Hold implements Lock, Indexed {
     this.#isLingering = true;
     this.#context.onSettled();
     return RELEASED;
+  }
+
+  /** Leaves the lock in the store, to expire after `ms`. Changes the holder id, so that no renewal or ticket applies to it any more. */
+  protected async leaveFor(ms: number, onFailure?: () => void): Promise<EndAnswer> {
+    const { lease, context } = this;
+    const { key, options, holder } = lease.claim;
+    lease.holder = undefined;
+    try {
+      lease.owner.leave(lease);
+      const claim = new OwnClaim(key, { ...options, ttl: Math.max(1, Math.ceil(ms)) }, { from: holder });
+      return this.onAnswer((await context.backend.resume!(claim)) ? 'released' : 'lost');
+    } catch (error) {
+      context.events.releaseFailed(lease, error, this);
+      onFailure?.();
+      return this.onAnswer('unknown');
+    }
   }
 
   #release(outcome: Outcome): Promise<EndAnswer> {

@@ -124,6 +124,11 @@ export function epochMicros(): number {
   return wallNow() * 1_000;
 }
 
+/** Returns the time by which schedulers fire, as a Unix timestamp in ms. Unlike the other clocks, it follows fake timers. */
+export function scheduleNow(): number {
+  return Date.now();
+}
+
 /** Whether `machineNow()` is comparable between processes. It is not on Bun and Deno, where it counts from the start of the process. */
 export const HAS_MACHINE_CLOCK = !('bun' in process.versions || 'deno' in process.versions);
 

@@ -44,18 +44,8 @@ export class ResumedHold extends Hold {
   }
 
   /** Keeps the lock for the remaining `ms` of `minHold`, under a new holder id so that `resume` can no longer take it over. */
-  protected override async linger(ms: number): Promise<EndAnswer> {
-    const { lease, context } = this;
-    const { key, options, holder } = lease.claim;
-    lease.holder = undefined;
-    try {
-      lease.owner.leave(lease);
-      const claim = new OwnClaim(key, { ...options, ttl: Math.max(1, Math.ceil(ms)) }, { from: holder });
-      return this.onAnswer((await context.backend.resume!(claim)) ? 'released' : 'lost');
-    } catch (error) {
-      context.events.releaseFailed(lease, error, this);
-      return this.onAnswer('unknown');
-    }
+  protected override linger(ms: number): Promise<EndAnswer> {
+    return this.leaveFor(ms);
   }
 
   protected override scheduleRelease(): void {

@@ -1,0 +1,74 @@
+import type { LockBackend } from '../core/backend';
+import { checkCapability } from '../core/capabilities';
+import { LockConfigError } from '../core/errors';
+import { defaultsOf } from '../core/input/checks';
+import { resolveCall, SERVICE_OPTIONS } from '../core/input/options';
+import { isRepeated } from './called-by-nest';
+import type { LockedMethod } from './locked-method';
+import type { MethodLocks } from './method-locks';
+import { scheduleOf } from './schedule';
+
+/** Checks at boot that a method with `@OncePerTick` can run. @throws LockConfigError */
+export function checkJob(method: object, { job, template }: LockedMethod, where: string, backend?: LockBackend): void {
+  if (!job) return;
+  scheduleOf(method, where, job.period);
+  if (isRepeated(method) && template.includes('{'))
+    throw new LockConfigError(
+      `The key of ${where} has a placeholder, but a scheduled call has no arguments. Use a fixed key.`,
+    );
+  if (backend) checkCapability(backend, 'jobs', `@OncePerTick on ${where}`);
+  if (backend && job.takeover) checkCapability(backend, 'once', `The option "takeover" of ${where}`);
+}
+
+/** Returns a warning if a scheduled method with `@DistributedLock` would not run once per tick. */
+export function adviceForJob({ method, locks }: MethodLocks): string | undefined {
+  if (!isRepeated(method) || locks.some(({ job }) => job)) return undefined;
+  const problems = locks.map((locked) => problemOf(locked, method));
+  if (problems.includes(undefined)) return undefined; // one lock that deduplicates the ticks is enough
+  const at = Math.max(
+    0,
+    locks.findIndex(({ hasBusyPolicy }) => hasBusyPolicy),
+  );
+  const [problem, otherwise = ''] = problems[at]!;
+  return `is scheduled, and ${problem}. ${useOncePerTick(locks[at]!)}${otherwise}`;
+}
+
+/** Returns the advice to replace the lock with `@OncePerTick`, with the line to write. */
+export function useOncePerTick({ template, hasFilledKeys, instance, once, options }: LockedMethod): string {
+  const key = hasFilledKeys && !template.includes(',') ? `'${template}'` : 'key';
+  const takesOver = once !== undefined && Boolean(options.waitTimeout);
+  const more = [takesOver && 'takeover: true', instance && `instance: '${instance}'`].filter(Boolean).join(', ');
+  return `To run it once per tick, replace @DistributedLock with @OncePerTick(${key}${more && `, { ${more} }`}).`;
+}
+
+/** Returns what goes wrong, and how to keep that behaviour without a warning. */
+function problemOf(locked: LockedMethod, method: object): readonly [string, string?] | undefined {
+  const { once, options, hasBusyPolicy, hasFilledKeys, isQuiet, where } = locked;
+  if (!hasBusyPolicy)
+    return [
+      'every instance waits for its lock and then runs it',
+      ' If every instance should run it, set "waitTimeout".',
+    ];
+  const { minHold, waitTimeout, mode } = resolveCall(
+    'run',
+    { waitTimeout: 0, ...options },
+    defaultsOf(SERVICE_OPTIONS),
+  );
+  if (once === undefined && options.minHold === undefined && isQuiet && waitTimeout === 0 && mode === 'exclusive')
+    return ['a short run is repeated by each instance that fires later', ' To prevent only overlaps, set minHold: 0.'];
+  const [name, ms] = Number(once) > minHold ? ['"once"', Number(once)] : ['"minHold"', minHold];
+  if (ms === 0 || !hasFilledKeys) return undefined; // a key function may return another key for each tick
+  try {
+    const schedule = scheduleOf(method, where);
+    const gap = schedule.gap();
+    if (ms >= gap)
+      return [`ticks are dropped, because ${name} (${ms} ms) is not shorter than the ${gap} ms between them`];
+    if (!schedule.isAligned && ms < 0.9 * gap)
+      return [
+        `runs more than once per interval, because instances fire at different times, and ${name} is only ${ms} ms`,
+      ];
+    return waitTimeout > gap ? ['the ticks that fall during a slow run queue up, because of "waitTimeout"'] : undefined;
+  } catch {
+    return undefined; // the schedule cannot be read, as in a bundle
+  }
+}

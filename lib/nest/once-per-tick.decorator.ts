@@ -1,0 +1,58 @@
+import { checkNames, expected, flag } from '../core/input/checks';
+import { oncePeriod } from '../core/input/options';
+import type { Duration, OrUndefined } from '../core/options';
+import { checkCalled } from './decorated-method';
+import { lockDecorator } from './distributed-lock.decorator';
+import type { DistributedLockOptions, KeyFunction, LockDecorator } from './distributed-lock.options';
+
+/** Options of `@OncePerTick`. */
+export interface OncePerTickOptions extends Pick<DistributedLockOptions, 'ttl' | 'maxHold' | 'label' | 'instance'> {
+  /**
+   * Lets another instance repeat a run that failed or crashed, until the next tick. The job must then be idempotent. Not supported by
+   * ZooKeeper. Default: `false`.
+   */
+  takeover?: boolean;
+  /**
+   * The shortest time between two ticks: ms, or a string such as `'1h'`. Set it only for a job that you schedule or reschedule with
+   * `SchedulerRegistry`, or in a bundle. Default: the schedule of the method's `@Cron` or `@Interval`.
+   */
+  period?: Duration;
+}
+
+const OPTIONS: Record<keyof OncePerTickOptions, 1> = {
+  takeover: 1,
+  period: 1,
+  ttl: 1,
+  maxHold: 1,
+  label: 1,
+  instance: 1,
+};
+
+/**
+ * Runs each tick of a `@Cron` or `@Interval` job on one instance. Runs never overlap: a tick that falls during a run is skipped. A skipped
+ * call resolves with `undefined`. `LockService.current()` returns the job's lock.
+ *
+ * The boot fails with a `LockConfigError` if the schedule cannot be read, or the backend cannot run the job. A call rejects with
+ * `LockUnavailableError` if the store is unavailable, and with `LockLostError` if the lock was lost during the run.
+ *
+ * @param key - the name of the job's lock, or a function that returns the name. It must be unique among the services that share the store
+ * @throws LockKeyError, LockConfigError when the class is defined, if the key or an option is invalid
+ * @example
+ * \@Cron('0 3 * * *')
+ * \@OncePerTick('nightly-report')
+ * async send() {}
+ */
+export function OncePerTick<A extends unknown[]>(
+  key: string | KeyFunction<A>,
+  options: OrUndefined<OncePerTickOptions> = {},
+): LockDecorator<A, undefined> {
+  checkCalled('@OncePerTick', arguments);
+  if (typeof key !== 'string' && typeof key !== 'function')
+    throw expected('key', "a string, as in @OncePerTick('report')", key);
+  const { takeover = false, period, ...others } = checkNames('@OncePerTick', options, OPTIONS);
+  const job = {
+    takeover: flag('takeover', takeover),
+    period: period === undefined ? period : oncePeriod('period', period),
+  };
+  return lockDecorator('@OncePerTick', key, { ...others, onBusy: 'skip', scope: 'method' }, job);
+}

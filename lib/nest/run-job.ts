@@ -1,0 +1,43 @@
+import type { Lock } from '../core/lock';
+import type { LockedBody } from '../core/locked-body';
+import type { RunOptions } from '../core/options';
+import { MAX_TIMER_MS, scheduleNow } from '../core/runtime/clock';
+import type { Locks } from './lock-service-ref';
+import { logSkippedBecause } from './log-skipped';
+import { loggerOf } from './nest-copies';
+import { scheduleOf } from './schedule';
+
+/** The options that only `@OncePerTick` has. `period` is in ms. */
+export interface Job {
+  readonly takeover: boolean;
+  readonly period: number | undefined;
+}
+
+/** Runs one call of a method with `@OncePerTick`, unless its tick is done. @throws the errors of `LockService.once` */
+export async function runJob(
+  { where, property, job }: { where: string; property: PropertyKey; job: Job | undefined },
+  self: object,
+  locks: Locks,
+  { key, body, options }: { key: string; body: LockedBody & ((lock: Lock) => unknown); options: RunOptions },
+): Promise<unknown> {
+  const { takeover, period } = job!;
+  const now = scheduleNow();
+  const tick = scheduleOf(Reflect.get(Object.getPrototypeOf(self) as object, property) as object, where, period).tickAt(
+    now,
+  );
+  if (!tick) {
+    loggerOf('DistributedLock').log(
+      `${where} was called outside its schedule, so other instances may run it too. If you reschedule it at run time, set "period".`,
+    );
+    return locks.run(key, body, options);
+  }
+  body.tick = { ...tick, takeover };
+  const waitTimeout = takeover ? Math.min(Math.max(0, tick.next - now), MAX_TIMER_MS) : 0;
+  const { ran, result } = await locks.once!(key, body, {
+    ...options,
+    waitTimeout,
+    remember: Math.ceil(tick.tolerance),
+  });
+  if (!ran) logSkippedBecause(where, `another call has run this tick of "${key}"`);
+  return result;
+}

@@ -1,0 +1,80 @@
+import 'reflect-metadata';
+import { createRequire } from 'node:module';
+import { LockConfigError } from '../core/errors';
+import type { Tick } from '../core/locked-body';
+import { MAX_SKEW } from '../core/ticks';
+
+/** When a job is due. */
+export interface Schedule {
+  /** Whether all instances fire at the same times, as with `@Cron`. The timers of `@Interval` start when each instance starts. */
+  readonly isAligned: boolean;
+  /** Returns the shortest time between two of the next ticks, in ms. */
+  gap(): number;
+  /** Returns the tick that a call at this Unix timestamp belongs to, or `undefined` for a manual call. */
+  tickAt(now: number): Omit<Tick, 'takeover'> | undefined;
+}
+
+/** The public API of `CronTime` in the package `cron`, versions 3 and 4. */
+interface CronTime {
+  sendAt(): DateTime;
+  sendAt(count: number): DateTime[];
+  getNextDateFrom(start: Date, zone: unknown): DateTime;
+}
+type DateTime = { readonly zone: unknown; toMillis(): number };
+
+/** How early a timer may fire, in ms. */
+const EARLY = 50;
+
+/** How far back the search for a tick may start, in ms. `cron` reports a tick that daylight saving has moved only from before the change. */
+const MAX_LOOKBACK = 5 * 3_600_000;
+
+/** Reads the schedule of a method, unless `period` replaces it. @throws LockConfigError if the schedule cannot be read */
+export function scheduleOf(method: object, where: string, period?: number): Schedule {
+  const interval = Reflect.getMetadata('SCHEDULE_INTERVAL_OPTIONS', method) as { timeout: unknown } | undefined;
+  const cron = Reflect.getMetadata('SCHEDULE_CRON_OPTIONS', method) as Record<string, unknown> | undefined;
+  const ms = period ?? Number(interval?.timeout);
+  if (ms >= 1) {
+    const tickAt = (time: number) => ({ time, next: time + ms, tolerance: 0.9 * ms, period: ms });
+    return { isAligned: false, gap: () => ms, tickAt };
+  }
+  try {
+    if (typeof cron?.['cronTime'] !== 'string')
+      throw new Error('it has neither @Interval nor @Cron with an expression');
+    // Use the copy of `cron` that fires the job: versions differ in their handling of daylight saving.
+    const load = createRequire(createRequire(__filename).resolve('@nestjs/schedule'));
+    const { CronTime } = load('cron') as { CronTime: new (...args: unknown[]) => CronTime };
+    return cronSchedule(new CronTime(cron['cronTime'], cron['timeZone'], cron['utcOffset']));
+  } catch (cause) {
+    throw new LockConfigError(
+      `@OncePerTick cannot read the schedule of ${where}: ${(cause as Error).message.split(/\.?\n|\.$/)[0]}. ` +
+        'Set the option "period" to the shortest time between two ticks, as in { period: \'1h\' }.',
+      { cause },
+    );
+  }
+}
+
+function cronSchedule(cron: CronTime): Schedule {
+  const { zone } = cron.sendAt();
+  const after = (time: number): number => cron.getNextDateFrom(new Date(time - (time % 1_000)), zone).toMillis();
+  /** Finds the last tick up to `time`. `cron` only searches forwards, so start ever earlier. */
+  const last = (time: number): number => {
+    let found = -Infinity;
+    for (let back = 1_000; found === -Infinity && back < MAX_LOOKBACK; back *= 2)
+      for (let tick = after(time - back); tick <= time && tick > found; tick = after(tick)) found = tick;
+    return found;
+  };
+  return {
+    isAligned: true,
+    gap() {
+      const times = cron.sendAt(32).map((each) => each.toMillis());
+      return Math.min(...times.slice(1).map((time, i) => time - times[i]!));
+    },
+    tickAt(now) {
+      const time = last(now + EARLY);
+      if (now - time > MAX_SKEW) return undefined;
+      const [next, tolerance] = [after(time), Math.min((time - last(time - 1)) / 2, MAX_SKEW)];
+      // A call shortly before the next tick may come from a late timer, so it must not run the last tick again.
+      return now - time > tolerance && next - now > tolerance ? undefined : { time, next, tolerance, period: 0 };
+    },
+  };
+}

@@ -1,0 +1,422 @@
+import { applyDecorators, Controller, Get, Injectable } from '@nestjs/common';
+import { Cron, Interval, ScheduleModule, Timeout } from '@nestjs/schedule';
+import { Test } from '@nestjs/testing';
+import type { Lock, LockBackend, OncePerTickOptions } from 'nestlock';
+import { DistributedLock, LockModule, LockService, LockUnavailableError, memoryBackend, OncePerTick } from 'nestlock';
+import { Observable, of } from 'rxjs';
+import { arrange, boot, contended, errorOf, gate, log, POSITIONS, serve, SpyBackend } from './support';
+import { thrownBy, until, withBackend } from './support';
+
+const [SECOND, MINUTE, DAY] = [1_000, 60_000, 86_400_000];
+const TICK = Date.parse('2027-03-01T03:00:00Z');
+const DAILY = Cron('0 3 * * *', { timeZone: 'UTC' });
+
+// Fake timers set the time of the schedule. The store and the tests' own waits use real time.
+beforeEach(() => jest.useFakeTimers({ now: TICK, doNotFake: ['nextTick', 'setImmediate', 'performance', 'hrtime'] }));
+afterEach(() => jest.useRealTimers());
+
+/** Returns instances of an application that share a store, and the runs of their job. */
+function fleet(schedule: MethodDecorator, options: OncePerTickOptions = {}, backend: LockBackend = memoryBackend()) {
+  const state = { runs: [] as number[], work: (_: Lock): unknown => undefined };
+  @Injectable()
+  class Job {
+    constructor(readonly locks: LockService) {}
+
+    @schedule
+    @OncePerTick('report', options)
+    async send(): Promise<string | undefined> {
+      state.runs.push(Date.now() - TICK);
+      await state.work(this.locks.current()!);
+      return 'sent';
+    }
+
+    /** Calls the job this many ms after `TICK`. */
+    at(ms: number): Promise<string | undefined> {
+      jest.setSystemTime(TICK + ms);
+      return this.send();
+    }
+  }
+  const start = (...more: object[]) =>
+    boot({ imports: [LockModule.forRoot({ backend }), ...(more as never[])], providers: [Job] });
+  const instances = async (): Promise<[Job, Job, Job]> => [
+    (await start()).get(Job),
+    (await start()).get(Job),
+    (await start()).get(Job),
+  ];
+  return Object.assign(state, { start, instances });
+}
+
+/** Makes the next run wait, and later runs return at once. */
+function holdNextRun(jobs: { work: (lock: Lock) => unknown }, end = (): void => undefined) {
+  const [started, finish] = [gate(), gate()];
+  jobs.work = () => {
+    jobs.work = () => undefined;
+    started.open();
+    return finish.passed.then(end);
+  };
+  return { started: started.passed, finish: finish.open };
+}
+
+const fail = (): never => {
+  throw new Error('failed');
+};
+
+describe('with the scheduler', () => {
+  it.each(POSITIONS)('runs each tick once on three instances, with the decorator %s', async (position) => {
+    const [upper, lower] = arrange(position, OncePerTick('report'), Cron('0,2,30 * * * * *'));
+    const runs: number[] = [];
+    class Job {
+      @upper
+      @lower
+      async send() {
+        runs.push(Math.round((Date.now() - TICK) / SECOND));
+      }
+    }
+    const backend = memoryBackend();
+    for (let i = 0; i < 3; i++)
+      await boot({ imports: [ScheduleModule.forRoot(), LockModule.forRoot({ backend })], providers: [Job] });
+    await jest.advanceTimersByTimeAsync(91 * SECOND);
+    expect(runs).toEqual([2, 30, 60, 62, 90]);
+    expect([...log.warnings, ...log.errors]).toEqual([]);
+  });
+
+  it.each([1, 3, 25])(
+    'runs an @Interval job once per interval on %d instances with different start times',
+    async (count) => {
+      const jobs = fleet(Interval(MINUTE));
+      for (let i = 0; i < count; i++) {
+        await jobs.start(ScheduleModule.forRoot());
+        await jest.advanceTimersByTimeAsync(MINUTE / count);
+      }
+      await jest.advanceTimersByTimeAsync(2 * MINUTE + 1);
+      jobs.runs.length = 0;
+      await jest.advanceTimersByTimeAsync(30 * MINUTE);
+      expect(jobs.runs).toHaveLength(30);
+    },
+  );
+});
+
+describe('a tick', () => {
+  it('is not repeated by an instance that fires up to five minutes late, and the skip is logged', async () => {
+    const jobs = fleet(DAILY);
+    const [a, b, c] = await jobs.instances();
+    expect([await a.at(0), await b.at(20), await c.at(299 * SECOND)]).toEqual(['sent', undefined, undefined]);
+    expect(log.messages).toContain('debug: Job.send was skipped: another call has run this tick of "report".');
+    await c.at(DAY);
+    expect(jobs.runs).toEqual([0, DAY]);
+  });
+
+  it('is neither repeated nor confused with the next tick by a process that was paused', async () => {
+    const jobs = fleet(Cron('*/10 * * * * *'));
+    const [a, b] = await jobs.instances();
+    for (const [job, time] of [
+      [a, 0],
+      [b, 9_000],
+      [a, 10_000],
+      [b, 29_000],
+      [a, 30_000],
+    ] as const)
+      await job.at(time);
+    expect(jobs.runs).toEqual([0, 10_000, 29_000, 30_000]);
+  });
+
+  it('is not repeated by a request that reaches the store after the run', async () => {
+    const backend = memoryBackend();
+    const jobs = fleet(DAILY, {}, backend);
+    const [a, b] = await jobs.instances();
+    const [acquire, sent, arrives] = [backend.acquire.bind(backend), gate(), gate()];
+    jest.spyOn(backend, 'acquire').mockImplementationOnce(async (claim) => {
+      sent.open();
+      await arrives.passed;
+      return acquire(claim);
+    });
+    const delayed = a.at(0);
+    await sent.passed;
+    await b.at(0);
+    arrives.open();
+    expect([await delayed, jobs.runs]).toEqual([undefined, [0]]);
+  });
+
+  it('is skipped, not queued, if it falls during a run', async () => {
+    const jobs = fleet(DAILY);
+    const [a, b] = await jobs.instances();
+    const run = holdNextRun(jobs);
+    const first = a.at(0);
+    await run.started;
+    expect([await a.at(DAY), await b.at(DAY)]).toEqual([undefined, undefined]);
+    run.finish();
+    await first;
+    await b.at(2 * DAY);
+    expect(jobs.runs).toEqual([0, 2 * DAY]);
+  });
+
+  it('is not repeated after a failure', async () => {
+    const jobs = fleet(DAILY);
+    const [a, b] = await jobs.instances();
+    jobs.work = fail;
+    await expect(a.at(0)).rejects.toThrow('failed');
+    expect([await b.at(MINUTE), jobs.runs]).toEqual([undefined, [0]]);
+  });
+
+  it('runs once if the reply to its record is lost', async () => {
+    const backend = memoryBackend();
+    const jobs = fleet(DAILY, {}, backend);
+    const [a, b] = await jobs.instances();
+    const remember = backend.remember!.bind(backend);
+    jest.spyOn(backend, 'remember').mockImplementationOnce(async (...args) => {
+      await remember(...args);
+      throw new LockUnavailableError('timeout');
+    });
+    expect([await a.at(0), await b.at(0)]).toEqual(['sent', undefined]);
+  });
+
+  it('does not start if it cannot be recorded', async () => {
+    const backend = memoryBackend();
+    const jobs = fleet(DAILY, { ttl: 1_000 }, backend);
+    const [a] = await jobs.instances();
+    jest.spyOn(backend, 'remember').mockRejectedValue(new LockUnavailableError('timeout'));
+    expect([await errorOf(a.at(0)), jobs.runs]).toEqual([expect.any(LockUnavailableError), []]);
+  });
+
+  it('fails with an error if an instance with a wrong clock has recorded a future tick', async () => {
+    const jobs = fleet(DAILY);
+    const [a, b] = await jobs.instances();
+    await a.at(365 * DAY);
+    await expect(b.at(0)).rejects.toThrow(/recorded for 2028-02-29T03:00:00.000Z, which is in the future/);
+    await b.locks.forget('report');
+    expect(await b.at(0)).toBe('sent');
+  });
+
+  it('is skipped with a log line during a shutdown', async () => {
+    const [a] = await fleet(applyDecorators(), { period: '1h' }).instances();
+    await a.locks.close();
+    expect(await a.at(0)).toBeUndefined();
+    expect(log.messages).toContain('debug: Job.send was skipped: the application is shutting down.');
+  });
+});
+
+describe('a manual call', () => {
+  it.each([false, true])('runs each time, and does not cancel the next tick; takeover: %p', async (takeover) => {
+    const jobs = fleet(DAILY, { takeover });
+    const [a, b] = await jobs.instances();
+    const times = [-6 * MINUTE, -6 * MINUTE, -MINUTE, 0, 6 * MINUTE];
+    for (const time of times) await (time === 0 ? a : b).at(time);
+    expect(jobs.runs).toEqual(times);
+    expect(log.messages.filter((text) => text.includes('called outside its schedule'))).toHaveLength(4);
+  });
+
+  it('does not overlap with a run', async () => {
+    const jobs = fleet(DAILY);
+    const [a, b] = await jobs.instances();
+    const run = holdNextRun(jobs);
+    const first = a.at(0);
+    await run.started;
+    expect(await b.at(60 * MINUTE)).toBeUndefined();
+    run.finish();
+    await first;
+  });
+
+  it('can come from a route on the same method', async () => {
+    jest.useRealTimers();
+    @Controller()
+    class Job {
+      @Get()
+      @OncePerTick('report', { period: '1h' })
+      async send(): Promise<string | undefined> {
+        return 'sent';
+      }
+    }
+    const { url } = await serve({ imports: [withBackend().locks], controllers: [Job] });
+    expect([await (await fetch(url)).text(), await (await fetch(url)).text()]).toEqual(['sent', '']);
+  });
+});
+
+describe('takeover', () => {
+  /** Starts the first tick on one instance, and lets another instance wait at `time`. */
+  async function waitingAt(time: number, end?: () => void, schedule = DAILY) {
+    const jobs = fleet(schedule, { takeover: true });
+    const [a, b, c] = await jobs.instances();
+    const run = holdNextRun(jobs, end);
+    const first = a.at(0).catch(() => undefined);
+    await run.started;
+    const isWaiting = contended('nestlock:report');
+    const waiter = b.at(time);
+    await isWaiting;
+    return { jobs, c, waiter, finish: () => (run.finish(), first) };
+  }
+
+  it('repeats a failed run once', async () => {
+    const { jobs, c, waiter, finish } = await waitingAt(0, fail);
+    await finish();
+    expect([await waiter, await c.at(MINUTE), jobs.runs]).toEqual(['sent', undefined, [0, 0]]);
+  });
+
+  it.each([0, DAY])('skips a call at %d ms that has waited for a successful run', async (time) => {
+    const { jobs, waiter, finish } = await waitingAt(time);
+    await finish();
+    expect([await waiter, jobs.runs]).toEqual([undefined, [0]]);
+  });
+
+  it('ends at the next tick', async () => {
+    const { jobs, waiter, finish } = await waitingAt(0, fail, Cron('0 * * * * *'));
+    let hasEnded = false;
+    void waiter.then(() => (hasEnded = true));
+    await jest.advanceTimersByTimeAsync(MINUTE - 10 * SECOND);
+    expect(hasEnded).toBe(false);
+    await jest.advanceTimersByTimeAsync(11 * SECOND);
+    expect(hasEnded).toBe(true);
+    await finish();
+    expect(jobs.runs).toEqual([0]);
+  });
+});
+
+describe('the lock', () => {
+  it('has the key, ttl, label and a fencing token', async () => {
+    const jobs = fleet(DAILY, { ttl: '20s', label: 'reports' });
+    const [a] = await jobs.instances();
+    jobs.work = async (lock) => {
+      expect([lock.keys, lock.remainingTime() <= 20_000]).toEqual([['report'], true]);
+      const { holders } = await a.locks.inspect('report');
+      expect(holders).toMatchObject([{ label: 'reports', fencingToken: lock.fencingToken }]);
+    };
+    expect(await a.at(0)).toBe('sent');
+  });
+
+  it('aborts its signal after maxHold', async () => {
+    const jobs = fleet(DAILY, { maxHold: 50 });
+    const [a] = await jobs.instances();
+    jobs.work = ({ signal }) => signal.aborted || new Promise((resolve) => signal.addEventListener('abort', resolve));
+    expect(await errorOf(a.at(0))).toMatchObject({ name: 'LockLostError', reason: 'maxHold' });
+  });
+
+  it('uses the named module, and a key function', async () => {
+    class Job {
+      readonly region = 'eu';
+      @DAILY
+      @OncePerTick(
+        function (this: Job) {
+          return `report:${this.region}`;
+        },
+        { instance: 'jobs' },
+      )
+      async send() {}
+    }
+    const { backend, locks } = withBackend({ instance: 'jobs' });
+    await (await boot({ imports: [locks], providers: [Job] })).get(Job).send();
+    expect(backend.acquired('report:eu')).toHaveLength(1);
+  });
+
+  it('is released at once if the store fails to shorten it', async () => {
+    jest.useRealTimers();
+    const backend = memoryBackend();
+    const [a] = await fleet(Interval(MINUTE), { ttl: '1h' }, backend).instances();
+    jest.spyOn(backend, 'resume').mockRejectedValue(new LockUnavailableError('timeout'));
+    expect(await a.send()).toBe('sent');
+    await until(async () => (await a.locks.inspect('report')).holders.length === 0);
+  });
+
+  it('is not needed with a mock of LockService', async () => {
+    class Job {
+      @DAILY
+      @OncePerTick('report')
+      async send(): Promise<string | undefined> {
+        return 'sent';
+      }
+    }
+    const mock = { provide: LockService, useValue: { run: (_: string, work: () => unknown) => work() } };
+    const module = await Test.createTestingModule({ providers: [Job, mock] }).compile();
+    expect(await module.get(Job).send()).toBe('sent');
+  });
+});
+
+describe('the boot fails and names the job', () => {
+  it.each<[string, MethodDecorator]>([
+    ['no schedule', applyDecorators()],
+    ['@Timeout', Timeout(1_000)],
+    ['a date', Cron(new Date(TICK + DAY))],
+    ['an invalid expression', Cron('0 3')],
+  ])('with %s, and asks for period', async (_, schedule) => {
+    await expect(fleet(schedule).start()).rejects.toThrow(
+      /cannot read the schedule of Job\.send: .*\. Set the option "period"/,
+    );
+  });
+
+  it('with an optimistic backend', async () => {
+    const backend = Object.assign(memoryBackend(), { attempts: 5 });
+    await expect(fleet(DAILY, {}, backend).start()).rejects.toThrow(/^@OncePerTick on Job\.send cannot be used/);
+  });
+
+  it('with takeover, if the backend has no records', async () => {
+    const start = fleet(DAILY, { takeover: true }, new SpyBackend()).start();
+    await expect(start).rejects.toThrow(/^The option "takeover" of Job\.send cannot be used/);
+  });
+
+  it('with a placeholder in the key', async () => {
+    class Job {
+      @DAILY
+      @OncePerTick('report:{id}')
+      async send(id?: string): Promise<string | undefined> {
+        return id;
+      }
+    }
+    await expect(boot({ imports: [withBackend().locks], providers: [Job] })).rejects.toThrow(
+      /Job\.send has a placeholder/,
+    );
+  });
+
+  it('with the same key for two jobs', async () => {
+    class Job {
+      @DAILY
+      @OncePerTick('report')
+      async send() {}
+
+      @Interval(MINUTE)
+      @OncePerTick('report')
+      async poll() {}
+    }
+    const start = boot({ imports: [withBackend().locks], providers: [Job] });
+    await expect(start).rejects.toThrow('Job.send and Job.poll have the same key "report" for @OncePerTick');
+  });
+
+  it('but not with @DistributedLock for the same key on another method', async () => {
+    class Job {
+      @DAILY
+      @OncePerTick('report')
+      async send() {}
+
+      @DistributedLock('report')
+      async sendNow() {}
+    }
+    await boot({ imports: [withBackend().locks], providers: [Job] });
+    expect(log.warnings).toEqual([]);
+  });
+});
+
+describe('invalid input', () => {
+  it.each<[unknown[], RegExp]>([
+    [[], /Expected "key" to be a string/],
+    [[['a', 'b']], /Expected "key" to be a string/],
+    [[{ key: 'report' }], /Expected "key" to be a string/],
+    [['report', { minHold: '5s' }], /Unknown option "minHold" of @OncePerTick/],
+    [['report', { takeover: 'yes' }], /Expected "takeover"/],
+    [['report', { period: 'daily' }], /Expected "period"/],
+    [['report', { ttl: 5 }], /Expected "ttl"/],
+  ])('%j throws', (args, message) => {
+    expect(() => (OncePerTick as (...args: unknown[]) => unknown)(...args)).toThrow(message);
+  });
+
+  it('a method that returns an Observable throws', () => {
+    const error = thrownBy(() => {
+      class Job {
+        @OncePerTick('report')
+        send(): Observable<void> {
+          return of(undefined);
+        }
+      }
+      return Job;
+    });
+    expect(error.message).toBe(
+      'Job.send returns an Observable, which cannot be used with @OncePerTick. Return a promise.',
+    );
+  });
+});
