@@ -13,9 +13,10 @@ const loggedKeys = new WeakMap<Locks, Set<string>>();
 export const prefixes = inAllCopies('prefixes', () => new WeakMap<Locks, string>());
 
 /** Logs at debug level that a call was skipped, and who holds its lock. Without this message, a skipped job would look broken. */
-export async function logSkipped(where: string, key: string | undefined, locks: Locks): Promise<void> {
+export async function logSkipped(where: string, key: string | undefined, locks: Locks, ifFree?: string): Promise<void> {
   if (!isDebugEnabled()) return;
   const holder = key === undefined ? undefined : await locks.whoHolds?.(key);
+  if (!holder && ifFree !== undefined) return logSkippedBecause(where, ifFree);
   const { label = 'another caller', remainingTime } = holder ?? {};
   const time =
     remainingTime === undefined ? '' : `, for another ${Math.ceil(remainingTime / 1_000)} s unless it is renewed`;

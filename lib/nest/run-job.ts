@@ -3,7 +3,7 @@ import type { LockedBody } from '../core/locked-body';
 import type { RunOptions } from '../core/options';
 import { MAX_TIMER_MS, scheduleNow } from '../core/runtime/clock';
 import type { Locks } from './lock-service-ref';
-import { logSkippedBecause } from './log-skipped';
+import { logSkipped } from './log-skipped';
 import { loggerOf } from './nest-copies';
 import { scheduleOf } from './schedule';
 
@@ -38,6 +38,6 @@ export async function runJob(
     waitTimeout,
     remember: Math.ceil(tick.tolerance),
   });
-  if (!ran) logSkippedBecause(where, `another call has run this tick of "${key}"`);
+  if (!ran) void logSkipped(where, key, locks, `another call has run this tick of "${key}"`);
   return result;
 }

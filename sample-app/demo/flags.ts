@@ -31,12 +31,12 @@ export const HELP = `npm run demo -- [options]
 Sells the seats of one event to too many buyers at once, first without locks, then with them, and compares.
 
   --backend NAME   the store of the locks: ${names}
-                   (default: memory; for several processes: sqlite)
+                   (default: sqlite)
   --strategy NAME  how a database keeps locks: lease, transaction, optimistic (default: lease). With the last two, the
                    seats are in the same database, and a sale is written through the transaction of its lock
   --url URL        your own server, or the path of a file for sqlite; by default, the demo starts or makes one. In your
                    database, the demo recreates the tables ticket_shop_* and drops them at the end
-  --processes N    app processes, 1 to 32 (default: 1)
+  --processes N    app processes, 1 to 32 (default: 3; with the memory backend: 1)
   --rolling        replace the app processes one by one during the sale with locks, as in a deployment
   --crash          kill one app process with SIGKILL during that sale, while it holds the lock that all others wait for
   --buyers N       buyers, 1 to 10000 (default: 400; with --rolling or --crash: 1500)
@@ -51,8 +51,8 @@ Exit code: 0 if all checks passed, 1 if a check or the demo failed, 2 if an opti
 export function parseFlags(args: readonly string[]): Flags {
   const values = parse(args);
   const { rolling = false, crash = false } = values;
-  const processes = integer('processes', values.processes ?? '1', 32);
-  const { backend = processes === 1 ? 'memory' : 'sqlite' } = values;
+  const { backend = 'sqlite' } = values;
+  const processes = integer('processes', values.processes ?? (backend === 'memory' ? '1' : '3'), 32);
   const isLong = rolling || crash;
   const flags = {
     help: values.help ?? false,
@@ -113,7 +113,7 @@ function checkBackend({ backend, anyBackend, processes, rolling, crash, url }: O
   }
   if ((rolling || crash) && processes === 1) {
     const flag = rolling ? '--rolling' : '--crash';
-    throw new UsageError(`${flag} needs several processes, so that the others can serve the buyers. Add --processes 4`);
+    throw new UsageError(`${flag} needs several processes, so that the others can serve the buyers. Use --processes 4`);
   }
   if (!found.start && url !== undefined) throw new UsageError(`The ${backend} backend has no server: omit --url.`);
   if (anyBackend && url !== undefined) throw new UsageError('--url needs --backend: the kind of store that is there.');

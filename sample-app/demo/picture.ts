@@ -10,7 +10,7 @@ const THEMES: Readonly<Record<string, Theme>> = {
 
 /** Draws the runs of the cron job without and with locks, into `<path>-light.svg` and `<path>-dark.svg`. */
 export function draw(path: string, off: PhaseResult, on: PhaseResult): void {
-  const panels = [panelOf('@Cron on all pods', off), panelOf('@Cron + @DistributedLock', on)];
+  const panels = [panelOf('@Cron on all pods', off), panelOf('@Cron + @OncePerTick', on)];
   for (const [name, theme] of Object.entries(THEMES)) writeFileSync(`${path}-${name}.svg`, drawTimeline(panels, theme));
 }
 

@@ -11,7 +11,6 @@ const ROWS: readonly Row[] = [
   ['seats asked for', 'asked', count],
   ['seats sold', 'sold', count],
   ['seats oversold', 'oversold', count],
-  ['seats left in the stock', 'seatsLeft', count],
   ['buyers who got seats', 'sales', count],
   ['buyers refused: sold out', 'soldOut', count],
   ['buyers refused: busy', 'busy', count],

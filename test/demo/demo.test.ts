@@ -62,7 +62,7 @@ describe('the demo', () => {
   });
 
   it('sells seats twice without locks, but not with them', async () => {
-    const { code, stdout, problems } = await runDemo('--buyers', '60', '--seats', '20');
+    const { code, stdout, problems } = await runDemo('--backend', 'memory', '--buyers', '60', '--seats', '20');
     expect({ code, problems }).toEqual({ code: 0, problems: '' });
     expect(row(stdout, 'seats for sale')).toEqual({ off: 20, on: 20 });
     expect(row(stdout, 'seats oversold').off).toBeGreaterThan(0);
@@ -119,11 +119,12 @@ describe('the demo', () => {
     expect(stderr).toMatch(/neither mongod nor micromamba is in PATH.*--url mongodb:/);
   });
 
-  it('locks two processes without a server, and leaves no file behind', async () => {
+  it('by default, locks three processes without a server, and leaves no file behind', async () => {
     const folder = mkdtempSync(join(tmpdir(), 'nestlock-'));
-    const { code, stdout, problems } = await runDemoIn(folder, '--processes', '2', '--buyers', '60', '--seats', '20');
+    const { code, stdout, problems } = await runDemoIn(folder, '--buyers', '60', '--seats', '20');
     expect({ code, problems }).toEqual({ code: 0, problems: '' });
-    expect(stdout).toContain('2 app processes, locks in sqlite.');
+    expect(stdout).toContain('3 app processes, locks in sqlite.');
+    expect(row(stdout, 'cron runs in all processes').off).toBeGreaterThan(row(stdout, 'cron ticks').off);
     expect(row(stdout, 'seats oversold').off).toBeGreaterThan(0);
     expect(row(stdout, 'seats sold').on).toBe(20);
     expect(row(stdout, 'cron runs in all processes').on).toBe(row(stdout, 'cron ticks').on);
@@ -183,17 +184,20 @@ describe('the demo', () => {
       "The memory backend cannot lock 2 processes: it keeps locks in the process's own memory",
     ],
     [['--backend', 'etcd'], 'There is no backend "etcd". Use one of: memory'],
-    [['--url', 'redis://localhost'], 'The memory backend has no server: omit --url.'],
+    [['--backend', 'memory', '--url', 'redis://localhost'], 'The memory backend has no server: omit --url.'],
     [['--processes', '2', '--url', 'redis://localhost'], '--url needs --backend: the kind of store that is there.'],
-    [['--strategy', 'lease'], 'The memory backend has no strategies: omit --strategy, or use the backend postgres'],
+    [
+      ['--backend', 'memory', '--strategy', 'lease'],
+      'The memory backend has no strategies: omit --strategy, or use the backend postgres',
+    ],
     [['--processes', '2', '--strategy', 'lease'], 'The sqlite backend has no strategies: omit --strategy, or'],
     [['--backend', 'redis', '--strategy', 'lease'], 'The redis backend has no strategies: omit --strategy, or'],
     [
       ['--backend', 'postgres', '--strategy', 'hope'],
       'Expected --strategy to be one of lease, transaction, optimistic, got "hope"',
     ],
-    [['--rolling'], '--rolling needs several processes'],
-    [['--crash'], '--crash needs several processes'],
+    [['--processes', '1', '--rolling'], '--rolling needs several processes'],
+    [['--processes', '1', '--crash'], '--crash needs several processes'],
     [['--seats', '0'], 'Expected --seats to be an integer from 1 to 100000, got "0"'],
     [['--buyers', 'many'], 'Expected --buyers to be an integer from 1 to 10000, got "many"'],
     [['--fast'], "Unknown option '--fast'"],

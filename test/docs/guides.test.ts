@@ -29,6 +29,7 @@ import { boot, serve } from '../nest/support';
 import { type PostgresServer, startPostgres } from '../servers/postgres';
 import { type RedisServer, startRedis } from '../servers/redis';
 import { until } from '../servers/until';
+import { LocksStorage } from './context/nestjs-locks';
 import { type Block, readPage } from './pages';
 import { codeOf, expectAllToHaveRun, run, runSync } from './run';
 
@@ -116,19 +117,23 @@ async function web(text: string): Promise<string> {
   return `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
 }
 
-describe('cron.md', () => {
-  it.each(['nightly-report', 'warm-cache'])('%s: of two instances, one does the job', async (name) => {
-    const works = { 'async run() {}': "async run() { console.log('works'); }" };
-    const replace = name === 'warm-cache' ? { ...works, "'5s'": "'5m'" } : works;
-    const jobs = [];
-    for (let i = 0; i < 2; i++) {
-      const [Job] = Object.values(await load(example('cron', name), replace));
-      jobs.push(await provided(Job));
-    }
-    await Promise.all(jobs.map((job) => job.run()));
-    await jobs[1].run();
-    expect(printed).toEqual(['works']);
-  });
+it('cron.md: of two instances, one runs the tick, and a manual call runs too', async () => {
+  const works = { 'async send() {}': "async send() { console.log('works'); }" };
+  const start = async () => provided((await load(example('cron', 'ReportJob'), works)).ReportJob);
+  const jobs = [await start(), await start()];
+  const now = jest.spyOn(Date, 'now').mockReturnValue(new Date(2027, 0, 4, 3, 0).getTime());
+  await Promise.all(jobs.map((job) => job.send()));
+  await jobs[1].send();
+  expect(printed).toEqual(['works']);
+  now.mockReturnValue(new Date(2027, 0, 4, 3, 6).getTime());
+  await until('the manual run', async () => (await jobs[1].send(), printed.length === 2), 30_000);
+});
+
+it("nestjs-locks.md: the store is registered, and excludes nestlock's locks", async () => {
+  const { AppModule } = await load(example('nestjs-locks', 'lockStore'));
+  const { source } = (await boot(AppModule)).get(LocksStorage);
+  expect(await source!.acquire('report', 'owner', 600_000)).toMatchObject({ acquired: true });
+  expect(await service().tryAcquire('report')).toBeNull();
 });
 
 it('handlers.md: two instances lose no update behind the transaction interceptor', async () => {
@@ -476,6 +481,7 @@ expectAllToHaveRun(
     'keys',
     'leadership',
     'lock-table',
+    'nestjs-locks',
     'one-machine',
     'service',
   ],

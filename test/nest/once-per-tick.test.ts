@@ -5,7 +5,7 @@ import type { Lock, LockBackend, OncePerTickOptions } from 'nestlock';
 import { DistributedLock, LockModule, LockService, LockUnavailableError, memoryBackend, OncePerTick } from 'nestlock';
 import { Observable, of } from 'rxjs';
 import { arrange, boot, contended, errorOf, gate, log, POSITIONS, serve, SpyBackend } from './support';
-import { thrownBy, until, withBackend } from './support';
+import { settle, thrownBy, until, withBackend } from './support';
 
 const [SECOND, MINUTE, DAY] = [1_000, 60_000, 86_400_000];
 const TICK = Date.parse('2027-03-01T03:00:00Z');
@@ -101,6 +101,7 @@ describe('a tick', () => {
     const jobs = fleet(DAILY);
     const [a, b, c] = await jobs.instances();
     expect([await a.at(0), await b.at(20), await c.at(299 * SECOND)]).toEqual(['sent', undefined, undefined]);
+    await settle();
     expect(log.messages).toContain('debug: Job.send was skipped: another call has run this tick of "report".');
     await c.at(DAY);
     expect(jobs.runs).toEqual([0, DAY]);

@@ -146,8 +146,13 @@ describe('the ticket shop', () => {
   describe('the report job', () => {
     const runs = async () => (await shop.send('GET', '/reports')).body as unknown[];
 
+    /** Keeps all calls of a test within one tick. */
+    const stopClock = () => jest.spyOn(Date, 'now').mockReturnValue(Date.now());
+    afterEach(() => jest.restoreAllMocks());
+
     it('runs in only one of two apps', async () => {
       await open({ apps: 2 });
+      stopClock();
       await Promise.all(shop.apps.map((app) => app.get(SalesReportJob).run()));
       const time = expect.any(Number) as number;
       expect(await runs()).toEqual([{ tick: time, pod: String(process.pid), began: time, ended: time, seatsSold: 0 }]);
@@ -156,6 +161,7 @@ describe('the ticket shop', () => {
     it('is skipped by an app that starts it late', async () => {
       await open({ apps: 2 });
       const writes = shop.apps.map((app) => jest.spyOn(app.get(SalesReport), 'write').mockResolvedValue());
+      stopClock();
       for (const app of shop.apps) await app.get(SalesReportJob).run();
       expect(writes.map((write) => write.mock.calls.length)).toEqual([1, 0]);
     });

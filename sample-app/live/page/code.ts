@@ -18,13 +18,11 @@ export const EXCERPTS: readonly Excerpt[] = [
     ],
   },
   {
-    caption:
-      'Cron job: the first instance runs the job, and the others skip it (onBusy). ' +
-      'The lock is held for at least 1.5 s (minHold), so an instance whose timer fires late also skips it.',
+    caption: 'Cron job: one instance runs each tick. The others skip it, even if their timers fire late.',
     file: 'reports/sales-report.job.ts',
     lines: [
       '@Cron(REPORT_CRON)',
-      "@DistributedLock('sales-report', { onBusy: 'skip', minHold: '1500ms' })",
+      "@OncePerTick('sales-report')",
       'async run(): Promise<void> {',
       '  await this.report.write();',
       '}',

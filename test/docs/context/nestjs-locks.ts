@@ -1,0 +1,18 @@
+// A substitute for the two classes of `@nestjs/locks` that its guide uses.
+import { type DynamicModule, Module } from '@nestjs/common';
+import type { LockStore } from 'nestlock/lock-store';
+
+export class LocksStorage {
+  source?: Pick<LockStore, 'acquire' | 'renew' | 'release'>;
+
+  registerSource(source: NonNullable<LocksStorage['source']>): void {
+    this.source = source;
+  }
+}
+
+@Module({ providers: [LocksStorage], exports: [LocksStorage] })
+export class LocksModule {
+  static forRoot(): DynamicModule {
+    return { module: LocksModule };
+  }
+}
