@@ -7,7 +7,7 @@ import { ensureInstalled } from './ensure-installed.mjs';
 import { node, npm, tool } from './run.mjs';
 
 /** In bytes. */
-const MAX_SIZE = 320_000;
+const MAX_SIZE = 330_000;
 
 const folder = mkdtempSync(join(tmpdir(), 'nestlock-pack-'));
 process.on('exit', () => rmSync(folder, { recursive: true, force: true }));

@@ -6,6 +6,7 @@ import { checkCall } from '../core/capabilities';
 import { defaultsOf } from '../core/input/checks';
 import { resolveCall, SERVICE_OPTIONS } from '../core/input/options';
 import { LockConfigError } from '../core/errors';
+import { scheduleNow } from '../core/runtime/clock';
 import { canRemember } from '../core/once';
 import { isRepeated } from './called-by-nest';
 import { adviceForJob, checkJob, useOncePerTick } from './check-jobs';
@@ -45,7 +46,10 @@ export function checkMethods(modules: ModulesContainer, config: ApplicationConfi
       const isHandler = [ROUTE, RESOLVER, PATTERNS].some((key) => Reflect.hasMetadata(key, method));
       if (areGlobalsOutside && isHandler && outlasting.length > 0 && ref.service?.canRetain) uncovered.push(where);
       const own = locks.filter(({ instance }) => instance === ref.instance);
-      for (const locked of own) checkJob(method, locked, where, backend);
+      for (const locked of own) {
+        checkJob(method, locked, where, backend);
+        if (ref.service) locked.job?.firedAt.set(ref.service, scheduleNow());
+      }
       const advice =
         own.map((locked) => backend && adviceForBackend(method, locked, backend)).find(Boolean) ??
         (own[0] === locks[0] && (adviceForJob(each) ?? adviceForClientStream(each)));

@@ -53,6 +53,7 @@ export function OncePerTick<A extends unknown[]>(
   const job = {
     takeover: flag('takeover', takeover),
     period: period === undefined ? period : oncePeriod('period', period),
+    firedAt: new WeakMap(),
   };
   return lockDecorator('@OncePerTick', key, { ...others, onBusy: 'skip', scope: 'method' }, job);
 }

@@ -1,4 +1,5 @@
 import { core } from './list/core';
+import { jobs } from './list/jobs';
 import { mongodb } from './list/mongodb';
 import { nest } from './list/nest';
 import { oneMachine } from './list/one-machine';
@@ -7,7 +8,16 @@ import { sql } from './list/sql';
 import { zookeeper } from './list/zookeeper';
 import type { Mutant } from './mutant';
 
-export const MUTANTS: readonly Mutant[] = [...core, ...nest, ...redis, ...sql, ...mongodb, ...zookeeper, ...oneMachine];
+export const MUTANTS: readonly Mutant[] = [
+  ...core,
+  ...nest,
+  ...jobs,
+  ...redis,
+  ...sql,
+  ...mongodb,
+  ...zookeeper,
+  ...oneMachine,
+];
 
 /** The text of its file with the fault. @throws Error if the file has changed so that the fault no longer fits */
 export function mutated({ name, file, from, to }: Mutant, source: string): string {

@@ -43,7 +43,7 @@ function fleet(schedule: MethodDecorator, options: OncePerTickOptions = {}, back
     (await start()).get(Job),
     (await start()).get(Job),
   ];
-  return Object.assign(state, { start, instances });
+  return Object.assign(state, { Job, start, instances });
 }
 
 /** Makes the next run wait, and later runs return at once. */
@@ -204,6 +204,19 @@ describe('a manual call', () => {
     for (const time of times) await (time === 0 ? a : b).at(time);
     expect(jobs.runs).toEqual(times);
     expect(log.messages.filter((text) => text.includes('called outside its schedule'))).toHaveLength(4);
+  });
+
+  it('of an @Interval job runs, and changes no later tick', async () => {
+    const jobs = fleet(Interval(60 * MINUTE));
+    const job = (await jobs.start(ScheduleModule.forRoot())).get(jobs.Job);
+    await jest.advanceTimersByTimeAsync(20 * MINUTE);
+    await jobs.start(ScheduleModule.forRoot());
+    for (const minutes of [10, 42, 3, 39]) {
+      await jest.advanceTimersByTimeAsync(minutes * MINUTE);
+      await job.send();
+    }
+    await jest.advanceTimersByTimeAsync(90 * MINUTE);
+    expect(jobs.runs.map((time) => Math.round(time / MINUTE))).toEqual([30, 60, 72, 75, 114, 120, 180]);
   });
 
   it('does not overlap with a run', async () => {

@@ -156,7 +156,7 @@ export const nest: readonly Mutant[] = [
   {
     name: 'bare-cron-lock-is-silent',
     breaks: 'A scheduled method with a bare lock causes a warning.',
-    file: 'nest/check-methods.ts',
+    file: 'nest/check-jobs.ts',
     from: '!isRepeated(method) ||',
     to: 'true ||',
     suspects: ['nest/jobs.test.ts'],
