@@ -1,4 +1,5 @@
 // The contract of `LockStore` in `@nestjs/locks`, on a real server of each kind with leases.
+import { execFileSync } from 'node:child_process';
 import { randomUUID } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
 import {
@@ -111,14 +112,20 @@ describe.each([
     });
     await store.onApplicationShutdown();
   });
+});
 
-  it('keeps a lock until its ttl has passed, even if its process has closed the backend', async () => {
-    const closed = lockStore(connect());
-    await tokenOf(closed, key, 'x', LONG);
-    await closed.onApplicationShutdown();
-    await sleep(500);
-    expect(await a.acquire(key, 'y', LONG)).toEqual(BUSY);
-  });
+it('keeps a lock in a SQLite file until its ttl has passed, even after its process has exited', async () => {
+  const place = await STORES.sqlite.start();
+  const choice = STORES.sqlite.connect(place, TERMS);
+  const script = `
+    const backend = require('../processes/backend-choice').makeBackend(${JSON.stringify(choice)});
+    require('../../lib/lock-store').lockStore(backend).acquire('k', 'x', ${LONG}).then(() => process.exit());`;
+  execFileSync(process.execPath, ['--require', '../../scripts/typescript.cjs', '-e', script], { cwd: __dirname });
+  const store = lockStore(makeBackend(choice));
+  const result = await store.acquire('k', 'y', LONG);
+  await store.onApplicationShutdown();
+  await place.stop();
+  expect(result).toEqual(BUSY);
 });
 
 it('reports an unreachable store as an error, not as a busy or lost lock', async () => {

@@ -155,7 +155,7 @@ export const jobs: readonly Mutant[] = [
   },
   {
     name: 'lock-store-ends-with-process',
-    breaks: 'A lock of lockStore lasts for its ttl, even after its process has closed the backend.',
+    breaks: 'A lock of lockStore lasts for its ttl, even after its process has exited.',
     file: 'lock-store/index.ts',
     from: 'minHold: ttl',
     to: 'minHold: 0',
