@@ -23,14 +23,9 @@ export function checkJob(method: object, { job, template }: LockedMethod, where:
 /** Returns a warning if a scheduled method with `@DistributedLock` would not run once per tick. */
 export function adviceForJob({ method, locks }: MethodLocks): string | undefined {
   if (!isRepeated(method) || locks.some(({ job }) => job)) return undefined;
-  const problems = locks.map((locked) => problemOf(locked, method));
-  if (problems.includes(undefined)) return undefined; // one lock that deduplicates the ticks is enough
-  const at = Math.max(
-    0,
-    locks.findIndex(({ hasBusyPolicy }) => hasBusyPolicy),
-  );
-  const [problem, otherwise = ''] = problems[at]!;
-  return `is scheduled, and ${problem}. ${useOncePerTick(locks[at]!)}${otherwise}`;
+  const locked = locks.find(({ hasBusyPolicy }) => hasBusyPolicy) ?? locks[0]!;
+  const [problem, otherwise = ''] = problemOf(locked, method) ?? [];
+  return problem && `is scheduled, and ${problem}. ${useOncePerTick(locked)}${otherwise}`;
 }
 
 /** Returns the advice to replace the lock with `@OncePerTick`, with the line to write. */
@@ -45,15 +40,9 @@ export function useOncePerTick({ template, hasFilledKeys, instance, once, option
 function problemOf(locked: LockedMethod, method: object): readonly [string, string?] | undefined {
   const { once, options, hasBusyPolicy, hasFilledKeys, isQuiet, where } = locked;
   if (!hasBusyPolicy)
-    return [
-      'every instance waits for its lock and then runs it',
-      ' If every instance should run it, set "waitTimeout".',
-    ];
-  const { minHold, waitTimeout, mode } = resolveCall(
-    'run',
-    { waitTimeout: 0, ...options },
-    defaultsOf(SERVICE_OPTIONS),
-  );
+    return ['every instance waits for its lock and then runs it', ' If that is intended, set "waitTimeout".'];
+  const defaults = { ...defaultsOf(SERVICE_OPTIONS), waitTimeout: 0 }; // only an explicit "waitTimeout" counts
+  const { minHold, waitTimeout, mode } = resolveCall('run', options, defaults);
   if (once === undefined && options.minHold === undefined && isQuiet && waitTimeout === 0 && mode === 'exclusive')
     return ['a short run is repeated by each instance that fires later', ' To prevent only overlaps, set minHold: 0.'];
   const [name, ms] = Number(once) > minHold ? ['"once"', Number(once)] : ['"minHold"', minHold];
@@ -64,9 +53,7 @@ function problemOf(locked: LockedMethod, method: object): readonly [string, stri
     if (ms >= gap)
       return [`ticks are dropped, because ${name} (${ms} ms) is not shorter than the ${gap} ms between them`];
     if (!schedule.isAligned && ms < 0.9 * gap)
-      return [
-        `runs more than once per interval, because instances fire at different times, and ${name} is only ${ms} ms`,
-      ];
+      return [`runs more than once per interval, because each instance has its own timer, and ${name} is too short`];
     return waitTimeout > gap ? ['the ticks that fall during a slow run queue up, because of "waitTimeout"'] : undefined;
   } catch {
     return undefined; // the schedule cannot be read, as in a bundle

@@ -12,7 +12,7 @@ const loggedKeys = new WeakMap<Locks, Set<string>>();
 /** The `prefix` option of each service that sets it. */
 export const prefixes = inAllCopies('prefixes', () => new WeakMap<Locks, string>());
 
-/** Logs at debug level that a call was skipped, and who holds its lock. Without this message, a skipped job would look broken. */
+/** Logs at debug level that a call was skipped, and who holds its lock. `ifFree` is the reason to log if the lock has no holder. */
 export async function logSkipped(where: string, key: string | undefined, locks: Locks, ifFree?: string): Promise<void> {
   if (!isDebugEnabled()) return;
   const holder = key === undefined ? undefined : await locks.whoHolds?.(key);

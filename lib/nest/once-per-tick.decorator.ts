@@ -19,14 +19,7 @@ export interface OncePerTickOptions extends Pick<DistributedLockOptions, 'ttl' |
   period?: Duration;
 }
 
-const OPTIONS: Record<keyof OncePerTickOptions, 1> = {
-  takeover: 1,
-  period: 1,
-  ttl: 1,
-  maxHold: 1,
-  label: 1,
-  instance: 1,
-};
+const OPTIONS = { takeover: 1, period: 1, ttl: 1, maxHold: 1, label: 1, instance: 1 };
 
 /**
  * Runs each tick of a `@Cron` or `@Interval` job on one instance. Runs never overlap: a tick that falls during a run is skipped. A skipped

@@ -25,9 +25,8 @@ export async function runJob(
 ): Promise<unknown> {
   const { takeover, period } = job!;
   const now = scheduleNow();
-  const tick = scheduleOf(Reflect.get(Object.getPrototypeOf(self) as object, property) as object, where, period).tickAt(
-    now,
-  );
+  const method = Reflect.get(Object.getPrototypeOf(self) as object, property) as object; // with all decorators applied
+  const tick = scheduleOf(method, where, period).tickAt(now);
   if (!tick || (tick.period > 0 && period === undefined && isBetweenTicks(job!, locks, now, tick.period))) {
     loggerOf('DistributedLock').log(
       `${where} was called outside its schedule, so other instances may run it too. If you reschedule it at run time, set "period".`,
@@ -36,11 +35,7 @@ export async function runJob(
   }
   body.tick = { ...tick, takeover };
   const waitTimeout = takeover ? Math.min(Math.max(0, tick.next - now), MAX_TIMER_MS) : 0;
-  const { ran, result } = await locks.once!(key, body, {
-    ...options,
-    waitTimeout,
-    remember: Math.ceil(tick.tolerance),
-  });
+  const { ran, result } = await locks.once!(key, body, { ...options, waitTimeout, remember: tick.tolerance + 1 });
   if (!ran) void logSkipped(where, key, locks, `another call has run this tick of "${key}"`);
   return result;
 }
