@@ -297,10 +297,15 @@ describe('the lock', () => {
   });
 
   it('aborts its signal after maxHold', async () => {
-    const jobs = fleet(DAILY, { maxHold: 50 });
+    const jobs = fleet(DAILY, { maxHold: '1h' });
     const [a] = await jobs.instances();
-    jobs.work = ({ signal }) => signal.aborted || new Promise((resolve) => signal.addEventListener('abort', resolve));
+    let isAborted = false;
+    jobs.work = async ({ signal }) => {
+      await jest.advanceTimersByTimeAsync(60 * MINUTE);
+      isAborted = signal.aborted;
+    };
     expect(await errorOf(a.at(0))).toMatchObject({ name: 'LockLostError', reason: 'maxHold' });
+    expect(isAborted).toBe(true);
   });
 
   it('uses the named module, and a key function', async () => {
