@@ -26,12 +26,15 @@ beforeAll(async () => {
 
 afterAll(() => project?.remove());
 
-/** The job of the guide, each second. Its lock lasts for the whole test: however late a worker is, a second run is a fault. */
+/** The job of the guide, each second. Its period lasts for the whole test: however late a worker is, a second run is a fault. */
 function program(file: string): string {
   const { text } = readPage('docs/guide/one-machine.md').blocks.find(
     ({ notes }) => notes.get('run') === 'one machine',
   )!;
-  const changed = text.replace('*/10 *', '* *').replace("'5s'", "'1h'").replace('/var/lib/shop/locks.db', file);
+  const changed = text
+    .replace('*/10 *', '* *')
+    .replace("('report')", "('report', { period: '1h' })")
+    .replace('/var/lib/shop/locks.db', file);
   return compiled(changed + fixture('worker'), ts.ModuleKind.CommonJS);
 }
 
@@ -60,7 +63,7 @@ it('four workers of PM2 run a job once', async () => {
     await until('four workers that leave the report to one', () => reporters().length > 0 && skippers().size === 4);
     expect([reporters().length, watchers().length]).toEqual([1, 1]);
 
-    // The report is done, and its lock lasts. The other job is not: somebody else has to begin it.
+    // The report is done, and its record lasts. The other job is not: somebody else has to begin it.
     const killed = new Set([...reporters(), ...watchers()]);
     for (const pid of killed) process.kill(pid, 'SIGKILL');
     await until('another one that watches', () => watchers().length === 2);

@@ -16,6 +16,9 @@ import { pack, unpack } from './pack';
 
 type Manager = 'npm' | 'pnpm';
 
+/** A fixed version, because a registry may list a new pnpm before the package with its binary. */
+const PNPM = 'pnpm@12.28.0';
+
 /** What building and running a new project takes. The rest of what the CLI has chosen is for its tests and its style. */
 const TOOLS = /^(@nestjs\/(cli|schematics)|@types\/node|typescript)$/;
 
@@ -36,7 +39,7 @@ const collector = createServer((request, response) => request.resume().on('end',
 
 beforeAll(async () => {
   const node = await nodeOf('24');
-  const pnpm = await madeOnce('pnpm-12', (made) => npm(['install', '--prefix', made, 'pnpm@12'], made));
+  const pnpm = await madeOnce(PNPM, (made) => npm(['install', '--prefix', made, PNPM], made));
   await new Promise<void>((resolve) => collector.listen(0, '127.0.0.1', resolve));
   env = {
     PATH: [dirname(node), join(pnpm, 'node_modules/.bin'), process.env['PATH']].join(delimiter),
@@ -101,8 +104,8 @@ it.concurrent.each<[string, Manager]>([
   const project = await newProject(nest, manager);
   for (const line of install) await run(command(line, nest, manager), project);
   for (const block of readme.blocks.filter((each) => each.lang === 'ts')) {
-    // The job is due each second. Its lock lasts for the whole test: however late an instance is, a second report is a fault.
-    const text = block.text.replace('*/10 *', '* *').replace("'5s'", "'1h'");
+    // The job is due each second, and its first run lasts for the whole test, so that a second report is always a fault.
+    const text = block.text.replace('*/10 *', '* *').replace('pid}.`);', 'pid}.`); await sleep(3_600_000);');
     await writeFile(join(project, nameOf(block)!), text);
   }
   const [build, ...starts] = start.map((line) => command(line, nest, manager));

@@ -33,8 +33,8 @@ const node = (...args: string[]): WindowsProcess => wine.spawn(['node', ...args]
 
 it("the README's quick start sends each report from one of two instances", async () => {
   const { text } = readPage('README.md').blocks.find(({ notes }) => notes.get('run') === 'readme')!;
-  // The job is due every second and its lock lasts for the whole test, so that a second report is always a fault.
-  const source = `${text.replace('*/10 *', '* *').replace("'5s'", "'1h'")}
+  // The job is due every second and its first run lasts for the whole test, so that a second report is always a fault.
+  const source = `${text.replace('*/10 *', '* *').replace('pid}.`);', 'pid}.`); await sleep(3_600_000);')}
     await (await import('@nestjs/core')).NestFactory.createApplicationContext(ReportModule);`;
   const jsc = {
     target: 'es2022',
