@@ -196,6 +196,7 @@ export class LeaseAttempt implements RowWaiter {
     this.#isMarked = claim.wait;
     const next = taken ?? awaitedBy(this.rowClaim, row, this.waited);
     const isDone = next === row || (await strategy.rows.replace(row, next, this.#onUnknownOutcome));
+    if (!isDone && !claim.wait && !this.#pending.isSettled) return this.#takeOrMark(); // a conflict does not mean that the lock is held
     if (!isDone) return MARK_RETRY; // under heavy contention, an immediate retry would conflict again
     return taken ? this.#grant(firstToken(this.rowClaim, taken), row.readAt) : timeLeft(row);
   }
