@@ -31,9 +31,15 @@ export async function startInstance({ choice, prefix, ttl, takeover }: JobSetup)
       return true;
     }
   }
-  @Module({ imports: [LockModule.forRoot({ backend: makeBackend(choice), prefix, ttl })], providers: [Jobs] })
+  const backend = makeBackend(choice);
+  @Module({ imports: [LockModule.forRoot({ backend, prefix, ttl })], providers: [Jobs] })
   class App {}
-  const app = await NestFactory.createApplicationContext(App, { logger: false, abortOnError: false });
+  const app = await NestFactory.createApplicationContext(App, { logger: false, abortOnError: false }).catch(
+    async (error: unknown) => {
+      await backend.close?.(); // Nest does not close an application whose boot has failed
+      throw error;
+    },
+  );
   return { app, jobs: app.get(Jobs), locks: app.get(LockService) };
 }
 
