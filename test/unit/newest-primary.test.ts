@@ -1,4 +1,5 @@
 import { newestOf, type PrimaryAddress, Sentinels } from '../../lib/backends/redis/connection/sentinels';
+import { systemClock } from '../../lib/core/runtime/clock';
 
 const at = (port: number, epoch: number, isDown = false): PrimaryAddress => ({ host: 'redis', port, epoch, isDown });
 
@@ -55,4 +56,38 @@ it('a search fails if a sentinel reports a failover before the search ends', asy
   while (listeners.length === 0) await Promise.resolve();
   listeners[0]!('my main redis 2 redis 3');
   await expect(search).rejects.toThrow('interrupted');
+});
+
+it('reopens a lost subscription within a second, and backs off while the sentinel refuses it', async () => {
+  const timers = jest.spyOn(systemClock, 'setTimeout').mockReturnValue({} as never);
+  let [isRefused, drop] = [false, (): void => undefined];
+  const sentinels = new Sentinels({
+    ...{ name: 'main', addresses: [at(26_379, 0)], addressMap: undefined, discovers: false, onSwitch: jest.fn() },
+    connect(_, onClose) {
+      drop = onClose;
+      const subscribe = () => (isRefused ? Promise.reject(new Error('NOPERM')) : Promise.resolve());
+      return { ask: () => Promise.resolve(['redis', '2']), subscribe, close: () => undefined };
+    },
+  });
+  /** Fires the last timer, and returns its delay. */
+  async function reconnect(): Promise<number> {
+    const [callback, delay] = timers.mock.lastCall!;
+    callback();
+    await new Promise(setImmediate);
+    return delay;
+  }
+  try {
+    await sentinels.findPrimary();
+    isRefused = true;
+    drop();
+    const delays = [];
+    for (let i = 0; i < 7; i++) delays.push(await reconnect());
+    expect(delays).toEqual([500, 1_000, 2_000, 4_000, 8_000, 16_000, 16_000]);
+    isRefused = false;
+    await reconnect();
+    drop();
+    expect(await reconnect()).toBe(500);
+  } finally {
+    timers.mockRestore();
+  }
 });

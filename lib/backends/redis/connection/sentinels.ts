@@ -16,8 +16,8 @@ const EXTRA_REPLY_WAIT = 200;
 /** How long a client must have been connected before a NOREPLICAS error makes it query the sentinels again, in ms. */
 const MIN_CONNECTION_AGE = 5_000;
 
-/** The delay before a lost connection to a sentinel is reopened, in ms. */
-const RECONNECT_DELAY = 60_000;
+/** The delay before a lost connection to a sentinel is reopened, in ms. It doubles with each failure, up to the second value. */
+const RECONNECT_DELAY = [500, 16_000] as const;
 
 /** Checks whether an error suggests that the client has missed a failover, and should query the sentinels again. */
 export function mayBeReplaced(error: unknown, connectedAt: number): boolean {
@@ -119,13 +119,14 @@ export class Sentinels {
     for (const connection of connections) connection.close();
   }
 
-  async #query(address: RedisAddress, search: Search): Promise<PrimaryAddress> {
+  async #query(address: RedisAddress, search: Search, delay: number = RECONNECT_DELAY[0]): Promise<PrimaryAddress> {
     const { name, discovers, connect, onSwitch } = this.settings;
     const close = (): void => {
       if (!search.connections.delete(connection)) return;
       connection.close();
+      const next = Math.min(2 * delay, RECONNECT_DELAY[1]);
       if (onSwitch && search === this.#search)
-        systemClock.setTimeout(() => this.#watch(address, search), RECONNECT_DELAY).unref?.();
+        systemClock.setTimeout(() => this.#watch(address, search, next), delay).unref?.();
     };
     const connection = connect(address, close);
     search.connections.add(connection);
@@ -139,7 +140,9 @@ export class Sentinels {
       ]);
       if (!primary) throw new Error('No such master with that name');
       for (const other of others) this.#add(other, search);
-      if (onSwitch) connection.subscribe('+switch-master', (text) => this.#onSwitch(text, search)).catch(close);
+      const onSubscribed = (): void => void (delay = RECONNECT_DELAY[0]);
+      if (onSwitch)
+        connection.subscribe('+switch-master', (text) => this.#onSwitch(text, search)).then(onSubscribed, close);
       else close();
       const epoch = state ? Number(fieldOf(state, 'config-epoch')) : -1;
       const isDown = Boolean(state) && /\b[so]_down\b/.test(fieldOf(state, 'flags'));
@@ -158,8 +161,8 @@ export class Sentinels {
     if (this.settings.onSwitch) this.#watch(address, search);
   }
 
-  #watch(address: RedisAddress, search: Search): void {
-    if (search === this.#search) this.#query(address, search).catch(() => undefined);
+  #watch(address: RedisAddress, search: Search, delay?: number): void {
+    if (search === this.#search) this.#query(address, search, delay).catch(() => undefined);
   }
 
   /** Handles a `+switch-master` message: the primary's name, its old host and port, and its new host and port. */
