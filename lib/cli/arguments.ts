@@ -1,5 +1,5 @@
 import { parseArgs } from 'node:util';
-import { butGot, show, unwrapped, warnOfMistake } from '../core/input/checks';
+import { butGot, warnOfMistake } from '../core/input/checks';
 import { duration } from '../core/input/duration';
 import { LockConfigError } from '../core/errors';
 import { CALL_OPTIONS, oncePeriod, SERVICE_OPTIONS } from '../core/input/options';
@@ -55,11 +55,6 @@ export function readArguments(args: readonly string[], env: NodeJS.ProcessEnv): 
     throw new LockConfigError('Expected the start of a key, got a URL. Write --url before it.');
   const { wait, once, ttl, skip = false, shared = false, permits, quiet = false, json = false, table } = values;
   const { prefix = env['NESTLOCK_PREFIX'] } = values;
-  if (prefix !== undefined && prefix !== unwrapped(prefix))
-    warnOfMistake(
-      'ARGUMENT',
-      `The prefix ${show(prefix)} has quotes or spaces around it. Check that it matches the application's prefix.`,
-    );
   if (skip && wait !== undefined) throw new LockConfigError('Expected --skip or --wait, got both.');
   if (once !== undefined && (shared || permits !== undefined))
     throw new LockConfigError('Expected --once without --shared and --permits: --once needs an exclusive lock.');

@@ -8,6 +8,7 @@ import {
   plainObject,
   resolveOptions,
   show,
+  warnIfWrapped,
 } from '../../core/input/checks';
 import { duration } from '../../core/input/duration';
 import { LockConfigError } from '../../core/errors';
@@ -79,6 +80,7 @@ const ensemble: Check<Ensemble & { readonly connect: string }> = (name, given) =
 
 const root: Check<string> = (name, value) => {
   const fault = typeof value === 'string' ? faultOf(value) : 'which is not a string';
+  if (fault === undefined) warnIfWrapped(name, value as string);
   if (fault === undefined) return value as string;
   throw new LockConfigError(`Expected "${name}" to be a path such as "/nestlock", got ${show(value)}, ${fault}.`);
 };

@@ -134,6 +134,17 @@ export function unwrapped(text: string): string {
   return (quoted ?? bracketed ?? plain ?? text).trim();
 }
 
+/**
+ * Warns if a name that locates locks has quotes or whitespace around it, as an env file that is read literally leaves them. The name is
+ * used as it is, because running instances may hold locks under it.
+ */
+export function warnIfWrapped(option: string, value: string, warn?: (message: string) => void): void {
+  if (value === unwrapped(value)) return;
+  const message = `The ${option} ${show(value)} has quotes or spaces around it. Instances whose ${option} lacks them use other locks.`;
+  if (warn) warn(message);
+  else warnOfMistake('ARGUMENT', message);
+}
+
 /** Matches the typical values of an unset environment variable, and unexpanded references such as `$URL` and `${URL}`. */
 const UNSET = /^"?\s*(undefined|null|NaN|\$\w+|\$\{\w+\})?\s*"?$/;
 
