@@ -152,7 +152,7 @@ describe('the quick start of each backend', () => {
     {
       name: 'mysql',
       excludesProcesses: true,
-      replace: () => ({ "'mysql://user:password@db/app'": patient({ url: mariadb.url }) }),
+      replace: () => ({ "'mysql://user:password@db/app?allowPublicKeyRetrieval=true'": patient({ url: mariadb.url }) }),
     },
     {
       name: 'mongodb',

@@ -123,13 +123,15 @@ describe(MYSQL_PRODUCT, () => {
       await expect(on().service({ url })).rejects.toThrow(/refused access \(Plugin 'removed' is not loaded/);
     });
 
-    it("fails at startup, naming the options, if mysql2 may not request the server's public key", async () => {
+    it("fails at startup, naming the URL parameters, if mysql2 may not request the server's public key", async () => {
       const url = new URL(await createAccount('uncached_user'));
       const needsOption = url.searchParams.has('allowPublicKeyRetrieval'); // from mysql2 3.26
       url.search = '';
       const opening = on().service({ url: url.href });
       const outcome = await opening.then(() => 'opened', String);
-      expect(outcome).toMatch(needsOption ? /^LockConfigError.*allowPublicKeyRetrieval/ : /^opened$/);
+      expect(outcome).toMatch(needsOption ? /^LockConfigError.*URL.*"allowPublicKeyRetrieval=true"/ : /^opened$/);
+      expect(outcome).not.toMatch('check the address, user, password');
+      await on().service({ url: `${url.href}?sslmode=require` });
     });
   });
 });

@@ -12,6 +12,10 @@ const CA_ADVICE =
 
 /** TLS error patterns with advice. Sources: https://nodejs.org/api/tls.html#x509-certificate-error-codes and OpenSSL. */
 const TLS: readonly (readonly [RegExp, Advice])[] = [
+  [
+    /RSA public key/,
+    'Add "sslmode=require" to the parameters of the URL or, on a trusted network, "allowPublicKeyRetrieval=true"',
+  ],
   [/\baltnames\b/i, { inCode: CA_ADVICE, inCommand: 'Connect to a name that is in the certificate' }],
   [
     /\bcertificate\b/i,
