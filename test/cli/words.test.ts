@@ -91,13 +91,9 @@ test.each([
   expect(readArguments(args, { NESTLOCK_URL: 'zk1:2181' })).toMatchObject(order);
 });
 
-test('quotes in the prefix mean other locks, of which a warning says so', () => {
-  const warn = jest.spyOn(process, 'emitWarning').mockImplementation();
+test('quotes in the prefix are kept', () => {
   const order = readArguments(['list'], { NESTLOCK_URL: 'zk1:2181', NESTLOCK_PREFIX: '"shop:"' });
-  const said = warn.mock.calls.map(([message]) => String(message));
-  warn.mockRestore();
   expect(order).toMatchObject({ prefix: '"shop:"' });
-  expect(said).toEqual([expect.stringContaining('has quotes or spaces around it')]);
 });
 
 test('"nestlock help" is what "nestlock --help" is', () => {

@@ -37,6 +37,7 @@ whereMongoRuns(describe)('a server with authentication and TLS', () => {
       await db.command({ createUser: user, pwd: PASSWORD, roles: [user] });
     };
     await db.command({ createUser: 'shop', pwd: PASSWORD, roles: ['readWrite'] });
+    await root.db('admin').command({ createUser: 'atlas', pwd: PASSWORD, roles: [{ role: 'readWrite', db: 'app' }] });
     await addUser('minimal', PRIVILEGES);
     for (const missing of PRIVILEGES)
       await addUser(`no-${missing}`, ['createIndex', ...PRIVILEGES.filter((each) => each !== missing)]);
@@ -63,6 +64,25 @@ whereMongoRuns(describe)('a server with authentication and TLS', () => {
     expect(await boot({ url: urlOf('shop', PASSWORD) })).toEqual([]);
   });
 
+  test.each([
+    ['admin, as with Mongoose', 'atlas'],
+    ['that database', 'shop'],
+  ])('with options.dbName, a user of %s logs in', async (_, user) => {
+    expect(await boot({ url: urlOf(user).replace('/app', '/'), options: { dbName: 'app' } })).toEqual([]);
+  });
+
+  test.each<[string, () => string]>([
+    ['a missing CA file', () => `?tls=true&tlsCAFile=${join(folder, 'missing.pem')}`],
+    ['a directory as the CA file', () => `?tls=true&tlsCAFile=${folder}`],
+    ['a certificate without its key', () => `?tls=true&tlsCAFile=${cert}&tlsCertificateKeyFile=${cert}`],
+    ['a slash after the database', () => '/?authSource=app'],
+    ['a compressor that is not installed', () => '?compressors=zstd'],
+  ])('the boot fails with %s', async (_, suffix) => {
+    const booting = serviceOn({ url: urlOf('shop') + suffix() }).open();
+    await expect(booting).rejects.toThrow(LockConfigError);
+    await expect(booting).rejects.toThrow(/MongoDB cannot be used \(.+\): check the URL/);
+  });
+
   test('without the privilege createIndex, the boot warns and locks work', async () => {
     expect(await boot({ url: urlOf('minimal') })).toEqual([expect.stringContaining('did not create the TTL index')]);
   });
@@ -70,6 +90,7 @@ whereMongoRuns(describe)('a server with authentication and TLS', () => {
   test.each<[string, () => MongoBackendOptions]>([
     ['a wrong password', () => ({ url: urlOf('shop', 'ter2') })],
     ["a wrong password in the application's client", () => ({ connection: new MongoClient(urlOf('shop', 'ter2')) })],
+    ['a wrong password and dbName', () => ({ url: urlOf('shop', 'ter2'), options: { dbName: 'app' } })],
     ['no credentials', () => ({ url: server.url })],
     ...PRIVILEGES.map((missing): [string, () => MongoBackendOptions] => [
       `the missing privilege ${missing}`,

@@ -3,7 +3,7 @@ import { ReleaseStream } from '../../lib/backends/mongodb/release-stream';
 import { type MongoServer, type ReplicaSet, startReplicaSet } from '../servers/mongodb';
 import { whereMongoRuns } from '../servers/mongodb-program';
 import { until } from '../servers/until';
-import { closeLater, collectionAt, documentsOf, profile, serviceOn } from './support';
+import { closeLater, collectionAt, documentsOf, isPoll, profile, serviceOn } from './support';
 
 whereMongoRuns(describe)('waiters on a replica set', () => {
   let set: ReplicaSet;
@@ -48,7 +48,7 @@ whereMongoRuns(describe)('waiters on a replica set', () => {
     const [holder, waiter] = [serviceOn({ url: urlOf('quiet') }), serviceOn({ url: urlOf('quiet') })];
     const lock = await holder.acquire('k');
     const operations = await profile(server, 'quiet');
-    const attempts = async (): Promise<number> => (await operations()).filter(({ op }) => op === 'query').length;
+    const attempts = async (): Promise<number> => (await operations()).filter(isPoll).length;
     const waiting = waiter.run('k', () => true);
     await until('a change stream', () => hasStream('quiet'));
     await until(
@@ -66,7 +66,7 @@ whereMongoRuns(describe)('waiters on a replica set', () => {
     const lock = await serviceOn({ url }).acquire('k');
     const operations = await profile(server, 'small');
     const waiting = serviceOn({ url }).run('k', () => true);
-    await until('ten attempts', async () => (await operations()).filter(({ op }) => op === 'query').length > 10);
+    await until('ten attempts', async () => (await operations()).filter(isPoll).length > 10);
     expect(await hasStream('small')).toBe(false);
     await lock.release();
     expect(await waiting).toBe(true);

@@ -3,11 +3,12 @@ import { getConnectionToken, MongooseModule } from '@nestjs/mongoose';
 import { MongoClient } from 'mongodb';
 import mongoose, { type Connection } from 'mongoose';
 import { LockModule, LockService } from 'nestlock';
-import { mongoBackend, type MongoConnection } from 'nestlock/mongodb';
+import { mongoBackend, type MongoBackendOptions, type MongoConnection } from 'nestlock/mongodb';
 import { type MongoServer, startMongo } from '../servers/mongodb';
 import { whereMongoRuns } from '../servers/mongodb-program';
+import { freePort, HOST } from '../servers/ports';
 import { until, untilRenewed } from '../servers/until';
-import { closeLater, documentsOf, LONG, serviceOn } from './support';
+import { closeLater, documentsOf, failCommands, LONG, serviceOn } from './support';
 
 whereMongoRuns(describe)("the application's connection", () => {
   let server: MongoServer;
@@ -19,6 +20,7 @@ whereMongoRuns(describe)("the application's connection", () => {
 
   const client = (query = ''): MongoClient => closeLater(new MongoClient(server.url + query));
   const connection = (options = {}): Connection => closeLater(mongoose.createConnection(server.url, options));
+  const ormConnection = (own: MongoClient) => ({ getClient: () => own, getDb: () => own.db('orm') });
 
   test.each<[string, string, () => MongoConnection | Promise<MongoConnection>]>([
     ['a connected MongoClient', 'app', () => client().connect()],
@@ -27,6 +29,7 @@ whereMongoRuns(describe)("the application's connection", () => {
     ['a Db', 'other', () => client().db('other')],
     ['a Mongoose connection', 'app', () => connection().asPromise()],
     ['a Mongoose connection that is still connecting, with dbName', 'named', () => connection({ dbName: 'named' })],
+    ["an object with the methods of MikroORM's connection", 'orm', () => ormConnection(client())],
     ['the result of useDb()', 'tenant', async () => (await connection().asPromise()).useDb('tenant')],
   ])('%s keeps its locks in the database "%s"', async (key, database, create) => {
     const warn = jest.fn();
@@ -36,6 +39,43 @@ whereMongoRuns(describe)("the application's connection", () => {
     await locks.run(key, async () => expect(await rival.tryAcquire(key)).toBeNull());
     expect(await rival.run(key, () => true)).toBe(true);
     expect(warn).not.toHaveBeenCalled();
+  });
+
+  test.each<[string, boolean, (url: string) => MongoBackendOptions]>([
+    ['a URL without a database', true, (url) => ({ url })],
+    ['a client without a database', true, (url) => ({ connection: new MongoClient(url) })],
+    ['a URL with the database "test"', false, (url) => ({ url: url.replace('/?', '/test?') })],
+    ['the dbName "test"', false, (url) => ({ url, options: { dbName: 'test' } })],
+  ])('%s keeps its locks in "test", and warns: %s', async (key, warns, create) => {
+    const warn = jest.fn();
+    const locks = serviceOn(create(server.url.replace('/app', '/')), { warn });
+    await locks.open();
+    const lock = await locks.acquire(key);
+    expect(await serviceOn({ url: server.url.replace('/app', '/test') }).tryAcquire(key)).toBeNull();
+    await lock.release();
+    expect(warn.mock.calls).toEqual(warns ? [[expect.stringMatching(/name no database.*"test".*dbName/)]] : []);
+  });
+
+  test('the boot does not wait for a Mongoose connection whose server is down', async () => {
+    const url = `mongodb://${HOST}:${await freePort()}/app`;
+    const lazy = mongoose.createConnection(url, { serverSelectionTimeoutMS: LONG }).on('error', () => undefined);
+    closeLater(lazy.getClient());
+    lazy.asPromise().catch(() => undefined);
+    const warn = jest.fn();
+    await serviceOn({ connection: lazy, options: { serverSelectionTimeoutMS: 100 } }, { warn }).open();
+    expect(warn).toHaveBeenCalledWith(expect.stringMatching(/not available yet .*ECONNREFUSED/));
+  });
+
+  test('locks work if a new connection needs 3 s', async () => {
+    const handshakes = ['hello', 'isMaster'];
+    await failCommands(server, {
+      appName: 'slow',
+      failCommands: handshakes,
+      blockConnection: true,
+      blockTimeMS: 3_000,
+    });
+    const locks = serviceOn({ url: `${server.url}&appName=slow`, commandTimeout: 25_000 }, { warn: () => undefined });
+    expect(await until('a lock', () => locks.run('slow', () => true))).toBe(true);
   });
 
   test('a Mongoose connection that is opened after the boot is used from then on', async () => {

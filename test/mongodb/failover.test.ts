@@ -47,6 +47,24 @@ whereMongoRuns(describe)('a replica set of three members', () => {
     }
   });
 
+  test('the error names the missing majority if the secondaries do not replicate', async () => {
+    const locks = serviceOn({ url, commandTimeout: 3_000 }, { warn: () => undefined });
+    await until('a connection', () => locks.run('warm-up', () => true));
+    const primary = await set.primary();
+    const secondaries = set.members.filter((member) => member !== primary);
+    const stop = (mode: string) =>
+      Promise.all(secondaries.map((each) => each.command({ configureFailPoint: 'stopReplProducer', mode })));
+    await stop('alwaysOn');
+    try {
+      let attempts = 0;
+      const attempt = () => locks.run(`stalled ${attempts++}`, () => 'ran').catch(String);
+      const error = await until('the diagnosis', () => attempt().then((text) => text.includes('majority') && text));
+      expect(error).toMatch(/^LockUnavailableError: .*A majority of the MongoDB replica set did not confirm a write/);
+    } finally {
+      await stop('off');
+    }
+  });
+
   test('a lock whose write is rolled back was never granted', async () => {
     const locks = serviceOn({ url });
     await locks.open();

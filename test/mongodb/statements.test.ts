@@ -6,7 +6,7 @@ import { type MongoServer, startMongo } from '../servers/mongodb';
 import { whereMongoRuns } from '../servers/mongodb-program';
 import { startProxy } from '../servers/proxy';
 import { until } from '../servers/until';
-import { closeLater, collectionAt, documentsOf, failCommands, LONG, profile, serviceOn } from './support';
+import { closeLater, collectionAt, documentsOf, failCommands, isPoll, LONG, profile, serviceOn } from './support';
 
 const HOUR = 3_600_000;
 
@@ -32,6 +32,44 @@ whereMongoRuns(describe)('the statements of MongoDB', () => {
     expect(await operations()).toHaveLength(6);
   });
 
+  test('a poll is one read, and no request of a waiter fails on a standalone server', async () => {
+    const url = server.url.replace('/app', '/polled');
+    const lock = await serviceOn({ url }).acquire('k');
+    const waiting = serviceOn({ url }).run('k', () => true);
+    await until('a mark', () => documentsOf(server, 'polled').findOne({ _id: 'lease:k', awaited: true }));
+    const errors = async (): Promise<unknown> => (await server.command({ serverStatus: 1 }))['asserts'].user;
+    const [before, operations] = [await errors(), await profile(server, 'polled')];
+    await until('100 polls', async () => (await operations()).filter(isPoll).length >= 100);
+    const all = await operations();
+    const others = all.filter((each) => !isPoll(each) && !JSON.stringify(each.command).includes('"shared.'));
+    expect(others.length).toBeLessThan(all.length / 2); // a renewal of the mark reads the server's time
+    expect(await errors()).toBe(before);
+    await lock.release();
+    expect(await waiting).toBe(true);
+  });
+
+  test('a free lock is left to an earlier waiter, and tryAcquire keeps its mark', async () => {
+    const [collection, locks, row] = [connect(), serviceOn({ url: server.url }), 'lease:marked'];
+    const marks = async (): Promise<string[]> => Object.keys((await statements.read(collection, row)).shared);
+    await locks.run('marked', () => undefined);
+    await documentsOf(server).updateOne({ _id: row }, { $set: { 'shared.earlier': [0, -1, null, 4e15] } });
+    expect(await locks.tryRun('marked', marks)).toEqual({ ran: true, result: ['earlier'] });
+    const start = performance.now();
+    expect(await locks.run('marked', marks)).toEqual([]);
+    expect(performance.now() - start).toBeGreaterThan(450);
+  });
+
+  test('a mark does not replace the lease of its own claim, and makes an earlier read obsolete', async () => {
+    const [collection, claim] = [connect(), claimOf('enqueued')];
+    const mark = { row: claim.row, label: null, waited: 0, isLegacy: false };
+    await statements.take(collection, claim);
+    await statements.enqueue(collection, { ...mark, id: claim.holder });
+    const before = await statements.read(collection, claim.row);
+    expect(before.shared).toEqual({});
+    await statements.enqueue(collection, { ...mark, id: 'other' });
+    expect(await statements.replace(collection, before, before)).toBe(false);
+  });
+
   test('locks work on a server that rejects update pipelines', async () => {
     const locks = serviceOn({ url: server.url, options: { appName: 'old' } });
     await failCommands(server, { appName: 'old', failCommands: ['findAndModify'], errorCode: 14 });
@@ -51,7 +89,7 @@ whereMongoRuns(describe)('the statements of MongoDB', () => {
 
   test("tokens increase if the server's clock is behind the last token", async () => {
     const fence = (Date.now() + HOUR) * 1_000;
-    await documentsOf(server).insertOne({ _id: 'ahead', fence, expiresAt: 0 });
+    await documentsOf(server).insertOne({ _id: 'ahead', fence, expiresAt: 0, shared: {} });
     expect(await statements.take(connect(), claimOf('ahead'))).toBe(BigInt(fence + 1));
   });
 

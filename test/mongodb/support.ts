@@ -56,7 +56,11 @@ export async function profile(server: MongoServer, database: string): Promise<()
   return () => entries.find({ ns: `${database}.nestlock` }).toArray();
 }
 
+/** Returns whether the operation reads one lock's document. A change stream is an aggregation too. */
+export function isPoll({ command }: ProfileEntry): boolean {
+  return JSON.stringify(command['pipeline'] ?? []).includes('$facet');
+}
+
 interface ProfileEntry {
-  readonly op: string;
   readonly command: Record<string, unknown>;
 }

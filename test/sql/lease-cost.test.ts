@@ -1,6 +1,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { PooledDatabase } from '../../lib/backends/sql/database/pooled-database';
 import { PostgresLease } from '../../lib/backends/sql/lease/postgres';
+import { PostgresListener } from '../../lib/backends/sql/lease/postgres-listener';
 import type { LockService } from '../../lib/core/lock-service';
 import { until } from '../servers/until';
 import { DATABASES } from './databases';
@@ -72,21 +73,17 @@ describe('PostgreSQL: services that wait for one lease', () => {
       "INSERT INTO nestlock (key, holder, expires_at, used_at) VALUES ('lease:nestlock:busy', 'other', 4e15, 0) " +
         'ON CONFLICT (key) DO NOTHING',
     );
-    await addDeadMark('busy'); // a waiter that still polls adds no second mark
+    const listen = jest.spyOn(PostgresListener.prototype, 'listen');
     for (const locks of services) locks.acquire('busy').catch(() => undefined);
-    await marked('busy', count + 1);
+    const listeners = (): PostgresListener[] => listen.mock.contexts as PostgresListener[];
+    await until('notifications', () => listeners().filter((each) => each.hasNotifications).length === count);
+    listen.mockRestore();
     return services;
   }
 
   async function marked(key: string, count: number): Promise<void> {
     const marks = `SELECT jsonb_object_keys(shared) FROM nestlock WHERE key = 'lease:nestlock:${key}'`;
     await until(`${count} marks`, async () => (await on().query(marks)).length === count);
-  }
-
-  /** Adds the mark of a waiter that came first and never asks again. */
-  async function addDeadMark(key: string): Promise<void> {
-    const mark = `'{"dead": [0, -1, null, 4000000000000000]}'`;
-    await on().query(`UPDATE nestlock SET shared = ${mark} WHERE key = 'lease:nestlock:${key}'`);
   }
 
   it('take turns, with a number of statements per lock that does not grow with the services', async () => {
@@ -103,29 +100,5 @@ describe('PostgreSQL: services that wait for one lease', () => {
     expect(takes.mock.calls.length / turns.length).toBeLessThan(4);
     takes.mockRestore();
     expect(new Set(turns.slice(0, 2 * services.length)).size).toBe(services.length);
-  });
-
-  it('leave a free lock to an earlier waiter, and remove its mark if it misses its turn', async () => {
-    const [locks] = await listening(1);
-    await locks!.run('dead', () => addDeadMark('dead'));
-    await locks!.run('dead', () => marked('dead', 0));
-  });
-
-  it('do not keep a free lock from tryAcquire', async () => {
-    const [locks] = await listening(1);
-    await locks!.run('try', () => addDeadMark('try'));
-    const lock = await locks!.tryAcquire('try');
-    expect(lock).not.toBeNull();
-    await lock!.release();
-  });
-
-  it('cannot renew a lost lease through a late mark', async () => {
-    const lock = await (await on().service()).acquire('late', { ttl: '3s' });
-    await on().query(
-      "UPDATE nestlock SET shared = jsonb_build_object(holder, '[0, -1, null, 4000000000000000]'::jsonb), holder = 'other' " +
-        "WHERE key = 'lease:nestlock:late'",
-    );
-    await until('the loss', () => lock.signal.aborted);
-    await lock.release().catch(() => undefined);
   });
 });

@@ -1,6 +1,7 @@
 import { LeaseStrategy } from '../../lib/backends/kit/lease/lease.strategy';
 import type { LeaseRow } from '../../lib/backends/kit/lease/row';
 import type { LeaseContext } from '../../lib/backends/kit/lease/statements';
+import { noWakeups } from '../../lib/backends/kit/lease/wakeups';
 import { Timeouts } from '../../lib/backends/kit/timeouts';
 import { OwnClaim } from '../../lib/core/claim';
 import { resolveCall, resolveSettings } from '../../lib/core/input/options';
@@ -31,6 +32,7 @@ test.each<[string, Partial<LeaseRow>, boolean]>([
   const context = {
     ...{ clock, timeouts: new Timeouts(clock), commandTimeout: 5_000 },
     statements: { take: async () => undefined, read: async () => row, replace },
+    wakeups: noWakeups,
     dialect: { isRefusal: () => false, diagnose: () => undefined },
   } as unknown as LeaseContext;
   const claim = new OwnClaim('k', resolveCall('tryAcquire', {}, resolveSettings({})));

@@ -1,14 +1,17 @@
 import { inspect } from 'node:util';
 import { MongoClient } from 'mongodb';
 import mongoose from 'mongoose';
+import { DataSource } from 'typeorm';
 import { mongoBackend } from '../../lib/backends/mongodb';
 import { createClient } from '../../lib/backends/mongodb/client';
 import { LockConfigError } from '../../lib/core/errors';
 
 // No client in this file connects.
 const URL = 'mongodb://localhost/app';
-const clientFor = (target: string | object, options?: object) =>
-  createClient({ target, options, collection: 'nestlock', commandTimeout: 25_000 });
+function clientFor(target: string | object, options?: object) {
+  const link = createClient({ target, options, collection: 'nestlock', commandTimeout: 25_000 });
+  return [link.client, link.db()!] as const;
+}
 
 describe('invalid arguments', () => {
   test.each<[string, unknown, RegExp]>([
@@ -20,7 +23,9 @@ describe('invalid arguments', () => {
     ['two sources', { url: URL, connection: new MongoClient(URL) }, /"connection" or "url", got both/],
     ['a misspelt option', { uri: URL }, /Unknown option "uri"/],
     ['a collection as connection', { connection: new MongoClient(URL).db().collection('c') }, /a MongoClient or a Db/],
-    ['the Mongoose module', mongoose, /mongoBackend/],
+    ['the Mongoose module', mongoose, /Mongoose Connection/],
+    ['a DataSource', new DataSource({ type: 'mongodb', url: URL }), /with TypeORM, pass the URL/],
+    ['the MikroORM instance', { em: {} }, /orm\.em\.getConnection\(\)/],
     ['a promise of a connection', Promise.resolve(), /promise/i],
     ...['', 'a$b', 'system.locks', 'a..b', 'a.', 7].map((collection): [string, unknown, RegExp] => [
       `the collection ${JSON.stringify(collection)}`,
@@ -47,14 +52,26 @@ describe('invalid arguments', () => {
   });
 });
 
+test('the boot fails for the connection of another database', async () => {
+  await expect(mongoBackend({ getClient: () => ({}) }).open!()).rejects.toThrow(
+    /"connection" to be a Mongoose Connection/,
+  );
+});
+
 describe("the backend's client", () => {
+  test('receives the module "os", which the driver cannot import under Jest', () => {
+    const { runtimeAdapters } = clientFor(URL)[0].options as { runtimeAdapters?: { os?: { arch(): string } } };
+    const acceptsOption = 'runtime' in new MongoClient(URL).options;
+    expect(runtimeAdapters?.os?.arch()).toBe(acceptsOption ? process.arch : undefined);
+  });
+
   test.each([
     'w=0&readPreference=secondary',
     'w=1&journal=false&retryWrites=true&readConcernLevel=available',
     'readPreference=nearest&readPreferenceTags=dc:east&maxStalenessSeconds=120',
-  ])('uses journaled majority writes and primary reads despite %s', async (parameters) => {
+  ])('uses journaled majority writes and primary reads despite %s', (parameters) => {
     for (const target of [`${URL}?${parameters}`, new MongoClient(`${URL}?${parameters}`)]) {
-      const [client, db] = await clientFor(target, { writeConcern: { w: 0 } });
+      const [client, db] = clientFor(target, { writeConcern: { w: 0 } });
       const { writeConcern, readPreference } = db.collection('nestlock');
       expect({ ...writeConcern }).toMatchObject({ w: 'majority', j: true });
       expect(readPreference?.mode).toBe('primary');
@@ -69,9 +86,9 @@ describe("the backend's client", () => {
     'mongodb://a.invalid/app?proxyHost=proxy.invalid&proxyPort=9&proxyUsername=u&proxyPassword=p',
     'mongodb://a.invalid/?authMechanism=MONGODB-X509&tls=true',
     'mongodb+srv://u:p@cluster.example.invalid/app?srvServiceName=other',
-  ])("has the address and credentials of the application's client for %s", async (url) => {
+  ])("has the address and credentials of the application's client for %s", (url) => {
     const original = new MongoClient(url);
-    const [copy, db] = await clientFor(original.db('other'));
+    const [copy, db] = clientFor(original.db('other'));
     const addressOf = ({ options }: MongoClient): unknown[] => [
       ...[options.hosts, options.srvHost, options.srvServiceName, options.replicaSet, options.loadBalanced],
       ...[options.directConnection, options.tls, options.rejectUnauthorized, options.appName, options.maxPoolSize],
@@ -82,22 +99,22 @@ describe("the backend's client", () => {
     expect(db.databaseName).toBe('other');
   });
 
-  test('lets the TXT record of an SRV host replace only a default authSource', async () => {
-    const isExplicit = async (query: string): Promise<unknown> => {
-      const [copy] = await clientFor(new MongoClient(`mongodb+srv://u:p@cluster.example.invalid/app${query}`));
+  test('lets the TXT record of an SRV host replace only a default authSource', () => {
+    const isExplicit = (query: string): unknown => {
+      const [copy] = clientFor(new MongoClient(`mongodb+srv://u:p@cluster.example.invalid/app${query}`));
       return (copy.options as { userSpecifiedAuthSource?: boolean }).userSpecifiedAuthSource;
     };
-    expect(await isExplicit('')).toBe(false);
-    expect(await isExplicit('?authSource=users')).toBe(true);
+    expect(isExplicit('')).toBe(false);
+    expect(isExplicit('?authSource=users')).toBe(true);
   });
 
-  test("is created by the driver's class if the application's client is of a subclass", async () => {
+  test("is created by the driver's class if the application's client is of a subclass", () => {
     class ShopClient extends MongoClient {
       constructor() {
         super(URL);
       }
     }
-    const [copy] = await clientFor(new ShopClient());
+    const [copy] = clientFor(new ShopClient());
     expect(copy.constructor).toBe(MongoClient);
   });
 });

@@ -45,7 +45,8 @@ export class Notifications {
   #sent = 0;
   #test: { readonly text: string; onEcho?: () => void; abort?: () => void } | undefined;
   readonly #nextTest: Alarm;
-  #hasFailed = false;
+  /** Whether the last test failed. Read-only outside this class. */
+  hasFailed = false;
   #hasWarned = false;
   #isClosed = false;
 
@@ -123,7 +124,7 @@ export class Notifications {
       if (transport.hasWaiters()) void this.test(!areWorking);
       else this.stop();
     });
-    if (areWorking) this.#hasFailed = false;
+    if (areWorking) this.hasFailed = false;
     if (areWorking === this.areWorking) return;
     this.areWorking = areWorking;
     transport.onChange();
@@ -137,8 +138,8 @@ export class Notifications {
 
   #fail(error: unknown): void {
     this.#scheduleNextTest(false);
-    const advice = this.transport.onFailure(error, this.#hasFailed);
-    this.#hasFailed = true;
+    const advice = this.transport.onFailure(error, this.hasFailed);
+    this.hasFailed = true;
     if (advice === undefined || this.#hasWarned) return;
     this.#hasWarned = true;
     emitWarning(

@@ -1,19 +1,49 @@
 // The backend always has its own client. The application's pool may be full when a renewal is due, its timeouts may be too long for a
 // failover, and it may be closed at shutdown before the last lock is released.
+import * as os from 'node:os';
 import type { Db, MongoClient, MongoClientOptions, ReadConcern } from 'mongodb';
+import { expected } from '../../core/input/checks';
 import { LockConfigError } from '../../core/errors';
 import { driverClassOf, loadDriver } from '../kit/driver';
 import { messageOf, reasonOf } from '../kit/unavailable';
 
 export interface MongoSettings {
-  /** A URL, a Mongoose `Connection`, a `MongoClient` or a `Db`. */
+  /** A URL, a connection of Mongoose or MikroORM, a `MongoClient` or a `Db`. */
   readonly target: string | object;
   readonly options: (MongoClientOptions & { readonly dbName?: string }) | undefined;
   readonly collection: string;
   readonly commandTimeout: number;
 }
 
-type ClientSpec = readonly [Client: typeof MongoClient, url: string, options?: MongoClientOptions, database?: string];
+/** How `createClient` adapts to an earlier connection that failed. */
+export interface Adjustments {
+  /** The factor by which the timeouts for connecting are extended. Default: 1. */
+  readonly slowness?: number;
+  /** Whether `options.dbName` is also the default `authSource`, which programs written for version 0.1.0 may rely on. */
+  readonly logsInAtDbName?: boolean;
+}
+
+/** The backend's client. */
+export interface Link {
+  readonly client: MongoClient;
+  /** Returns the database of the locks, or `undefined` while Mongoose is still connecting and has not revealed its database. */
+  db(): Db | undefined;
+  /** Whether no setting names a database, so that the driver has chosen "test". */
+  readonly isUnnamed: boolean;
+}
+
+/** The public members that nestlock uses of a connection of Mongoose (`db`, `asPromise`) or MikroORM (`getDb`). */
+export interface OrmConnection {
+  readonly db?: Db;
+  getDb?(): Db | undefined;
+  getClient(): MongoClient | undefined;
+  asPromise?(): Promise<unknown>;
+}
+
+export const CONNECTIONS =
+  'a Mongoose Connection, a MongoClient or a Db (with MikroORM: orm.em.getConnection(); with TypeORM, pass the URL instead)';
+
+type ClientSpec = readonly [Client: typeof MongoClient, url: string, options?: MongoClientOptions];
 
 /** The connection options that are copied from the application's client. */
 const COPIED_OPTIONS = `appName dbName replicaSet directConnection serverApi maxPoolSize runtimeAdapters srvServiceName srvMaxHosts
@@ -22,43 +52,66 @@ const COPIED_OPTIONS = `appName dbName replicaSet directConnection serverApi max
   rejectUnauthorized checkServerIdentity allowPartialTrustChain ciphers ecdhCurve minDHSize secureProtocol ALPNProtocols`;
 
 /** Creates the backend's client, without connecting it. @throws LockConfigError if the driver is missing or rejects the settings */
-export async function createClient({ target, options, commandTimeout }: MongoSettings): Promise<[MongoClient, Db]> {
-  const [Client, url, copied, database] = await clientSpecOf(target);
+export function createClient(settings: MongoSettings, { slowness = 1, logsInAtDbName }: Adjustments = {}): Link {
+  const { target, commandTimeout } = settings;
+  const { dbName, ...options } = settings.options ?? {};
+  const [Client, url, copied] = clientSpecOf(target);
+  // Much shorter than commandTimeout. A lease's ttl counts from before its request is sent, so one request that waited for an election
+  // would use up the ttl. The call retries instead.
+  const selection = slowness * Math.ceil(Math.max(commandTimeout / 10, Math.min(commandTimeout / 2, 2_000)));
   try {
-    const client = new Client(url, {
+    const client = newClient(Client, url, {
       ...copied,
       // Together, these two options make requests to a frozen primary fail within 7 s, before its successor is elected.
       heartbeatFrequencyMS: 2_000,
-      connectTimeoutMS: 5_000,
-      // Much shorter than commandTimeout. A lease's ttl counts from before its request is sent, so one request that waited for an election
-      // would use up the ttl. The call retries instead.
-      serverSelectionTimeoutMS: Math.ceil(Math.max(commandTimeout / 10, Math.min(commandTimeout / 2, 2_000))),
+      connectTimeoutMS: Math.max(5_000, slowness * 2_500),
+      serverSelectionTimeoutMS: selection,
       socketTimeoutMS: Math.ceil(commandTimeout) + 2_000, // frees the connections of abandoned requests
       maxIdleTimeMS: 60_000,
       ...options,
+      ...(logsInAtDbName && { dbName }),
       retryWrites: false, // `LeaseStrategy` retries instead, since a driver's retry would hide whether a failed request was ever sent
     });
     const readConcern = { level: 'local' } as ReadConcern; // enough, since a compare-and-set confirms the read before a lock is granted
     // A standalone MongoDB 4.2 does not journal majority writes by default.
     const writeConcern = { w: 'majority', journal: true, wtimeoutMS: Math.ceil(commandTimeout) } as const;
-    return [client, client.db(options?.dbName ?? database, { readPreference: 'primary', readConcern, writeConcern })];
+    const dbOptions = { readPreference: 'primary', readConcern, writeConcern } as const;
+    let db: Db | undefined;
+    const open = (name: string | undefined): Db | undefined => (name ? client.db(name, dbOptions) : undefined);
+    const isDefault = typeof target === 'string' || !('databaseName' in target || 'getClient' in target);
+    const isUnnamed = isDefault && !dbName && client.options.dbName === 'test' && !/\/test(\?|$)/.test(url);
+    db = open(dbName || (isDefault ? client.options.dbName : databaseOf(target)));
+    return { client, isUnnamed, db: () => (db ??= open(databaseOf(target as object))) };
   } catch (error) {
     const reason = reasonOf(messageOf(error).replaceAll(url, '…'));
     throw new LockConfigError(`The MongoDB driver rejected the URL or the options: ${reason}.`);
   }
 }
 
-async function clientSpecOf(target: string | object): Promise<ClientSpec> {
-  if (typeof target === 'string') return [loadClient(), target];
-  if ('databaseName' in target) return copyOf((target as Db).client, (target as Db).databaseName);
-  if (!('getClient' in target)) return copyOf(target as MongoClient);
-  const mongoose = target as { db?: Db; getClient(): MongoClient; asPromise(): Promise<unknown> };
-  if (!mongoose.db) await mongoose.asPromise(); // the database is only known after the first connect
-  if (!mongoose.db) throw new Error('the Mongoose connection has not been opened');
-  return copyOf(mongoose.getClient(), mongoose.db.databaseName);
+/** Passes the module `os` to drivers that accept it, because they would otherwise load it with `import()`, which fails under Jest. */
+function newClient(Client: typeof MongoClient, url: string, options: MongoClientOptions): MongoClient {
+  try {
+    return new Client(url, { runtimeAdapters: { os }, ...options });
+  } catch {
+    return new Client(url, options); // an older driver rejects the option
+  }
 }
 
-function copyOf(client: MongoClient, database?: string): ClientSpec {
+function databaseOf(target: object): string | undefined {
+  const orm = target as OrmConnection;
+  return ('databaseName' in target ? (target as Db) : (orm.getDb?.() ?? orm.db))?.databaseName;
+}
+
+function clientSpecOf(target: string | object): ClientSpec {
+  if (typeof target === 'string') return [loadClient(), target];
+  if ('databaseName' in target) return copyOf((target as Db).client);
+  const client = 'getClient' in target ? (target as OrmConnection).getClient() : (target as MongoClient);
+  if (!client) throw new Error(`the ${'asPromise' in target ? 'Mongoose ' : ''}connection has not been opened`);
+  return copyOf(client);
+}
+
+function copyOf(client: MongoClient): ClientSpec {
+  if (!Array.isArray(client.options?.hosts)) throw expected('connection', CONNECTIONS, client);
   const { srvHost, hosts, loadBalanced, credentials, dbName } = client.options;
   const { username, password, source, mechanism, mechanismProperties } = credentials ?? {};
   const names = COPIED_OPTIONS.split(/\s+/).filter((name) => srvHost || !name.startsWith('srv'));
@@ -71,7 +124,7 @@ function copyOf(client: MongoClient, database?: string): ClientSpec {
   } as MongoClientOptions;
   const seeds = hosts.map((host) => (host.socketPath ? encodeURIComponent(host.socketPath) : host.toString()));
   const url = `mongodb${srvHost ? '+srv' : ''}://${srvHost ?? seeds.join()}/${loadBalanced ? '?loadBalanced=true' : ''}`;
-  return [driverClassOf(client, 'db') as typeof MongoClient, url, options, database];
+  return [driverClassOf(client, 'db') as typeof MongoClient, url, options];
 }
 
 function loadClient(): typeof MongoClient {

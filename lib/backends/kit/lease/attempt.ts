@@ -3,24 +3,20 @@ import { PendingClaim } from '../pending-claim';
 import { Outage, retry } from '../requests';
 import { type RowClaim, rowClaimOf } from '../row-names';
 import { LeaseGrant } from './grant';
+import { PlaceInLine } from './place-in-line';
 import type { Releases } from './releases';
 import {
   acquiredBy,
-  awaitedBy,
   type Changed,
-  firstMarked,
   firstToken,
   isNext,
   type LeaseRow,
   MARK_RETRY,
-  micros,
   sharedBy,
-  timeLeft,
-  TURN,
   withoutEntries,
 } from './row';
 import type { RowQueue, RowWaiter } from './row-queue';
-import type { LeaseRows } from './rows';
+import type { LeaseRows, ReadRow } from './rows';
 import type { LeaseContext } from './statements';
 
 interface AttemptContext {
@@ -43,12 +39,12 @@ export class LeaseAttempt implements RowWaiter {
   #request: Promise<number | undefined> | undefined;
   /** When the last request that may have acquired the lock was sent. */
   #sentAt = 0;
-  /** Whether this claim may have added a waiting writer's entry (a mark) to the row. That entry blocks later shared claims. */
+  /** Whether this claim may have added a mark to the row. */
   #isMarked = false;
-  /** Whether this shared claim is blocked only by the exclusive holder, and not by an earlier waiter. */
+  /** Whether this shared claim must take the lock with a single statement, because writers take it back to back. */
   #isNext = false;
-  /** The row as it was when this attempt first found that the lock was free but reserved for an earlier waiter. */
-  #yielded: LeaseRow | undefined;
+  /** Created on first use, because an uncontended claim does not need it. */
+  #placeInLine: PlaceInLine | undefined;
   /** Whether a failed request may have acquired the lock. */
   #mayBeGranted = false;
 
@@ -67,14 +63,12 @@ export class LeaseAttempt implements RowWaiter {
     return this.#pending.result;
   }
 
-  /**
-   * The ID of this claim's waiter entry in the row, if waiters are served in order. Claims that poll are not ordered, because a free lock
-   * would sit idle until the first waiter's next poll.
-   */
   get markId(): string | undefined {
-    const { statements, wakeups } = this.strategy.context;
-    const { wait, mode, holder } = this.claim;
-    return wait && mode === 'exclusive' && statements.enqueue && wakeups.hasNotifications ? holder : undefined;
+    return this.claim.mode === 'shared' ? undefined : this.claim.holder;
+  }
+
+  get #place(): PlaceInLine {
+    return (this.#placeInLine ??= new PlaceInLine(this.rowClaim, this.strategy.context.wakeups, () => this.waited));
   }
 
   async #start(): Promise<void> {
@@ -123,16 +117,12 @@ export class LeaseAttempt implements RowWaiter {
       if (released) await released;
       if (this.#pending.isSettled) return undefined;
       if (this.claim.mode === 'shared') return await this.#share();
-      const isOrdered = this.markId !== undefined;
-      if (!isOrdered || reason !== 'due') {
-        const fence = await this.#take(isOrdered && reason === 'new');
+      if (reason !== 'due') {
+        const fence = await this.#take(this.claim.wait && reason === 'new');
         if (fence !== undefined) return this.#grant(fence, this.#sentAt);
         if (this.#pending.isSettled) return undefined;
       }
-      if (!isOrdered) return await this.#takeOrMark();
-      // A new attempt must be in `RowQueue` before it adds its waiter entry to the row, or it could miss a notification for that entry.
-      // So its first request only returns 0 (not acquired). `#start` then joins the queue, which retries.
-      return reason === 'new' ? 0 : await this.#takeInTurn();
+      return await (reason === 'new' ? this.#takeIfAvailable() : this.#takeInTurn());
     } catch (error) {
       if (this.#pending.isSettled) this.#cancelIfSent();
       throw error;
@@ -153,8 +143,11 @@ export class LeaseAttempt implements RowWaiter {
     }
     const { row, result } = await strategy.rows.change(this.rowClaim.row, shareOrWait, this, this.#onUnknownOutcome);
     if (result !== undefined) return this.#grant(result, row.readAt);
-    this.#isNext = this.claim.wait && isNext(this.rowClaim, row, this.waited);
-    return timeLeft(row);
+    const place = this.#place;
+    place.observe(row);
+    this.#isNext = place.hasChanged && !row.shared[place.markId] && isNext(this.rowClaim, row, this.waited);
+    if (this.claim.wait && !this.#pending.isSettled && place.mustMark(row)) await this.#mark();
+    return this.#wait(row);
   }
 
   #take(yields: boolean): Promise<bigint | undefined> {
@@ -167,38 +160,55 @@ export class LeaseAttempt implements RowWaiter {
   }
 
   /**
-   * Adds or renews the claim's waiter entry in the row, and acquires the lock if it is free and that entry is first in line. If an earlier
-   * waiter has not acquired the free lock within `TURN` ms, removes that waiter's entry.
+   * Reads the row after a new claim's `take` was refused. Adds no mark: the claim must first be in `RowQueue`, or it could miss the
+   * notification for that mark.
    */
-  async #takeInTurn(): Promise<number | undefined> {
-    const { rows } = this.strategy;
-    const reading = this.#isMarked ? rows.read(this.rowClaim.row) : rows.enqueue(this.rowClaim, this.waited);
-    this.#isMarked = true;
-    const row = await reading;
-    if (this.#pending.isSettled) return undefined;
-    let next = awaitedBy(this.rowClaim, row, this.waited, true);
-    const isFree = row.expiresAt <= row.now;
-    if (row.holder === this.rowClaim.holder || (isFree && firstMarked(next) === this.rowClaim.holder)) {
-      const fence = await this.#take(false);
-      return fence === undefined ? 0 : this.#grant(fence, this.#sentAt);
+  async #takeIfAvailable(): Promise<number | undefined> {
+    if (this.claim.wait && this.strategy.context.wakeups.namesWaiters) return 0; // `take` has applied the waiting rule
+    for (;;) {
+      const row = await this.strategy.rows.read(this.rowClaim.row);
+      const taken = this.#taken(row);
+      if (!taken) return 0;
+      if (await this.#replace(row, taken)) return undefined; // a conflict does not mean that the lock is held
     }
-    if (isFree && this.#yielded?.fence !== row.fence) this.#yielded = row;
-    if (isFree && row.now - this.#yielded!.now >= micros(TURN)) next = withoutEntries(next, [firstMarked(next)!]).row;
-    if (next !== row && !(await rows.replace(row, next))) return MARK_RETRY;
-    return isFree ? TURN : timeLeft(row);
   }
 
-  async #takeOrMark(): Promise<number | undefined> {
-    const { strategy, claim } = this;
-    const row = await strategy.rows.read(this.rowClaim.row);
-    const taken = acquiredBy(this.rowClaim, row, this.waited);
-    if (!taken && !claim.wait) return timeLeft(row);
-    this.#isMarked = claim.wait;
-    const next = taken ?? awaitedBy(this.rowClaim, row, this.waited);
-    const isDone = next === row || (await strategy.rows.replace(row, next, this.#onUnknownOutcome));
-    if (!isDone && !claim.wait && !this.#pending.isSettled) return this.#takeOrMark(); // a conflict does not mean that the lock is held
-    if (!isDone) return MARK_RETRY; // under heavy contention, an immediate retry would conflict again
-    return taken ? this.#grant(firstToken(this.rowClaim, taken), row.readAt) : timeLeft(row);
+  /** Acquires the lock if the waiting rule allows it, or else keeps the claim's mark up to date. */
+  async #takeInTurn(): Promise<number | undefined> {
+    let row = await (this.#isMarked ? this.strategy.rows.read(this.rowClaim.row) : this.#mark());
+    let taken = this.#taken(row);
+    if (!taken && !this.#pending.isSettled && this.#place.mustMark(row))
+      taken = this.#taken((row = await this.#mark()));
+    if (this.#pending.isSettled) return undefined;
+    return taken ? ((await this.#replace(row, taken)) ? undefined : 0) : this.#wait(row);
+  }
+
+  /** Returns the row with the lease granted to this claim, or `undefined` if the lock is held or reserved, or the claim has ended. */
+  #taken(row: LeaseRow): LeaseRow | undefined {
+    this.#place.observe(row);
+    const yields = this.claim.wait && row.holder !== this.claim.holder && this.#place.reservedFor() !== undefined;
+    return yields || this.#pending.isSettled ? undefined : acquiredBy(this.rowClaim, row, this.waited);
+  }
+
+  /** Writes the row `taken`, and grants the lock. Resolves with `false` if the row has changed since it was read. */
+  async #replace(row: ReadRow, taken: LeaseRow): Promise<boolean> {
+    this.#sentAt = this.strategy.context.clock.now();
+    const isTaken = await this.strategy.rows.replace(row, taken, this.#onUnknownOutcome);
+    if (isTaken) this.#grant(firstToken(this.rowClaim, taken), row.readAt);
+    return isTaken;
+  }
+
+  #mark(): Promise<ReadRow> {
+    this.#isMarked = true;
+    return this.strategy.rows.enqueue(this.#place.mark);
+  }
+
+  /** Removes an obsolete mark, if there is one. Resolves with the delay before the next attempt. */
+  async #wait(row: LeaseRow): Promise<number> {
+    const id = this.#place.obsoleteMark(row);
+    if (id === undefined) return this.#place.retryDelay(row);
+    const after = { ...withoutEntries(row, [id]).row, wakes: id !== this.#place.markId };
+    return (await this.strategy.rows.replace(row, after)) ? 0 : MARK_RETRY;
   }
 
   get waited(): number {

@@ -4,7 +4,7 @@ import { LockUnavailableError } from '../../../core/errors';
 import { PendingTasks } from '../pending-tasks';
 import { asUnavailable, orUnavailable, retry, untilExpired, withTimeout } from '../requests';
 import type { RowClaim } from '../row-names';
-import { withoutEntries } from './row';
+import { markIdOf, withoutEntries } from './row';
 import type { LeaseRows } from './rows';
 
 /** The interval between attempts to release a cancelled claim that may still hold the lock, in ms. */
@@ -40,11 +40,11 @@ export class Releases {
     void this.tasks.add(this.#cancel(claim, deadline));
   }
 
-  /** Removes the waiter entry of an exclusive claim that no longer waits. If the removal fails, the entry expires by itself. */
+  /** Removes the mark of a claim that no longer waits. If the removal fails, the mark expires by itself. */
   unmark(claim: RowClaim, request?: Promise<unknown>): void {
     const unmark = async (): Promise<void> => {
       await request?.catch(() => undefined); // the in-flight request may add the entry again
-      await this.#end({ ...claim, mode: 'shared' }).catch(() => undefined);
+      await this.rows.change(claim.row, withoutEntries, markIdOf(claim)).catch(() => undefined);
     };
     void this.tasks.add(unmark());
   }
@@ -85,7 +85,7 @@ export class Releases {
     } while (this.rows.context.clock.now() < deadline && !this.#isClosing);
   }
 
-  /** Removes the claim from the row, as a holder or as a waiter. Resolves with `false` if the claim was not in the row. */
+  /** Removes the claim from the row's holders. Resolves with `false` if the claim was not a holder. */
   #end(claim: RowClaim, onUnknownOutcome?: () => void): Promise<boolean> {
     if (claim.mode !== 'shared')
       return this.rows.send((statements, database) => statements.release(database, claim), onUnknownOutcome);

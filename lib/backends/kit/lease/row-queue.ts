@@ -1,23 +1,15 @@
-import { randomInt } from 'node:crypto';
 import { Alarm } from '../../../core/runtime/alarm';
 import { TURN } from './row';
 import type { LeaseContext } from './statements';
 import { NOTIFIED_WAITERS, type Wake } from './wakeups';
 
-/** The range of the random delay between attempts when there are no notifications, in ms. The upper bound is exclusive. */
-const POLL_INTERVAL = [25, 75] as const;
-/**
- * The longest wait for a notification, in ms. Notifications can be lost, and a waiter must renew its entry in the row before it expires.
- */
-const MAX_INTERVAL = 2_000;
-
 export interface RowWaiter {
   /** The ID that identifies this waiter in release notifications. If it is unset, every release wakes the waiter. */
   readonly markId?: string | undefined;
   /**
-   * Tries to acquire the lock. Resolves with the remaining time of the holder's lease, in ms, or with `undefined` if this waiter is done.
+   * Tries to acquire the lock. Resolves with the delay before the next attempt, in ms, or with `undefined` if this waiter is done.
    *
-   * @param isNotified - true after a release notification that named this waiter as the next one, or that woke all waiters
+   * @param isNotified - true after a release notification that named this waiter as the next one
    */
   tryAcquire(isNotified: boolean): Promise<number | undefined>;
 }
@@ -60,7 +52,7 @@ export class RowQueue {
   readonly #onNotification: Wake = (next) => {
     const [first] = this.#waiters;
     const rank = next && first?.markId !== undefined ? next.indexOf(first.markId) : 0;
-    this.#isNotified ||= rank === 0;
+    this.#isNotified ||= next !== undefined && rank === 0;
     // Each waiter listed before `first` gets `TURN` ms to acquire the lock. A list with fewer than `NOTIFIED_WAITERS` IDs is complete, so
     // if it omits `first`, that waiter has no entry in the row and must retry to add one.
     if (rank > 0) this.#wakeWithin(rank * TURN);
@@ -75,22 +67,17 @@ export class RowQueue {
 
   async #tryFirst(): Promise<void> {
     this.#isTrying = true;
-    let heldFor: number | undefined;
+    let delay: number | undefined;
     let first: RowWaiter | undefined;
     do {
       const isNotified = this.#isNotified;
       this.#mustTryAgain = this.#isNotified = false;
       [first] = this.#waiters;
-      heldFor = await first?.tryAcquire(isNotified);
+      delay = await first?.tryAcquire(isNotified);
     } while (this.#mustTryAgain && this.#waiters.size > 0);
     this.#isTrying = false;
-    if (first && this.#waiters.has(first)) this.#sleep(heldFor ?? 0);
+    if (first && this.#waiters.has(first)) this.#wakeWithin(delay ?? 0);
     else if (this.#waiters.size > 0) this.#wake();
-  }
-
-  #sleep(heldFor: number): void {
-    const interval = this.context.wakeups.hasNotifications ? MAX_INTERVAL : randomInt(...POLL_INTERVAL);
-    this.#wakeWithin(Math.min(heldFor + 1, interval));
   }
 
   #wakeWithin(ms: number): void {

@@ -1,7 +1,6 @@
 import { hadNoEffect } from '../requests';
-import type { RowClaim } from '../row-names';
 import type { Changed, LeaseRow } from './row';
-import type { LeaseContext, LeaseStatements } from './statements';
+import type { LeaseContext, LeaseStatements, Mark } from './statements';
 
 /** Applies a batch of changes of one kind to a row. Returns the same row if there is nothing to write. */
 type Rule<Item, Result> = (row: LeaseRow, items: readonly Item[]) => Changed<Result>;
@@ -14,7 +13,7 @@ interface Change {
   readonly reject: (error: unknown) => void;
 }
 
-interface ReadRow extends LeaseRow {
+export interface ReadRow extends LeaseRow {
   /** The local time just before the row was read. */
   readonly readAt: number;
 }
@@ -46,10 +45,11 @@ export class LeaseRows {
     return { ...row, readAt };
   }
 
-  /** Adds the claim's waiter entry and resolves with the row. Avoids compare-and-set, which would rarely succeed on a hot key. */
-  async enqueue(claim: RowClaim, waited: number): Promise<LeaseRow> {
-    const row = await this.send((statements, database) => statements.enqueue!(database, claim, waited));
-    return row ?? this.read(claim.row);
+  /** Adds or renews a mark, and resolves with the row. */
+  async enqueue(mark: Mark): Promise<ReadRow> {
+    const readAt = this.context.clock.now();
+    const row = await this.send((statements, database) => statements.enqueue(database, mark));
+    return row ? { ...row, readAt } : this.read(mark.row);
   }
 
   /** Writes `after` to the row. Resolves with `false`, and writes nothing, if the row has changed since `before` was read. */

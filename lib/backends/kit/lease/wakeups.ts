@@ -8,6 +8,8 @@ export type Wake = (next?: readonly string[]) => void;
 export interface Wakeups {
   /** Whether the database notifies waiters of a release. Otherwise they have to poll. */
   readonly hasNotifications: boolean;
+  /** Whether a release names the next waiters. Also true before the first wait, unless notifications are known to fail. */
+  readonly namesWaiters?: boolean;
   /** Calls `wake` when the lock may be free, or a notification may have been missed. Returns a function that unsubscribes. */
   listen(row: string, wake: Wake): () => void;
   close(): Promise<void>;

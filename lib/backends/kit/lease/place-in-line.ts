@@ -1,0 +1,104 @@
+// The waiting rule of all lease databases. It decides only who tries next and when: a waiter's entry in the row (a mark) never grants a lock.
+//
+// 1. A writer adds a mark when it starts to wait. A reader adds one after `POLLED.patience` ms.
+// 2. A free lock is reserved for the oldest mark, once that waiter has waited `patience` ms. Until then, any writer may take the lock,
+//    which is faster than waiting for another process. A waiter that leaves the reserved lock unused for `turn` ms loses its mark.
+// 3. While a lock keeps its holder, only the oldest waiter keeps its mark. The others add theirs again when the holder changes.
+// 4. A poll only reads the row. Polls are frequent at first, and become rarer while the lock keeps its holder.
+import { randomInt } from 'node:crypto';
+import type { RowClaim } from '../row-names';
+import { earlierMarks, isReaderMark, type LeaseRow, MARK_TTL, markIdOf, micros, timeLeft, TURN } from './row';
+import type { Mark } from './statements';
+import type { Wakeups } from './wakeups';
+
+/** The times of rule 2 in ms, if a release names the next waiter, and otherwise. `POLLED.turn` must outlast a poll and two round trips. */
+const NAMED = { patience: 50, turn: TURN };
+const POLLED = { patience: 500, turn: 500 };
+/** The shortest interval between two polls, the range of the usual one, and the longest one, in ms. */
+const POLL = { first: 2, usual: [25, 75], last: 250 } as const;
+/** The longest wait for a notification, in ms. Notifications can be lost, and a waiter must renew its mark before it expires. */
+const MAX_INTERVAL = 2_000;
+/**
+ * How long a writer waits before its mark becomes visible to nestlock's first version, in ms. That version's readers wait behind every
+ * visible mark, so they would starve if every briefly waiting writer were visible.
+ */
+const LEGACY_MARK_DELAY = 3_000;
+
+/** Applies the waiting rule for one claim. Call `observe` with each row that the claim reads, before the other methods. */
+export class PlaceInLine {
+  readonly markId: string;
+  /** Whether the lock was free, or had a new holder, in the last row. */
+  hasChanged = true;
+  /** The last row in which `hasChanged` was true. */
+  #changed: LeaseRow | undefined;
+  /** The IDs of the marks that are older than this claim, oldest first, and how long each has waited, in ms. */
+  #earlier: ReturnType<typeof earlierMarks> = [];
+  /** The last reservation that this claim has seen, and the server's time when it first saw that reservation. */
+  #reservation: { readonly name: string; readonly since: number } | undefined;
+
+  constructor(
+    private readonly claim: RowClaim,
+    private readonly wakeups: Wakeups,
+    private readonly waited: () => number,
+  ) {
+    this.markId = markIdOf(claim);
+  }
+
+  get mark(): Mark {
+    const [{ row, label, mode }, waited] = [this.claim, this.waited()];
+    return { row, id: this.markId, label, waited, isLegacy: mode !== 'shared' && waited >= LEGACY_MARK_DELAY };
+  }
+
+  observe(row: LeaseRow): void {
+    this.hasChanged = row.expiresAt <= row.now || row.fence !== this.#changed?.fence;
+    if (this.hasChanged) this.#changed = row;
+    this.#earlier = earlierMarks(row, this.markId, this.waited());
+  }
+
+  /** Returns the mark for which a free lock is reserved, unless this claim may take the lock. */
+  reservedFor(): string | undefined {
+    const [first] = this.#earlier;
+    return first && first.waited >= this.#times.patience ? first.id : undefined;
+  }
+
+  /** Returns whether the claim must write its mark, to add it, to renew it, or to ask for a notification. */
+  mustMark(row: LeaseRow): boolean {
+    if (this.claim.mode === 'shared' && this.waited() < POLLED.patience) return false;
+    if (!row.awaited && row.expiresAt > row.now) return true;
+    return !this.#isStandby(row) && (row.shared[this.markId]?.[3] ?? 0) <= row.now + micros(MARK_TTL / 2);
+  }
+
+  /** Returns the mark to remove from the row, if any: that of a waiter that has missed its turn, or this claim's own under rule 3. */
+  obsoleteMark(row: LeaseRow): string | undefined {
+    if (row.expiresAt > row.now) return row.shared[this.markId] && this.#isStandby(row) ? this.markId : undefined;
+    const id = this.claim.mode === 'shared' ? undefined : this.reservedFor(); // a reader never overtakes a writer
+    const name = `${row.fence} ${id}`;
+    if (this.#reservation?.name !== name) this.#reservation = { name, since: row.now };
+    return row.now - this.#reservation.since >= micros(this.#times.turn) ? id : undefined;
+  }
+
+  /** Returns the time until the claim's next attempt, unless a notification arrives earlier, in ms. */
+  retryDelay(row: LeaseRow): number {
+    const limit = row.expiresAt > row.now ? timeLeft(row) + 1 : TURN;
+    if (this.wakeups.hasNotifications) return Math.min(limit, MAX_INTERVAL);
+    const unchanged = this.#unchangedFor(row);
+    // Waiting as long again doubles the interval each time. The next waiter starts over with each holder, since the lock may be reserved.
+    const early = row.shared[this.markId] && this.#earlier.length === 0 ? unchanged : this.waited();
+    const usual = Math.min(Math.max(randomInt(...POLL.usual), unchanged / 50), POLL.last);
+    return Math.min(limit, usual, Math.max(early, POLL.first));
+  }
+
+  get #times(): typeof NAMED {
+    return this.wakeups.namesWaiters ? NAMED : POLLED;
+  }
+
+  #unchangedFor({ now }: LeaseRow): number {
+    return (now - this.#changed!.now) / 1_000;
+  }
+
+  /** Returns whether rule 3 applies. A reader's mark does not block other readers, so it cannot replace the mark of a writer. */
+  #isStandby(row: LeaseRow): boolean {
+    const isCovered = this.#earlier.some(({ id }) => this.claim.mode === 'shared' || !isReaderMark(id));
+    return isCovered && this.#unchangedFor(row) >= MARK_TTL / 2;
+  }
+}
