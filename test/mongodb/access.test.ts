@@ -76,7 +76,7 @@ whereMongoRuns(describe)('a server with authentication and TLS', () => {
     ['a directory as the CA file', () => `?tls=true&tlsCAFile=${folder}`],
     ['a certificate without its key', () => `?tls=true&tlsCAFile=${cert}&tlsCertificateKeyFile=${cert}`],
     ['a slash after the database', () => '/?authSource=app'],
-    ['a compressor that is not installed', () => '?compressors=zstd'],
+    ['a compressor that is not installed', () => '?compressors=snappy'],
   ])('the boot fails with %s', async (_, suffix) => {
     const booting = serviceOn({ url: urlOf('shop') + suffix() }).open();
     await expect(booting).rejects.toThrow(LockConfigError);

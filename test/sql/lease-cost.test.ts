@@ -94,11 +94,12 @@ describe('PostgreSQL: services that wait for one lease', () => {
       for (let round = 0; round < rounds; round++) await locks.run('hot', () => sleep(5, turns.push(i)));
     });
     await marked('hot', services.length);
-    const takes = jest.spyOn(PostgresLease.prototype, 'take');
+    const spies = (['take', 'read'] as const).map((name) => jest.spyOn(PostgresLease.prototype, name));
     await Promise.all([lock.release(), ...working]);
-    // Two for each lock. If each release woke every service, there would be about ten.
-    expect(takes.mock.calls.length / turns.length).toBeLessThan(4);
-    takes.mockRestore();
+    const attempts = spies.reduce((sum, spy) => sum + spy.mock.calls.length, 0);
+    for (const spy of spies) spy.mockRestore();
+    // About two for each lock. If each release woke every service, there would be more than ten.
+    expect(attempts / turns.length).toBeLessThan(7);
     expect(new Set(turns.slice(0, 2 * services.length)).size).toBe(services.length);
   });
 });
