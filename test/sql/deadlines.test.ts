@@ -32,8 +32,12 @@ describe.each(DATABASES)('the deadline of a lock in $name', (database) => {
       return answer;
     });
     closeLater(async () => spy.mockRestore());
-    const waiting = (await on().service()).run('k', () => undefined);
-    await until('the mark of the waiter', () => expiries.length === 3);
+    const controller = new AbortController();
+    const waiting = (await on().service()).acquire('k', { signal: controller.signal }).catch(() => undefined);
+    const marked = "SELECT 1 FROM nestlock WHERE nestlock.key = 'lease:nestlock:k' AND shared IS NOT NULL";
+    await until('the mark of the waiter', async () => (await on().query(marked)).length > 0);
+    controller.abort(); // the waiter removes its mark by compare-and-set
+    await until('the removal of the mark', () => expiries.length === 3);
     await grant.release({ ok: true });
     await waiting;
     const [before, renewed, after] = expiries;

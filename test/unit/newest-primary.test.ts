@@ -59,7 +59,7 @@ it('a search fails if a sentinel reports a failover before the search ends', asy
 });
 
 it('reopens a lost subscription within a second, and backs off while the sentinel refuses it', async () => {
-  const timers = jest.spyOn(systemClock, 'setTimeout').mockReturnValue({} as never);
+  const timers = jest.spyOn(systemClock, 'setTimeout').mockReturnValue({});
   let [isRefused, drop] = [false, (): void => undefined];
   const sentinels = new Sentinels({
     ...{ name: 'main', addresses: [at(26_379, 0)], addressMap: undefined, discovers: false, onSwitch: jest.fn() },
