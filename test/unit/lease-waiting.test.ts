@@ -33,6 +33,7 @@ const EMPTY = {
 class Store {
   readonly clock = new FakeClock();
   readonly log: { readonly kind: keyof LeaseStatements; readonly at: number }[] = [];
+  onContended = (): void => undefined;
   #row: Omit<LeaseRow, 'now'> = EMPTY;
 
   get row(): LeaseRow {
@@ -87,7 +88,7 @@ class Store {
     const strategy = new LeaseStrategy(context as unknown as LeaseContext);
     return async (options = {}, onClaim = () => undefined) => {
       const resolved = resolveCall('acquire', { ttl: '1h', ...options }, resolveSettings({}));
-      const claim = new OwnClaim('k', resolved, { onContended: () => undefined });
+      const claim = new OwnClaim('k', resolved, { onContended: () => this.onContended() });
       onClaim(claim);
       return (await strategy.acquire(claim))!;
     };
@@ -188,6 +189,16 @@ test("a writer keeps its mark behind a reader's, which does not block later read
   void store.process()();
   await store.clock.advance(10_000);
   expect(Object.keys(store.row.shared)).toHaveLength(2);
+});
+
+test('a writer reports that it waits only after its mark is in the row', async () => {
+  const store = new Store();
+  await store.hold();
+  const marks: number[] = [];
+  store.onContended = () => void marks.push(Object.keys(store.row.shared).length);
+  void store.process(10)();
+  await store.clock.advance(200);
+  expect(marks).toEqual([1]);
 });
 
 test('a dead waiter delays a free lock by one turn', async () => {

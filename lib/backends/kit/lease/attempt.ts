@@ -159,18 +159,22 @@ export class LeaseAttempt implements RowWaiter {
     );
   }
 
-  /**
-   * Reads the row after a new claim's `take` was refused. Adds no mark: the claim must first be in `RowQueue`, or it could miss the
-   * notification for that mark.
-   */
+  /** Continues after a new claim's `take` was refused: acquires the lock if the waiting rule allows it, or else adds the claim's mark. */
   async #takeIfAvailable(): Promise<number | undefined> {
-    if (this.claim.wait && this.strategy.context.wakeups.namesWaiters) return 0; // `take` has applied the waiting rule
-    for (;;) {
-      const row = await this.strategy.rows.read(this.rowClaim.row);
+    const { rows, context } = this.strategy;
+    const isDecided = this.claim.wait && context.wakeups.namesWaiters; // `take` has applied the waiting rule
+    // The first attempt from `RowQueue` then adds the mark and reads the row in one statement, and cannot miss the notification.
+    if (isDecided && context.wakeups.hasNotifications) return 0;
+    while (!isDecided) {
+      const row = await rows.read(this.rowClaim.row);
       const taken = this.#taken(row);
-      if (!taken) return 0;
+      if (!taken) break;
       if (await this.#replace(row, taken)) return undefined; // a conflict does not mean that the lock is held
     }
+    if (!this.claim.wait || this.#pending.isSettled) return 0;
+    this.#isMarked = true; // before the claim reports that it waits, so that every later claim sees the mark
+    await rows.send((statements, database) => statements.enqueue(database, this.#place.mark));
+    return 0;
   }
 
   /** Acquires the lock if the waiting rule allows it, or else keeps the claim's mark up to date. */
