@@ -100,6 +100,8 @@ test('TLS: a boot that cannot work says what to set', async () => {
   expect(await warningOf({ url: plain.url.replace('redis', 'rediss'), options: { tls } })).toMatch(
     /write "redis:\/\/" instead of "rediss:\/\/"/,
   );
+  const options = { tls, connectTimeout: 100 }; // the driver's timeout fires before commandTimeout
+  expect(await warningOf({ url: plain.url.replace('redis', 'rediss'), options })).toMatch(/write "redis:\/\/" instead/);
   // Closed while TLS begins: an error that nobody hears would end the process.
   for (let i = 0; i < 60; i++) {
     const locks = serviceOn(redisBackend(url));

@@ -107,7 +107,10 @@ function untilReady(client: OwnRedisClient, timeout: number, timeouts: Timeouts)
       settle();
     };
     const ready = finish(resolve);
-    const failed = finish(() => reject((last as Error | undefined) ?? new Error(describeTimeout(client, timeout))));
+    const failed = finish(() => {
+      const isTimeout = !last || /\bETIMEDOUT/.test(messageOf(last)); // the driver's timeout may fire first, and gives no advice
+      reject(isTimeout ? new Error(describeTimeout(client, timeout)) : (last as Error));
+    });
     const onError = (error: unknown): void => {
       last = error;
       if (configAdviceFor(error)) failed();
