@@ -8,6 +8,7 @@ import {
   backendClosed,
   isAbandoned,
   isCrossSlot,
+  isDriverTimeout,
   isPermanent,
   isTemporary,
   describeTimeout,
@@ -90,7 +91,7 @@ export class Operation implements Timeout {
     if (++this.#partsOver < PARTS) return this.batcher.onDelay(this);
     const { settings, connectionError, membership } = this.batcher;
     const error = this.#lastError ?? connectionError ?? membership?.error;
-    const cause = /\bETIMEDOUT/.test(messageOf(error)) ? undefined : error; // `timeoutReason` describes a timeout better
+    const cause = isDriverTimeout(error) ? undefined : error;
     const ms = settings.commandTimeout;
     const why = cause
       ? `${this.#lastError ? 'could not be used' : 'did not answer'} within ${ms} ms`

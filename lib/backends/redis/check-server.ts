@@ -4,7 +4,14 @@ import { adviceText } from '../kit/advice';
 import { Timeouts } from '../kit/timeouts';
 import { isCluster, type OwnRedisClient, type RedisClient, statusOf } from './connection/client';
 import { messageOf, notAvailableYet } from '../kit/unavailable';
-import { adviceFor, isUnknownCommand, configAdviceFor, describeTimeout, withoutPassword } from './connection/failures';
+import {
+  adviceFor,
+  isDriverTimeout,
+  isUnknownCommand,
+  configAdviceFor,
+  describeTimeout,
+  withoutPassword,
+} from './connection/failures';
 import type { RedisSettings } from './connection/options';
 import { majorityOf } from './failover/replicas';
 
@@ -108,7 +115,7 @@ function untilReady(client: OwnRedisClient, timeout: number, timeouts: Timeouts)
     };
     const ready = finish(resolve);
     const failed = finish(() => {
-      const isTimeout = !last || /\bETIMEDOUT/.test(messageOf(last)); // the driver's timeout may fire first, and gives no advice
+      const isTimeout = !last || isDriverTimeout(last); // the driver's timeout may fire first
       reject(isTimeout ? new Error(describeTimeout(client, timeout)) : (last as Error));
     });
     const onError = (error: unknown): void => {

@@ -135,6 +135,11 @@ export function configAdviceFor(error: unknown): string | undefined {
   return advice !== undefined && reaction === 'refuse' ? adviceText(advice) : undefined;
 }
 
+/** Whether the error is a timeout of the driver or the socket. Such an error gives no advice, so callers use `describeTimeout`. */
+export function isDriverTimeout(error: unknown): boolean {
+  return /\bETIMEDOUT/.test(messageOf(error));
+}
+
 /** Describes a timeout of `ms` for an error message. Hints at TLS, since a server without TLS never replies to a TLS handshake. */
 export function describeTimeout(client: RedisClient, ms: number): string {
   const { tls, socket } = (client.options ?? {}) as {
