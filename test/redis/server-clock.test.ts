@@ -1,6 +1,7 @@
+import { setTimeout as sleep } from 'node:timers/promises';
 import type { Lock } from '../../lib/core/lock';
 import { until, untilRenewed } from '../servers/until';
-import { queued, serviceOn, SHORT, timed, told, useRedis } from './support';
+import { proxyOf, queued, serviceOn, SHORT, timed, told, useRedis } from './support';
 
 const HOUR = 3_600_000;
 const redis = useRedis({ movableClock: true });
@@ -73,4 +74,18 @@ it('a grant right after the clock was set forward does not seem to last longer t
   expect(next.remainingTime()).toBeLessThanOrEqual(left);
   expect(next.remainingTime()).toBeGreaterThan(0);
   await next.release();
+});
+
+it('after the clock jumps back, a lease that is not renewed outlasts its ttl until the clock catches up', async () => {
+  const { server } = redis;
+  const proxy = await proxyOf(server);
+  const [holder, other] = [await serviceOn(proxy.url, { ttl: SHORT / 2 }), await serviceOn(server.url)];
+  const lock = await holder.acquire('k');
+  proxy.hold('requests');
+  server.setClock(-HOUR);
+  await sleep(SHORT / 2 + 200);
+  expect([lock.held, await other.tryAcquire('k')]).toEqual([false, null]);
+  server.setClock(0);
+  await other.run('k', () => proxy.restore());
+  await lock.release();
 });

@@ -134,6 +134,13 @@ export class Server implements Place {
     if (tidy) execFileSync('/bin/bash', ['-c', tidy], { cwd: this.folder });
   }
 
+  /** Kills an SQL server and replaces its data directory with an empty database. */
+  async wipe(): Promise<void> {
+    await this.kill();
+    rmSync(join(this.folder, 'data'), { recursive: true });
+    this.recipe.prepare?.(this);
+  }
+
   /** Stops it in its tracks; connections stay open. */
   pause(): void {
     freeze(this.pid);

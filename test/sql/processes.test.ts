@@ -1,4 +1,5 @@
 import { setTimeout as sleep } from 'node:timers/promises';
+import { callerClock, systemClock } from '../../lib/core/runtime/clock';
 import { checkStays } from '../processes/stays';
 import { DATABASES } from './databases';
 import { EXCLUSIVE, timed, TRANSACTIONAL, TTL, useDatabase } from './support';
@@ -34,6 +35,29 @@ describe.each(DATABASES)('$name', (database) => {
       await expect(holder.ask('leave', 'k', [writes('late')])).rejects.toMatchObject({ name: 'LockLostError' });
       expect(await on().written()).toEqual(strategy === 'transaction' ? ['next'] : []);
     });
+  });
+
+  it('transaction: a holder that cannot detect its pause is rolled back while `held` is true', async () => {
+    const [proxy, strategy] = [await on().proxy(), 'transaction' as const];
+    const holder = await on().service({ strategy, url: proxy.url }, { ttl: 3 * TTL });
+    const other = await on().service({ strategy });
+    const run = holder.run('k', async (lock) => {
+      await on().write(lock, 'lost');
+      // Simulates a paused machine: its clock stops, and it neither sends nor receives.
+      for (const clock of [systemClock, callerClock]) {
+        const now = clock.now();
+        jest.spyOn(clock, 'now').mockReturnValue(now);
+      }
+      proxy.hold('both');
+      try {
+        await other.run('k', (next) => on().write(next, `next, first held: ${lock.held}`));
+      } finally {
+        jest.restoreAllMocks();
+        await proxy.restore();
+      }
+    });
+    await expect(run).rejects.toMatchObject({ name: 'LockLostError' });
+    expect(await on().written()).toEqual(['next, first held: true']);
   });
 
   it.each(EXCLUSIVE)(

@@ -1,6 +1,6 @@
 import { until } from '../servers/until';
 import { DATABASES } from './databases';
-import { timed, TRANSACTIONAL, TTL, useDatabase, waited } from './support';
+import { TEST_TABLES, timed, TRANSACTIONAL, TTL, useDatabase, waited } from './support';
 
 /** The database may take long to come back on a slow machine. */
 const PATIENT = { commandTimeout: '20s' } as const;
@@ -51,6 +51,21 @@ describe.each(DATABASES)('$name', (database) => {
       expect(next.fencingToken).toBeGreaterThan(lock.fencingToken);
       await next.release();
     });
+  });
+
+  it('transaction: after a restart without data, run rejects and locking resumes with a greater token', async () => {
+    const locks = await on().service({ strategy: 'transaction', ...PATIENT });
+    let token = 0n;
+    const run = locks.run('k', async (lock) => {
+      token = lock.fencingToken;
+      await on().server.wipe();
+      await on().server.start();
+      await on().query(...TEST_TABLES);
+      await on().write(lock, 'lost');
+    });
+    await expect(run).rejects.toMatchObject({ name: 'LockLostError', reason: 'session' });
+    expect(await locks.run('k', ({ fencingToken }) => fencingToken)).toBeGreaterThan(token);
+    expect(await on().written()).toEqual([]);
   });
 
   it('lease: a lock is lost before another holder gets it if the database is down for longer than its ttl', async () => {

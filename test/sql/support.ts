@@ -15,6 +15,10 @@ export const STRATEGIES: readonly SqlStrategy[] = ['lease', 'transaction', 'opti
 export const TRANSACTIONAL: readonly SqlStrategy[] = ['transaction', 'optimistic'];
 /** The strategies that exclude. */
 export const EXCLUSIVE: readonly SqlStrategy[] = ['lease', 'transaction'];
+export const TEST_TABLES = [
+  'CREATE TABLE writes (word varchar(99))',
+  'CREATE TABLE counters (name varchar(99) PRIMARY KEY, number int NOT NULL)',
+];
 
 const DEFAULTS = { ttl: '30s', waitTimeout: '25s', maxLocalHandoffs: 0 } as const;
 
@@ -149,10 +153,7 @@ export function useDatabase(database: Database, options: Parameters<Database['st
   let fixture: Fixture;
   beforeAll(async () => {
     fixture = new Fixture(database, await database.start(options));
-    await fixture.query(
-      'CREATE TABLE writes (word varchar(99))',
-      'CREATE TABLE counters (name varchar(99) PRIMARY KEY, number int NOT NULL)',
-    );
+    await fixture.query(...TEST_TABLES);
   });
   afterEach(async () => {
     if (!fixture) return;
