@@ -38,8 +38,8 @@ module.exports = {
     '\\.ts$': ['@swc/jest', swc],
     '\\.m?js$': ['@swc/jest', plainJs],
   },
-  // One file of the MongoDB driver uses `import()` too.
-  transformIgnorePatterns: [`/node_modules/(?!(${[...esModules, ...releases].join('|')})/|.*/runtime_adapters)`],
+  // The Lua interpreter and one file of the MongoDB driver use `import()` too.
+  transformIgnorePatterns: [`/node_modules/(?!(${[...esModules, ...releases].join('|')})/|wasmoon|.*/runtime_adapters)`],
   collectCoverageFrom: ['lib/**/*.ts'],
   reporters: [['default', { summaryThreshold: Infinity }]], // scripts/test.mjs lists the failures
   // Most tests wait most of the time: two cores serve several workers.

@@ -7,9 +7,9 @@ const options = require('./swc.cjs');
 const cache = join(__dirname, '../node_modules/.cache/nestlock/typescript');
 
 require.extensions['.ts'] = (module, file) => module._compile(compiled(file), file);
+exports.compiled = compiled;
 
-function compiled(file) {
-  const source = readFileSync(file, 'utf8');
+function compiled(file, source = readFileSync(file, 'utf8')) {
   const digest = createHash('sha1')
     .update(`${file}\0${JSON.stringify(options)}\0${source}`)
     .digest('hex');

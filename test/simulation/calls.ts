@@ -1,0 +1,150 @@
+// The invariants of waiting calls: their order, their deadlines and their errors.
+import type { Hold } from '../../lib/core/holding/hold';
+import type { CallSpec } from './program';
+import { Database } from './stores/database';
+import type { Instance, System } from './system';
+
+/** The error of a critical section that fails, and the reason of an abort. */
+export const OWN_ERROR = new Error('the error of the application');
+
+export interface Call {
+  readonly spec: CallSpec;
+  readonly owner: Instance;
+  readonly name: string;
+  /** The call in whose critical section or request this call is made. */
+  readonly parent?: Call | undefined;
+  /** The calls that use one detached lock share this object. */
+  ticket?: { active: number; hasOverlap: boolean } | undefined;
+  readonly number: number;
+  since: number;
+  hasLock?: true;
+  /** The `reason` or `code` of the error with which the call has failed. */
+  error?: string;
+}
+
+/** One key of a call that has its lock. */
+export interface Use {
+  readonly call: Call;
+  readonly hold: Hold;
+}
+
+export class Calls {
+  /** The calls that have no lock yet, oldest first. */
+  readonly waiting = new Set<Call>();
+  /** The keys that application code is using. */
+  readonly uses = new Set<Use>();
+  /** The requests and leaders that keep their locks outside a critical section. */
+  readonly keeping = new Set<Call>();
+  /** For each key, until when the application has used the lock, or may have left it in the store. */
+  readonly #usedUntil = new Map<string, number>();
+  /** For each key, the last time at which a call has stopped waiting, and at which the store had a holder or waiter. */
+  readonly #awaitedAt = new Map<string, number>();
+  readonly storedAt = new Map<string, number>();
+
+  constructor(private readonly system: System) {}
+
+  markUsed(key: string, ms = 0): void {
+    this.#usedUntil.set(key, Math.max(this.#usedUntil.get(key) ?? 0, this.system.world.now + ms));
+  }
+
+  /** Reports a violation, except in the previous release: that release has known faults, and must only exclude the others. */
+  fail({ owner, name }: Call, invariant: string, details = ''): void {
+    if (!owner.options.isOld) this.system.world.fail(invariant, `${name} ${details}`);
+  }
+
+  /** Makes a call of the service, and checks its error. Resolves with `undefined` if the call fails. */
+  async track<T>(call: Call, work: () => Promise<T>): Promise<T | undefined> {
+    const { world, isCalm } = this.system;
+    const { spec, owner } = call;
+    this.waiting.add(Object.assign(call, { since: world.now }));
+    world.log?.(`${call.name} calls ${spec.keys.join()} ${JSON.stringify(spec.options)}`);
+    try {
+      const result = await work();
+      if (!call.hasLock && (spec.op === 'tryRun' || result === null)) this.#checkBusy(call);
+      return result;
+    } catch (error: any) {
+      const kind = (call.error = error === OWN_ERROR ? 'own' : String(error.reason ?? error.code));
+      world.log?.(`${call.name} rejects: ${kind}: ${error.message}`);
+      const isExpected =
+        ['own', 'LOCK_TIMEOUT', 'maxHold'].includes(kind) ||
+        (call.parent && ['LOCK_REENTRY', 'released'].includes(kind)) ||
+        (owner.closingSince <= world.now && /shutdown|NOT_READY/.test(kind)) ||
+        (kind === 'stolen' && (call.ticket || this.system.program.calls.some(({ op }) => op === 'free'))) ||
+        (!isCalm && /^LOCK_(LOST|UNAVAILABLE)$/.test(error.code));
+      if (!isExpected) this.fail(call, 'unexpected error', `${kind}: ${error.message}`);
+      if (kind === 'LOCK_TIMEOUT') this.#checkBusy(call);
+      return undefined;
+    } finally {
+      this.stopWaiting(call);
+    }
+  }
+
+  stopWaiting(call: Call): void {
+    const { system } = this;
+    const { world, isCalm, slack, store } = system;
+    this.check();
+    if (!this.waiting.delete(call)) return;
+    const { keys, op, options } = call.spec;
+    for (const key of keys) this.#awaitedAt.set(key, world.now);
+    // Each request may take `commandTimeout`. In a database, a retry that starts just before that time is over may take as long again.
+    const timeout = store.commandTimeout * (store instanceof Database ? 2 : 1);
+    const requests = keys.length + ({ once: 2, tick: 3, free: 1 }[op as string] ?? 0);
+    const pauses = system.durationOf('pause', 'suspend', 'freeze');
+    const delay = isCalm
+      ? 0
+      : requests * timeout + pauses + (pauses && store.commandTimeout * system.program.faults.length);
+    const limit = ((options.waitTimeout ?? 0) + delay) * 1.01 + slack + 200;
+    if (world.now - call.since > limit) this.fail(call, 'late result', `has exceeded ${limit.toFixed(0)} ms`);
+  }
+
+  /** Checks that a call that starts its critical section has not overtaken an earlier caller of its process. */
+  checkOrder(call: Call): void {
+    const isPlain = ({ parent, spec }: Call) =>
+      !parent && spec.keys.length === 1 && /^(try)?(run|acquire)$/i.test(spec.op);
+    const isShared = ({ spec }: Call) => 'mode' in spec.options || 'permits' in spec.options;
+    if (!isPlain(call) || !this.system.isCalm) return;
+    for (const other of this.waiting) {
+      if (other.number >= call.number) return;
+      const { keys, options } = other.spec;
+      const mayWait = this.system.world.now - other.since < (options.waitTimeout ?? 0) * 0.99 - 2;
+      if (
+        other.owner === call.owner &&
+        keys[0] === call.spec.keys[0] &&
+        isPlain(other) &&
+        mayWait &&
+        !(isShared(call) && isShared(other))
+      )
+        this.fail(call, 'order', `has overtaken ${other.name}`);
+    }
+  }
+
+  /** Checks that no call waits for a lock that nobody uses. */
+  check(): void {
+    const { world, isCalm, slack, program } = this.system;
+    // A lock that a shutdown has abandoned stays in the store for its ttl.
+    for (const { call, hold } of this.uses) this.markUsed(hold.key, call.owner.isClosed ? hold.ttl * 1.01 : 0);
+    if (!isCalm || program.isMixed) return;
+    // A call with several keys holds some of them while it waits.
+    for (const { spec } of [...this.keeping, ...[...this.waiting].filter(({ spec }) => spec.keys.length > 1)])
+      for (const key of spec.keys) this.markUsed(key);
+    // A shutdown, a ticket or a tick can shorten a lease. PostgreSQL and MongoDB do not notify the waiters, which retry within 2 s.
+    const mayShorten = program.faults.length > 0 || program.calls.some(({ op }) => op === 'ticket' || op === 'tick');
+    const limit = slack + (mayShorten && /^(postgres|mongodb)$/.test(program.store) ? 2_000 : 0);
+    for (const call of this.waiting) {
+      const since = Math.max(call.since, this.#usedUntil.get(call.spec.keys[0]!) ?? 0);
+      if (world.now - since > limit)
+        this.fail(call, 'idle lock', `waits for a lock that is unused since ${since.toFixed(0)}`);
+    }
+  }
+
+  /** Checks that a lock that is reported as busy was in use or awaited, and that the call has waited for its `waitTimeout`. */
+  #checkBusy(call: Call): void {
+    const { world, isCalm, slack, program } = this.system;
+    if (world.now - call.since < (call.spec.options.waitTimeout ?? 0) * 0.99 - 2) this.fail(call, 'early timeout');
+    const records = [this.#usedUntil, this.#awaitedAt, ...(isCalm && !program.isMixed ? [] : [this.storedAt])];
+    const wasBusy = (key: string): boolean =>
+      records.some((times) => (times.get(key) ?? -Infinity) >= call.since - slack) ||
+      [...this.waiting].some((other) => other !== call && other.spec.keys.includes(key));
+    if (!call.spec.keys.some(wasBusy)) this.fail(call, 'busy without a holder');
+  }
+}

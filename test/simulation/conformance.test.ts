@@ -1,0 +1,41 @@
+// The simulated stores must pass the same conformance cases as the real ones.
+import { type LockBackendHarness, lockBackendCases } from '../../lib/testing';
+import { EVERYTHING } from '../conformance/memory-harness';
+import { prepareCopies } from './copies';
+import { Process } from './process';
+import { STORE_NAMES, type StoreName, STORES } from './stores';
+import { prepareLua } from './stores/lua';
+import { World } from './world';
+
+beforeAll(() => Promise.all([prepareCopies(), prepareLua()]));
+
+function harnessOf(name: StoreName, world: World): LockBackendHarness {
+  const store = Object.assign(STORES[name](world, 1e6), { commandTimeout: 2_000 });
+  let count = 0;
+  const connect = (until: Partial<Process['until']> = {}) => {
+    const owner = new Process(world, count++, { seed: 1, latency: 0.2, hasOwnClock: false });
+    Object.assign(owner.until, until);
+    return {
+      backend: Object.assign(store.connect(owner), { clock: owner.clock }),
+      cut: () => void (owner.until.cut = Infinity),
+    };
+  };
+  return {
+    ttl: 3_000,
+    advance: (ms) => world.run(world.now + ms),
+    connect: async () => connect().backend,
+    connectCuttable: async () => connect(),
+    unreachable: async () => connect({ refuse: Infinity }).backend,
+    residue: async () => [...store.locks()!.keys()],
+  };
+}
+
+// The memory store is not simulated, so test/conformance/memory.test.ts covers it.
+describe.each(STORE_NAMES.filter((name) => name !== 'memory'))('%s', (name) => {
+  const capabilities = EVERYTHING.filter((each) => each !== 'fifo' || name.startsWith('redis'));
+  test.each(lockBackendCases(capabilities))('$name', async ({ run }) => {
+    const world = new World();
+    await run(harnessOf(name, world));
+    expect([...world.violations]).toEqual([]);
+  });
+});

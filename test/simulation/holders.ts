@@ -1,0 +1,186 @@
+// The invariants of held locks: mutual exclusion, fencing tokens, deadlines and signals.
+import type { Hold } from '../../lib/core/holding/hold';
+import type { Lock } from '../../lib/core/lock';
+import type { Call, Calls, Use } from './calls';
+import type { Instance, System } from './system';
+
+/** A promise that no other caller gets the key before `until`. */
+interface Reservation extends Use {
+  readonly invariant: string;
+  readonly until: number;
+  readonly isVoid: () => boolean;
+}
+
+export const holdsOf = (lock: Lock): readonly Hold[] => (lock as { holds?: readonly Hold[] }).holds ?? [lock as Hold];
+
+export class Holders {
+  /** The number of critical sections that have started. */
+  sections = 0;
+  /** The longest time for which two holders have overlapped after a fault that allows that, in ms, not counting pauses. */
+  overlap = 0;
+  readonly reservations: Reservation[] = [];
+  /** The limits of the call that has acquired each hold. */
+  readonly #limits = new Map<Hold, { readonly permits: number; readonly endsAt: number }>();
+  readonly #lastTokens = new Map<string, Use>();
+  #overlapSince: number | undefined;
+
+  constructor(
+    private readonly system: System,
+    private readonly calls: Calls,
+  ) {}
+
+  /** Records the start of a critical section. Returns a function that records its end. */
+  begin(call: Call, lock: Lock): () => void {
+    const { world } = this.system;
+    const { options, op } = call.spec;
+    this.calls.checkOrder(call);
+    this.calls.stopWaiting(call);
+    this.sections++;
+    call.hasLock = true;
+    world.log?.(`${call.name} begins with the tokens ${[...lock.fencingTokens.values()].join()}`);
+    const permits = options.permits ?? (options['mode'] ? Infinity : 1);
+    const uses = holdsOf(lock).map((hold) => ({ call, hold }));
+    for (const use of uses) {
+      const { hold } = use;
+      const isNew = !this.#limits.has(hold);
+      if (isNew) this.#limits.set(hold, { permits, endsAt: hold.since + (options.maxHold ?? Infinity) });
+      if (!this.#isHeld(hold) || (hold.mode === 'shared' && !options['mode'] && !options.permits))
+        this.calls.fail(call, 'start without the lock', hold.key);
+      if (isNew) this.#onAcquired(use);
+      this.calls.uses.add(use);
+    }
+    this.check();
+    const { signal } = lock;
+    return () => {
+      world.log?.(`${call.name} ends`);
+      this.calls.check();
+      for (const use of uses) {
+        const { hold } = use;
+        const [isHeld, isHandle] = [this.#isHeld(hold), /cquire|ticket|resume|lead/.test(op)];
+        this.calls.uses.delete(use);
+        if (hold.held !== isHeld) this.calls.fail(call, 'wrong value of held', hold.key);
+        if (hold.hasEnded && !hold.isLost && !isHandle)
+          this.calls.fail(call, 'released under a critical section', hold.key);
+      }
+      if (!/ticket|resume|lead/.test(op) && signal.aborted === lock.held) this.calls.fail(call, 'wrong signal');
+    };
+  }
+
+  /** Checks the holders. Called after each event. */
+  check(): void {
+    const { system } = this;
+    const { world, losesData } = system;
+    const locks = system.store.locks();
+    for (const key of locks?.keys() ?? []) this.calls.storedAt.set(key, world.now);
+    // `resume` takes the lock from an earlier attempt, which notices that only at its next renewal.
+    const held = [...this.calls.uses].filter(
+      ({ call: { owner, ticket }, hold }) => !owner.isDead && !ticket?.hasOverlap && this.#isHeld(hold),
+    );
+    let hasOverlap = false;
+    for (const use of held) {
+      const { call, hold } = use;
+      const rivals = held.filter((other) => other.hold.key === hold.key && !this.#mayShare(use, other));
+      const fits = (others: Use[]) => new Set(others.map((other) => other.hold)).size < this.#limits.get(hold)!.permits;
+      hasOverlap ||= !fits(rivals) && [use, ...rivals].every(({ call }) => call.owner.pausedUntil <= world.now);
+      if (this.#isUnprotected(hold)) continue;
+      if (!fits(rivals.filter((other) => !this.#isUnprotected(other.hold))))
+        world.fail('two holders', `${call.name} and ${rivals.map((other) => other.call.name).join()} hold ${hold.key}`);
+      if (locks && !losesData && !call.ticket && !locks.get(hold.key)?.holders.includes(hold.lease.claim.holder))
+        world.fail('held, but not in the store', `${call.name} ${hold.key}`);
+    }
+    this.overlap = Math.max(this.overlap, world.now - (this.#overlapSince ?? world.now));
+    this.#overlapSince = hasOverlap ? (this.#overlapSince ?? world.now) : undefined;
+    for (const use of this.calls.uses) {
+      const { call, hold } = use;
+      const { lease, context } = hold;
+      if (call.owner.isDead || call.owner.isClosed || hold.hasEnded || world.now < call.owner.pausedUntil + 5) continue;
+      const deadline = Math.min(lease.validUntil, this.#limits.get(hold)!.endsAt);
+      if (context.clock.now() > deadline + 5 && !hold.lease.loss && !hold.isLost && !system.has('suspend'))
+        this.calls.fail(call, 'late signal');
+      if (
+        lease.loss?.reason === 'stolen' &&
+        !losesData &&
+        !this.#isUnprotected(hold) &&
+        locks?.get(hold.key)?.holders.includes(lease.claim.holder)
+      )
+        this.calls.fail(call, 'lost, but still in the store');
+    }
+    this.calls.check();
+  }
+
+  checkClosed(instance: Instance): void {
+    const { world, program, isCalm, slack } = this.system;
+    const [took, timeout = 10_000] = [world.now - instance.closingSince, program.settings.shutdownTimeout];
+    if (isCalm && took > timeout * 1.01 + 1_010 + slack) world.fail('slow shutdown', instance.name);
+    for (const { call } of this.calls.uses)
+      if (call.owner === instance && call.spec.op === 'run' && took < timeout * 0.99)
+        this.calls.fail(call, 'early shutdown');
+  }
+
+  #onAcquired(use: Use): void {
+    const { system } = this;
+    const { call, hold } = use;
+    const { key, fencingToken, mode } = hold;
+    const last = this.#lastTokens.get(key);
+    const isSameTicket = (other: Use): boolean => call.ticket !== undefined && other.call.ticket === call.ticket;
+    // Tokens can decrease if the store's clock is behind and its data is lost. Racing attempts to resume can start in any order.
+    const mayDecrease =
+      this.#isUnprotected(hold) || (system.losesData && system.has('clock-back')) || (last && isSameTicket(last));
+    if (last && fencingToken <= last.hold.fencingToken) {
+      if (!mayDecrease)
+        system.world.fail('token order', `${call.name} has ${fencingToken} for ${key}, after ${last.call.name}`);
+    } else if (mode === 'exclusive') this.#lastTokens.set(key, use);
+    for (const each of this.reservations)
+      if (
+        each.hold.key === key &&
+        system.world.now < each.until &&
+        !isSameTicket(each) &&
+        !each.isVoid() &&
+        !this.#isUnprotected(each.hold) &&
+        !this.#isUnprotected(hold)
+      )
+        system.world.fail(
+          each.invariant,
+          `${call.name} has ${key}, which ${each.call.name} keeps until ${each.until.toFixed(0)}`,
+        );
+    // `minHold` counts from the start of the critical section. A crash may shorten it by the time that the grant was in transit.
+    const { minHold = 0, maxHold } = call.spec.options;
+    const elapsed = hold.context.clock.now() - hold.since;
+    this.calls.markUsed(key, (call.spec.op === 'tick' ? 2_500 : minHold) * 1.01);
+    if (mode !== 'exclusive' || call.owner.options.isOld) return;
+    const left = system.isCalm ? Infinity : hold.remainingTime();
+    this.reserve(use, 'minHold', Math.min(minHold - elapsed, left), () => hold.isLost);
+    // After `maxHold`, a critical section has the rest of its lease to end.
+    if (maxHold && !call.ticket)
+      this.reserve(
+        use,
+        'maxHold',
+        Math.min(maxHold + hold.ttl / 2, left, hold.ttl / 2) - elapsed,
+        () => !this.calls.uses.has(use),
+      );
+  }
+
+  reserve(use: Use, invariant: string, ms: number, isVoid: () => boolean): void {
+    if (ms > 0) this.reservations.push({ ...use, invariant, until: this.system.world.now + ms * 0.98 - 3, isVoid });
+  }
+
+  /** Returns whether two uses may overlap: the uses of one ticket, of one shared hold, or of a critical section and its re-entrant calls. */
+  #mayShare({ call, hold }: Use, other: Use): boolean {
+    if (call === other.call || (call.ticket && call.ticket === other.call.ticket)) return true;
+    if (hold !== other.hold) return false;
+    const joins = [call, other.call].filter(({ spec }) => spec.options['reentrant']).length;
+    return (
+      hold.mode === 'shared' || joins === 1 || (joins === 2 && this.system.program.settings.reentry !== 'explicit')
+    );
+  }
+
+  #isUnprotected(hold: Hold): boolean {
+    return this.system.isUnprotected(hold.lease.claim.holder);
+  }
+
+  /** Computes `held` without its side effect: the getter reports a loss, and would hide a late timer. */
+  #isHeld(hold: Hold): boolean {
+    const { hasEnded, lease, context } = hold;
+    return !hasEnded && !lease.isGivenUp && lease.isValid() && context.clock.now() < this.#limits.get(hold)!.endsAt;
+  }
+}

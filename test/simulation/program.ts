@@ -1,0 +1,196 @@
+// Generates a program from a seed. Each seed uses a random subset of the features and faults, so that rare combinations become frequent.
+import { seeded } from './process';
+import { STORE_NAMES, type StoreName } from './stores';
+
+/** One call of the application. All times are in ms. */
+export interface CallSpec {
+  op: 'run' | 'tryRun' | 'acquire' | 'tryAcquire' | 'once' | 'tick' | 'ticket' | 'resume' | 'lead' | 'request' | 'free';
+  /** The start time. For `resume` and the inner calls of a request, the delay after the previous step. */
+  at: number;
+  /** The index of the process. */
+  by: number;
+  keys: string[];
+  /** The duration of the critical section. */
+  lasts: number;
+  options: Partial<Record<'waitTimeout' | 'ttl' | 'minHold' | 'maxHold' | 'permits', number>> & Record<string, unknown>;
+  /** Whether the critical section ends when its signal aborts. */
+  heeds?: true;
+  fails?: true;
+  times?: number;
+  /** The delay before the caller aborts. A negative value counts microtasks. */
+  abortAfter?: number;
+  /** `run`: re-entrant calls. `request`: the calls of interceptors. `ticket`: the attempts to resume. */
+  inner?: CallSpec[];
+  awaitsInner?: true;
+  /** `ticket`: the ttl for `detach`. `resume`: set to detach again. `lead`: the time until `stop`. `request`: its timeout. */
+  keeps?: number;
+}
+
+/** The faults after which the documentation still guarantees mutual exclusion. `failover` does so only with `grace`. */
+const SAFE = [
+  'pause',
+  'suspend',
+  'kill',
+  'close',
+  'drop',
+  'cut',
+  'mute',
+  'slow',
+  'refuse',
+  'restart',
+  'clock-back',
+] as const;
+const UNSAFE = ['failover', 'wipe', 'clock-forward', 'freeze'] as const;
+
+/** A fault of the process `by`, or of the store. See faults.ts. */
+export interface Fault {
+  kind: (typeof SAFE)[number] | (typeof UNSAFE)[number] | 'split';
+  at: number;
+  by: number;
+  ms: number;
+}
+
+export interface Program {
+  seed: number;
+  store: StoreName;
+  processes: number;
+  /** Whether the last of the processes runs the previous release. */
+  isMixed?: true;
+  latency: number;
+  settings: { ttl: number; maxLocalHandoffs?: number; reentry?: 'explicit' | 'infer'; shutdownTimeout?: number };
+  /** The schedule of the `tick` calls. Each call belongs to the nearest tick of a cron expression, unless `isInterval` is set. */
+  job?: { period: number; isInterval: boolean; takeover: boolean };
+  calls: CallSpec[];
+  faults: Fault[];
+}
+
+export function generate(seed: number): Program {
+  const random = seeded(seed);
+  const pick = <const T>(...items: T[]): T => random.pick(items);
+  const list = <T>(from: number, to: number, make: (_: unknown, i: number) => T): T[] =>
+    Array.from({ length: random.between(from, to) }, make);
+  const features = new Map<string, boolean>();
+  const maybe = (feature: string, percent = 35): boolean => {
+    if (!features.has(feature)) features.set(feature, random.chance(35));
+    return features.get(feature)! && random.chance(percent);
+  };
+  const flag = <K extends string>(name: K, percent: number) =>
+    (random.chance(percent) ? { [name]: true } : {}) as Partial<Record<K, true>>;
+  const store = STORE_NAMES[seed % STORE_NAMES.length]!;
+  const [processes, permits] = [random.between(2, 4), pick(2, 3)];
+  const [ttl, span] = [pick(1_000, 3_000, 3_000, 10_000, 30_000), pick(20, 300, 3_000, 10_000)];
+  const by = (): number => random.between(0, processes - 1);
+  const lasts = (): number => pick(0, 0, 1, 5, 30, 200, 200, ttl * 0.31, ttl * 1.2);
+  const base = (op: CallSpec['op'], at: number, keys: string[]): CallSpec => ({
+    ...{ op, at, by: by(), keys, lasts: lasts(), options: {} },
+    ...flag('heeds', 50),
+    ...flag('fails', 15),
+  });
+  const sharing = () =>
+    maybe('shared', 60) ? pick({ mode: 'shared' }, { permits }, { permits }, { permits: random.between(1, 3) }) : {};
+
+  const call = (): CallSpec => {
+    const op =
+      (['once', 'ticket', 'request', 'lead', 'tryRun', 'tryAcquire', 'acquire'] as const).find((each) =>
+        maybe(each, 22),
+      ) ?? 'run';
+    const keys =
+      op === 'lead'
+        ? ['leader']
+        : op !== 'once' && maybe('keys')
+          ? pick<string[]>(['a', 'b'], ['b', 'c'], ['b'])
+          : ['a'];
+    const spec = base(op, random.between(0, span * 10) / 10, keys);
+    if (maybe('free', 5)) return { ...spec, op: 'free', keys: ['a'] };
+    const { options } = spec;
+    if (maybe('ttl')) options.ttl = pick(ttl / 2, ttl * 2);
+    if (maybe('label')) options['label'] = pick('x', 'y');
+    if (op === 'lead') return { ...spec, keeps: pick(1, 200, 5_000, 20_000) };
+    if (!op.startsWith('try')) options.waitTimeout = pick(0, 20, 500, 10_000, 10_000, 1e6, 1e6);
+    if (op !== 'once' && op !== 'ticket') Object.assign(options, sharing());
+    if (maybe('minHold')) options.minHold = pick(50, 500, 2_500);
+    if (maybe('maxHold')) options.maxHold = Math.max(options.minHold ?? 0, pick(100, 1_000, 4_000));
+    if (maybe('abort')) spec.abortAfter = pick(-random.between(1, 20), 0.1, 1, 3, random.between(1, 60), 700);
+    if (maybe('loop') && op !== 'ticket') Object.assign(spec, { times: pick(3, 12), lasts: Math.min(spec.lasts, 200) });
+    if (op === 'run' && maybe('unconfirmed')) options['confirmRelease'] = false;
+    if (op === 'acquire' && random.chance(30)) options['onShutdown'] = 'release';
+    if (op === 'ticket') {
+      const resume = (): CallSpec => ({
+        ...base('resume', pick(0, 5, 300, ttl * 1.5), keys),
+        ...pick({}, {}, { keeps: 1 }),
+      });
+      return { ...spec, keeps: pick(ttl / 4, ttl / 2, ttl * 4), inner: list(0, 3, resume) };
+    }
+    if (op !== 'request' && !(op === 'run' && maybe('nested', 50))) return spec;
+    const inner = (): CallSpec => ({
+      ...base('run', pick(0, 0, 5, 200), pick(keys, keys, ['c'], [...new Set([...keys, 'c'])])),
+      options: { waitTimeout: pick(0, 500, 10_000), ...(op === 'run' ? { reentrant: true } : sharing()) },
+    });
+    if (op === 'request' && random.chance(30)) spec.keeps = pick(3, 100, ttl);
+    return { ...spec, inner: list(1, 2, inner), ...flag('awaitsInner', 70) };
+  };
+  const calls = list(2, pick(5, 13, 30), call);
+  const job = maybe('job', 50) && {
+    period: pick(1_000, 5_000),
+    isInterval: random.chance(40),
+    takeover: random.chance(40),
+  };
+  for (let tick = 0; job && tick < 4; tick++)
+    for (let i = 0; i < processes; i++) {
+      const at = job.period * (tick + (job.isInterval ? (0.95 * i) % 1 : pick(0, 0, 0.01, 0.4)));
+      calls.push({ ...base('tick', at, ['job']), by: i, lasts: pick(0, 5, 200, job.period * 1.2) });
+    }
+
+  const hasGrace = store === 'redis-grace' || store === 'redis-sentinel';
+  let kinds: Fault['kind'][] = [...SAFE.filter(() => random.chance(30)), ...UNSAFE.filter(() => random.chance(10))];
+  if (hasGrace && random.chance(60)) kinds.push(...pick(['failover'], ['failover', 'failover'], ['wipe']));
+  if (store === 'redis-sentinel')
+    kinds = kinds.map((kind) => (kind === 'failover' || kind === 'wipe' ? pick('failover', 'split') : kind));
+  if (store.startsWith('mongodb')) kinds = kinds.filter((kind) => kind !== 'failover'); // majority writes survive a failover
+  if (store === 'memory') kinds = kinds.filter((kind) => kind === 'pause' || kind === 'close');
+  if (random.chance(30)) kinds = pick([], ['close']);
+  const fault = (): Fault => {
+    const near = random.pick(calls); // most faults happen while a request is in flight
+    const delay = pick(0, 0, near.lasts, ttl / 3) + random.between(0, 400) / 100;
+    const at = random.chance(70) ? near.at + delay : random.between(0, span + ttl);
+    return {
+      kind: random.pick(kinds),
+      at,
+      by: random.chance(60) ? near.by : by(),
+      ms: pick(20, 300, 1_200, 2_500, ttl * 0.8, ttl * 1.5),
+    };
+  };
+  return {
+    ...{ seed, store, processes, latency: pick(0.2, 1, 1, 15), ...flag('isMixed', store === 'memory' ? 0 : 20) },
+    settings: {
+      ttl,
+      maxLocalHandoffs: pick(0, 2, 32, 32),
+      reentry: pick('explicit', 'infer'),
+      shutdownTimeout: pick(500, 10_000),
+    },
+    ...{ ...(job && { job }), calls, faults: kinds.length === 0 ? [] : list(1, 6, fault) },
+  };
+}
+
+/** Yields programs that are slightly simpler. */
+export function* simplifications(program: Program): Generator<Program> {
+  const changed = (change: (copy: Program) => unknown): Program => {
+    const copy = JSON.parse(JSON.stringify(program)) as Program;
+    change(copy);
+    return copy;
+  };
+  for (const part of ['calls', 'faults'] as const)
+    for (let size = program[part].length; size >= 1; size >>= 1)
+      for (let i = 0; i < program[part].length; i += size) yield changed((copy) => copy[part].splice(i, size));
+  if (program.isMixed) yield changed((copy) => delete copy.isMixed);
+  for (const [i, call] of program.calls.entries()) {
+    for (const name of ['times', 'fails', 'heeds', 'abortAfter'] as const)
+      if (name in call) yield changed(({ calls }) => delete calls[i]![name]);
+    for (const name of Object.keys(call.options))
+      if (name !== 'waitTimeout') yield changed(({ calls }) => delete calls[i]!.options[name]);
+    for (const j of call.inner?.keys() ?? []) yield changed(({ calls }) => calls[i]!.inner!.splice(j, 1));
+    if (call.keys.length > 1)
+      for (const j of call.keys.keys()) yield changed(({ calls }) => calls[i]!.keys.splice(j, 1));
+    if (call.lasts > 0) yield changed(({ calls }) => (calls[i]!.lasts = 0));
+  }
+}

@@ -1,0 +1,114 @@
+// The real MongoDB backend on a simulated collection. The package mingo evaluates the backend's filters, updates and pipelines.
+import { Aggregator } from 'mingo/aggregator';
+import { Context } from 'mingo/core';
+import { $add, $arrayToObject, $literal, $multiply, $toDouble } from 'mingo/operators/expression';
+import { $max } from 'mingo/operators/accumulator';
+import { $addFields, $facet, $limit, $match, $set } from 'mingo/operators/pipeline';
+import { $and, $eq, $exists, $gt, $gte, $lt, $ne, $or } from 'mingo/operators/query';
+import { update } from 'mingo/updater';
+import type { LockBackend } from '../../../lib/core/backend';
+import type { Process } from '../process';
+import type { World } from '../world';
+import { Database, type Row } from './database';
+import { backendOf } from './store';
+
+type Document = Partial<Row> & Record<string, any>;
+
+/** The operators that the backend uses. With all operators, each request would be several times slower. */
+const context = Context.init({
+  accumulator: { $max },
+  expression: { $add, $arrayToObject, $literal, $multiply, $toDouble },
+  pipeline: { $addFields, $facet, $limit, $match, $set },
+  query: { $and, $eq, $exists, $gt, $gte, $lt, $ne, $or },
+});
+const aggregate = (documents: Iterable<Document>, pipeline: any[]) =>
+  new Aggregator(pipeline, { context }).run<Document>([...documents]);
+
+/** Copies a value like BSON, but turns dates and `$$NOW` into ms. */
+function plain<T>(value: T, now: number): T {
+  const json = JSON.stringify(value).replaceAll('"$$NOW"', String(Math.floor(now / 1_000)));
+  return JSON.parse(json.replace(/"\d{4}-\d\d-\d\dT[^"]+"/g, (date) => String(Date.parse(date.slice(1, -1))))) as T;
+}
+
+export class MongoStore extends Database<Document> {
+  override commandTimeout = 25_000;
+
+  /** @param isReplicaSet - whether the server has change streams */
+  constructor(
+    world: World,
+    private readonly isReplicaSet: boolean,
+  ) {
+    super(world);
+  }
+
+  connect(owner: Process): LockBackend {
+    const send = <T>(name: string, args: unknown[], run: (now: number, ...args: any[]) => T | Error): Promise<T> =>
+      this.request(owner, [name, ...args], (now) => run(now, ...plain(args, now)));
+    const cursor = (...args: Parameters<typeof send>) => ({ toArray: () => send(...args) });
+    const updateOne =
+      (name: string) =>
+      (...args: unknown[]) =>
+        send(name, args, (_, ...[filter, changes, options]) => this.#update(filter, changes, options));
+    const collection = {
+      createIndex: () => send('createIndex', [], () => null),
+      findOneAndUpdate: updateOne('findOneAndUpdate'),
+      updateOne: updateOne('updateOne'),
+      bulkWrite: (updates: unknown[]) =>
+        send('bulkWrite', updates, (_, ...all) => ({
+          matchedCount: all.filter(
+            ({ updateOne: each }) => (this.#update(each.filter, each.update) as Document)['matchedCount'],
+          ).length,
+        })),
+      findOne: ({ _id }: Document) => send('findOne', [_id], () => this.rows.get(_id) ?? null),
+      find: (filter: unknown) =>
+        cursor('find', [filter], (_, query) => aggregate(this.rows.values(), [{ $match: query }])),
+      aggregate: (stages: unknown) =>
+        cursor('aggregate', [stages], (_, pipeline) => aggregate(this.rows.values(), pipeline)),
+      watch: () => this.#watch(owner),
+    };
+    const hello = (now: number) => ({ localTime: Math.floor(now / 1_000), setName: this.isReplicaSet ? 'set' : null });
+    const db = { collection: () => collection, command: () => send('hello', [], hello) };
+    const client = {
+      connect: async () => undefined,
+      close: async () => undefined,
+      on: () => undefined,
+      options: { hosts: [] },
+    };
+    const target = Object.assign([client, db], { client, db: () => db }); // the previous release expects the array
+    const settings = { target, collection: 'nestlock', commandTimeout: this.commandTimeout };
+    const open = () => owner.copy.get('backends/mongodb/store', 'mongoStore')(settings);
+    return Object.assign(backendOf(owner, 'mongodb', open), { renewsAfter: 0.1 });
+  }
+
+  #update(filter: Document, changes: any, { upsert = false } = {}): Document | Error {
+    const _id = filter['_id'] as string;
+    const before = this.rows.get(_id);
+    const isMatch = before !== undefined && aggregate([before], [{ $match: filter }]).length > 0;
+    if (!isMatch && !upsert) return { matchedCount: 0, upsertedCount: 0 };
+    if (!isMatch && before) return Object.assign(new Error('duplicate key'), { code: 11_000 });
+    let value = plain(before ?? { _id }, 0);
+    if (Array.isArray(changes)) value = aggregate([value], changes)[0]!;
+    else update(value, changes);
+    this.rows.put(_id, value);
+    if (before?.awaited && !value.awaited) this.notify(_id);
+    return { matchedCount: Number(isMatch), upsertedCount: Number(!isMatch), value };
+  }
+
+  /** A change stream of the releases of awaited locks. */
+  #watch(owner: Process): object {
+    const changes: object[] = [];
+    let [stop, wake] = [undefined as (() => void) | undefined, (): void => undefined];
+    const close = async (): Promise<void> => void ((stream.closed = true), stop?.(), wake());
+    const onChange = (_id: string): void => void (changes.push({ documentKey: { _id } }), wake());
+    const open = () => void (stream.closed || (stop = this.listen(owner, onChange, close)));
+    const tryNext = async () => {
+      if (!this.isReplicaSet) throw new Error('Change streams need a replica set');
+      if (!stop) await this.request(owner, ['watch'], open);
+      else if (changes.length === 0)
+        await new Promise<void>((resolve) => this.world.at(owner.arrival('reply') + 1_000, owner, (wake = resolve)));
+      return changes.shift() ?? null;
+    };
+    const stream = { closed: false, close, tryNext };
+    return stream;
+  }
+}

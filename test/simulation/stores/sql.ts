@@ -1,0 +1,194 @@
+// The real `LeaseStrategy` on a simulated table. The statements restate the SQL of lib/backends/sql/lease in TypeScript.
+import { EventEmitter } from 'node:events';
+import type { LockStore } from '../../../lib/backends/kit/connecting-backend';
+import type { LeaseGrant } from '../../../lib/backends/kit/lease/grant';
+import type { LeaseStrategy } from '../../../lib/backends/kit/lease/lease.strategy';
+import { type Entry, type LeaseRow, limitOf, MARK_TTL, micros } from '../../../lib/backends/kit/lease/row';
+import type { LeaseStatements, Mark } from '../../../lib/backends/kit/lease/statements';
+import { type RowClaim, rowName } from '../../../lib/backends/kit/row-names';
+import type { LockBackend } from '../../../lib/core/backend';
+import { LockLostError } from '../../../lib/core/errors';
+import type { Process } from '../process';
+import type { World } from '../world';
+import { Database, type Row } from './database';
+import { backendOf } from './store';
+
+const EMPTY: Row = { holder: null, label: null, fence: 0, expiresAt: 0, shared: {}, awaited: false };
+
+/** Returns the unexpired marks of other claims, oldest first. */
+function marksIn({ shared }: Row, holder: string, now: number): [string, Entry][] {
+  const isLive = ([ends, position, , markEnds = 0]: Entry) => position < 0 && Math.max(ends, markEnds) > now;
+  return Object.entries(shared)
+    .filter(([id, entry]) => id !== holder && isLive(entry))
+    .sort(([, a], [, b]) => b[1] - a[1]);
+}
+
+export class SqlStore extends Database<Row> {
+  constructor(
+    world: World,
+    private readonly isPostgres: boolean,
+  ) {
+    super(world);
+  }
+
+  connect(owner: Process): LockBackend {
+    return backendOf(owner, 'sql', () => this.#open(owner));
+  }
+
+  #open(owner: Process): Partial<LockStore> {
+    const kit = (path: string, name: string) => owner.copy.get(`backends/kit/${path}`, name);
+    const clock = owner.copy.get('core/runtime/clock', 'systemClock');
+    const [timeouts, { commandTimeout }] = [new (kit('timeouts', 'Timeouts'))(clock), this];
+    const context = { clock, timeouts, commandTimeout, dialect: { name: 'SQL', isRefusal: () => false } };
+    let isClosed = false;
+    const send = <T>(words: unknown[], run: (now: number) => T): Promise<T> =>
+      isClosed
+        ? Promise.reject(new Error('closed'))
+        : kit('requests', 'withTimeout')(context, this.request(owner, words, run));
+    const retry: typeof send = (...args) => kit('requests', 'untilAvailable')(context, () => send(...args));
+    const Listener = owner.copy.get('backends/sql/lease/postgres-listener', 'PostgresListener');
+    const wakeups = this.isPostgres
+      ? new Listener(this.#notifier(owner, send), clock, timeouts, commandTimeout)
+      : kit('lease/wakeups', 'noWakeups');
+    const statements = Object.fromEntries(
+      Object.entries(this.#statements(owner.options.isOld)).map(([name, run]) => [
+        name,
+        (_: unknown, ...args: any[]) => send([name, ...args], (now) => run(now, ...args)),
+      ]),
+    );
+    const heldRows = async function* (this: SqlStore) {
+      const rows = await retry(['list'], (now) => [...this.rows.keys()].map((name) => this.#read(now, name)));
+      yield* rows.filter(({ expiresAt, now }) => expiresAt > now);
+    }.bind(this);
+    const leases: LeaseStrategy = new (kit('lease/lease.strategy', 'LeaseStrategy'))({
+      ...context,
+      statements,
+      wakeups,
+      heldRows,
+    });
+    /** A record of `once` is a row whose `fence` is the start of the run. */
+    const began = (key: string) => this.rows.get(rowName('done', key))?.fence;
+    return {
+      ...Object.fromEntries(
+        (['acquire', 'renew', 'inspect', 'list', 'free', 'resume'] as const).map((name) => [
+          name,
+          leases[name].bind(leases),
+        ]),
+      ),
+      recall: (key) => retry(['recall', key], (now) => ({ now: now / 1_000, began: began(key) })),
+      remember: async (key, work, holding) => {
+        const { claim } = (holding as { grant: LeaseGrant }).grant;
+        const isHeld = await retry(['remember', key], (now) => {
+          const { holder, expiresAt } = this.#read(now, claim.row);
+          if (holder !== claim.holder || expiresAt <= now) return false;
+          this.rows.put(rowName('done', key), { ...EMPTY, fence: Math.max(work.began, began(key) ?? 0) });
+          return true;
+        });
+        if (!isHeld) throw new LockLostError(key, { reason: 'stolen' });
+      },
+      forget: (key) => retry(['forget', key], () => this.rows.delete(rowName('done', key))),
+      check: async () => undefined,
+      close: () => Promise.all([wakeups.close(), leases.close()]).then(() => void (isClosed = true)),
+    };
+  }
+
+  /** The part of `Database` that `PostgresListener` uses. */
+  #notifier(owner: Process, send: (words: unknown[], run: () => void) => Promise<void>): object {
+    const connect = async () => {
+      await send(['connect'], () => undefined);
+      let [stop, onLost] = [(): void => undefined, (): void => undefined];
+      const onPayload = (payload: string) => connection.client.emit('notification', { channel: 'nestlock', payload });
+      const listen = () =>
+        (stop = this.listen(owner, onPayload, () => ((connection.failure = new Error('lost')), onLost())));
+      const connection = {
+        ...{ client: new EventEmitter(), failure: undefined as unknown, release: () => stop(), discard: () => stop() },
+        whenLost: (callback: () => void) => (onLost = callback),
+        query: (sql: string) => send([sql], () => (sql.startsWith('LISTEN') ? void listen() : stop())),
+      };
+      return connection;
+    };
+    return { connect, query: (sql: string) => send(['notify'], () => this.notify(/, '(.*)'\)/.exec(sql)![1]!)) };
+  }
+
+  #read(now: number, name: string): LeaseRow {
+    const row = this.rows.get(name) ?? EMPTY;
+    const stamp = JSON.stringify(Object.entries(row.shared).sort());
+    return { ...row, name, now, stamp, awaited: !this.isPostgres || row.awaited, isMissing: !this.rows.has(name) };
+  }
+
+  /** @param isOld - whether to use the statements of the previous release, in which only PostgreSQL has marks */
+  #statements(isOld = false): Partial<Record<keyof LeaseStatements, (now: number, ...args: any[]) => unknown>> {
+    const { isPostgres } = this;
+    const update = (name: string, changes: Partial<Row>) =>
+      this.rows.put(name, { ...(this.rows.get(name) ?? EMPTY), ...changes });
+    const grant = (now: number, { row, fences, ttl, label }: RowClaim, changes: Partial<Row>): bigint => {
+      const first = Math.max(this.#read(now, row).fence + 1, now);
+      update(row, { label, expiresAt: now + micros(ttl), fence: first + fences - 1, ...changes });
+      return BigInt(first);
+    };
+    const enqueue = (now: number, { row: name, id, label, waited, isLegacy }: Mark) => {
+      const [row, end] = [this.rows.get(name), now + micros(MARK_TTL)];
+      if (!row || row.holder === id) return undefined;
+      update(name, {
+        awaited: isPostgres,
+        shared: { ...row.shared, [id]: [isLegacy ? end : 0, micros(waited) - now, label, end] },
+      });
+      return isPostgres ? this.#read(now, name) : undefined;
+    };
+    const oldEnqueue = (now: number, claim: RowClaim, waited: number) =>
+      enqueue(now, { ...claim, id: claim.holder, waited, isLegacy: false });
+    return {
+      ...(!isOld ? { enqueue } : isPostgres && { enqueue: oldEnqueue }),
+      read: (now, name: string) => this.#read(now, name),
+      take: (now, claim: RowClaim, yields = false) => {
+        const [row, { holder }] = [this.#read(now, claim.row), claim];
+        const marks = marksIn(row, holder, now);
+        const isReserved = isPostgres
+          ? yields && marks.some(([, entry]) => entry[1] > 50_000 - now)
+          : !isOld && row.stamp !== '[]';
+        if (row.holder !== holder && (row.expiresAt > now || isReserved)) return undefined;
+        const shared = isPostgres ? Object.fromEntries(marks) : isOld ? {} : row.shared;
+        return grant(now, claim, { holder, shared, awaited: isPostgres && marks.length > 0 });
+      },
+      share: (now, claim: RowClaim) => {
+        if ((this.rows.get(claim.row)?.expiresAt ?? Infinity) > now) return undefined;
+        return grant(now, claim, {
+          holder: null,
+          shared: { [claim.holder]: [now + micros(claim.ttl), limitOf(claim), claim.label] },
+        });
+      },
+      release: (now, { row: name, holder }: RowClaim) => {
+        const row = this.rows.get(name);
+        if (row?.holder !== holder) return false;
+        update(name, { holder: null, label: null, expiresAt: 0 });
+        const next = marksIn(row, holder, now).map(([id]) => id);
+        if (row.awaited && next.length > 0) this.notify(`next ${next.slice(0, 3).join()} ${name}`);
+        if (row.awaited) this.notify(name);
+        return true;
+      },
+      replace: (now, before: LeaseRow, { holder, label, fence, expiresAt, shared, awaited, wakes }: LeaseRow) => {
+        const row = this.#read(now, before.name);
+        if (
+          (['isMissing', 'fence', 'expiresAt', 'awaited', 'stamp'] as const).some((name) => row[name] !== before[name])
+        )
+          return false;
+        update(before.name, { holder, label, fence, expiresAt, shared, awaited: isPostgres && awaited });
+        if (awaited && wakes && !before.isMissing) this.notify(before.name);
+        return true;
+      },
+      renew: (now, claims: readonly RowClaim[]) => {
+        const renewed = new Set<string>();
+        for (const { row: name, holder, ttl } of claims) {
+          const [row, end] = [this.#read(now, name), now + micros(ttl)];
+          const [, permits = 0, label = null] = row.shared[holder] ?? [];
+          if (row.holder !== holder && permits <= 0) continue;
+          const shared =
+            row.holder === holder ? row.shared : { ...row.shared, [holder]: [end, permits, label] as const };
+          update(name, { expiresAt: Math.max(row.expiresAt, end), shared });
+          renewed.add(holder);
+        }
+        return { renewed, unknown: new Set() };
+      },
+    };
+  }
+}

@@ -1,0 +1,176 @@
+import type { LockService } from '../../lib/core/lock-service';
+import { Process } from './process';
+import type { Fault, Program } from './program';
+import { MemoryStore, STORES } from './stores';
+import type { RedisStore } from './stores/redis';
+import type { Store } from './stores/store';
+import type { World } from './world';
+
+/** The time at which the program starts, in ms. The processes have connected by then. */
+export const START = 10_000;
+const MAX_PROCESSES = 7;
+
+/** An instance of the application. */
+export class Instance extends Process {
+  locks!: LockService;
+  closingSince = Infinity;
+  isClosed = false;
+}
+
+/** The instances and the store of one run, and the faults that affect them. */
+export class System {
+  readonly store: Store;
+  /** All instances, including those that were killed or closed. */
+  readonly instances: Instance[] = [];
+  /** The current instance for each process index of the program. */
+  readonly current: Instance[];
+  /** Whether the only faults are graceful shutdowns. */
+  readonly isCalm: boolean;
+  readonly losesData: boolean;
+  /** A few round trips and a poll, in ms. */
+  readonly slack: number;
+  /** The longest ttl, `minHold` or ticket ttl, in ms. */
+  readonly longest: number;
+  /** Called when an instance has closed. */
+  onClosed = (_: Instance): void => undefined;
+  /** When each claim was made, by the part of its holder ID that tickets share. */
+  readonly #claimedAt = new Map<string, number>();
+  /** Claims up to this time have met a fault that allows two holders: see the table in docs/safety.md. */
+  #unsafeUntil = -Infinity;
+  readonly #tasks = new Set<{ owner?: Instance }>();
+
+  constructor(
+    readonly world: World,
+    readonly program: Program,
+  ) {
+    const { calls, faults, settings, latency, processes } = program;
+    const durations = calls.flatMap(({ op, options, keeps = 0 }) => [
+      options.ttl ?? 0,
+      options.minHold ?? 0,
+      op === 'ticket' ? keeps : 0,
+    ]);
+    this.longest = Math.max(settings.ttl, ...durations, program.job ? 2_500 : 0);
+    this.store = STORES[program.store](world, this.longest);
+    this.isCalm = faults.every(({ kind }) => kind === 'close');
+    this.losesData = this.has('failover', 'split', 'wipe');
+    this.slack = 40 * latency + 250;
+    this.current = Array.from({ length: processes }, (_, i) =>
+      this.#start(program.isMixed === true && i === processes - 1),
+    );
+  }
+
+  has(...kinds: Fault['kind'][]): boolean {
+    return this.program.faults.some(({ kind }) => kinds.includes(kind));
+  }
+
+  /** The total duration of these faults, in ms. */
+  durationOf(...kinds: Fault['kind'][]): number {
+    return this.program.faults.reduce((sum, { kind, ms }) => sum + (kinds.includes(kind) ? ms : 0), 0);
+  }
+
+  isUnprotected(holder: string): boolean {
+    return this.#claimedAt.get(holder.slice(0, 24))! <= this.#unsafeUntil;
+  }
+
+  allowTwoHolders(ms = 0): void {
+    this.#unsafeUntil = Math.max(this.#unsafeUntil, this.world.now + ms);
+  }
+
+  /** Whether all tasks of live instances have ended. */
+  readonly isIdle = (): boolean => ![...this.#tasks].some(({ owner }) => !owner?.isDead);
+
+  /** Runs a task at the given time, in the instance that `choose` then returns. */
+  schedule(time: number, choose: () => Instance, run: (owner: Instance) => Promise<unknown>): void {
+    const { world } = this;
+    const task: { owner?: Instance } = {};
+    this.#tasks.add(task);
+    const start = () =>
+      run(task.owner!)
+        .catch((error: Error) => world.fail('exception', String(error.stack)))
+        .finally(() => this.#tasks.delete(task));
+    world.at(time, undefined, () => (task.owner = choose()).after(0, start));
+  }
+
+  close(instance: Instance): void {
+    this.schedule(
+      this.world.now,
+      () => instance,
+      async () => {
+        instance.closingSince = Math.min(instance.closingSince, this.world.now);
+        await instance.locks.close();
+        instance.isClosed = true;
+        this.world.log?.(`${instance.name} has closed`);
+        this.onClosed(instance);
+      },
+    );
+  }
+
+  inject({ kind, by, ms }: Fault): void {
+    const { world, store, instances } = this;
+    const instance = this.current[by]!;
+    const hasGrace = (store as RedisStore).settings?.grace !== undefined;
+    world.log?.(`FAULT ${kind} ${instance.name} ${ms} ms`);
+    switch (kind) {
+      case 'kill':
+      case 'close':
+        // A new process cannot tell a wiped server from a new installation: see docs/decisions/0019-failovers-of-redis.md.
+        if (instances.length === MAX_PROCESSES || (hasGrace && this.has('wipe'))) return;
+        if (kind === 'close') this.close(instance);
+        else Object.assign(instance, { isDead: true }).disconnect();
+        this.current[by] = this.#start(false);
+        return;
+      case 'pause':
+        for (const each of store instanceof MemoryStore ? [store.host, ...instances] : [instance])
+          each.pausedUntil = Math.max(each.pausedUntil, world.now + ms);
+        return;
+      case 'suspend': // of a machine whose wall clock jumps forward on waking
+      case 'freeze': // of a virtual machine that resumes with its old time
+        if (kind === 'freeze') this.allowTwoHolders(ms);
+        return instance.suspend(ms, kind === 'suspend');
+      case 'clock-forward':
+      case 'clock-back':
+        if (kind === 'clock-forward') this.allowTwoHolders();
+        store.clockOffset += kind === 'clock-back' ? -ms : ms;
+        return;
+      case 'split': {
+        const isolated = instances.filter((each) => each === instance || each.random.chance(30));
+        const others = instances.filter((each) => !isolated.includes(each));
+        (store as RedisStore).split(isolated, ms);
+        return others.forEach((each) => each.disconnect());
+      }
+      case 'restart':
+      case 'failover':
+      case 'wipe':
+        store.downUntil = Math.max(store.downUntil, world.now + Math.min(ms, 2_500));
+        if (kind !== 'restart') store.lose(kind === 'wipe' ? Infinity : Math.min(ms, 1_200));
+        if (kind !== 'restart' && !hasGrace) this.allowTwoHolders();
+        return instances.forEach((each) => each.disconnect());
+      default:
+        if (kind !== 'drop') instance.until[kind] = Math.max(instance.until[kind], world.now + ms);
+        if (kind === 'drop' || kind === 'refuse') instance.disconnect();
+    }
+  }
+
+  #start(isOld: boolean): Instance {
+    const { world, store, program } = this;
+    const { seed, latency, settings } = program;
+    const instance = new Instance(world, this.instances.length, {
+      seed,
+      latency,
+      isOld,
+      hasOwnClock: program.store !== 'memory',
+    });
+    const backend = store.connect(instance);
+    const acquire = backend.acquire.bind(backend);
+    backend.acquire = (claim) => {
+      if (!this.#claimedAt.has(claim.holder.slice(0, 24))) this.#claimedAt.set(claim.holder.slice(0, 24), world.now);
+      return acquire(claim);
+    };
+    const warn = (text: string) => world.log?.(`${instance.name} warns: ${text.split('\n')[0]}`);
+    const Service = instance.copy.get<typeof LockService>('core/lock-service', 'LockService');
+    instance.locks = new Service({ ...settings, prefix: '', backend, warn });
+    instance.after(0, () => instance.locks.open());
+    this.instances.push(instance);
+    return instance;
+  }
+}

@@ -1,0 +1,295 @@
+// Makes the calls of a program, and checks the guarantees of each feature.
+import { getEventListeners } from 'node:events';
+import type { Lock } from '../../lib/core/lock';
+import type { RetainedLocks } from '../../lib/core/sections/retained-locks';
+import { type Call, type Calls, OWN_ERROR } from './calls';
+import { type Holders, holdsOf } from './holders';
+import type { CallSpec } from './program';
+import { type Instance, START, type System } from './system';
+import { EPOCH } from './world';
+
+/** What is known about one run of `once`, or one tick. */
+interface Work {
+  /** Whether a run has started, has ended under its lock, and was reported as done to its caller. */
+  hasStarted?: true;
+  mayBeDone?: true;
+  isDone?: true;
+}
+
+interface Ticket {
+  /** The number of calls that use the lock or try to resume it. */
+  active: number;
+  hasOverlap: boolean;
+  readonly ttl: number;
+  /** The number of attempts to resume. */
+  round: number;
+  /** Until when the ticket must be valid. */
+  until: number;
+  state?: 'releasing' | 'released';
+}
+
+export class Workload {
+  readonly #works = new Map<string, Work>();
+  readonly #intervalRuns: number[] = [];
+  #count = 0;
+
+  constructor(
+    private readonly system: System,
+    private readonly calls: Calls,
+    private readonly holders: Holders,
+  ) {}
+
+  /** Schedules a call. The previous release gets only the calls that it supports without known faults. */
+  schedule(spec: CallSpec, time: number, perform = (owner: Instance) => this.#repeat(spec, owner)): void {
+    const { current } = this.system;
+    const isNew = spec.inner || spec.op === 'tick' || (spec.op === 'resume' && spec.keeps);
+    this.system.schedule(time, () => current[isNew && current[spec.by]!.options.isOld ? 0 : spec.by]!, perform);
+  }
+
+  async #repeat(spec: CallSpec, owner: Instance): Promise<void> {
+    for (let i = 0; i < (spec.times ?? 1); i++) await this.#perform(this.#callOf(spec, owner));
+  }
+
+  #callOf(spec: CallSpec, owner: Instance, parent?: Call): Call {
+    return {
+      spec,
+      owner,
+      parent,
+      since: 0,
+      number: ++this.#count,
+      name: `#${this.#count} ${owner.name} ${parent ? 'inner ' : ''}${spec.op}`,
+    };
+  }
+
+  async #perform(call: Call): Promise<void> {
+    const { spec, owner } = call;
+    const { abortAfter } = spec;
+    const controller = new AbortController();
+    const options: object = { ...spec.options, ...(abortAfter && { signal: controller.signal }) };
+    const abort = async (): Promise<void> => {
+      for (let i = 0; i > abortAfter!; i--) await Promise.resolve();
+      if (abortAfter! > 0) await owner.sleep(abortAfter!);
+      controller.abort(OWN_ERROR);
+    };
+    if (abortAfter) void abort();
+    if (spec.op === 'run' || spec.op === 'tryRun') await this.#run(call, options);
+    else if (spec.op === 'request') await this.#request(call, options);
+    else if (spec.op === 'once' || spec.op === 'tick') await this.#once(call, options);
+    else if (spec.op === 'lead') await this.#lead(call, options);
+    else if (spec.op === 'free') await this.#free(call);
+    else await this.#acquire(call, options);
+    if (getEventListeners(controller.signal, 'abort').length > 0) this.calls.fail(call, 'leaked listener');
+  }
+
+  /** Runs a critical section. Resolves with the name of the call. */
+  async #section(call: Call, lock: Lock, beforeEnd?: () => Promise<unknown>): Promise<string> {
+    const { spec, owner } = call;
+    const end = this.holders.begin(call, lock);
+    const inner = spec.op === 'run' ? this.#performInner(call) : undefined;
+    if (spec.awaitsInner) await inner;
+    await owner.sleep(spec.lasts, spec.heeds && lock.signal);
+    await beforeEnd?.();
+    end();
+    if (spec.fails && /run|request|once|tick$/i.test(spec.op)) throw OWN_ERROR;
+    return call.name;
+  }
+
+  #performInner(call: Call): Promise<unknown> {
+    const { spec, owner } = call;
+    const perform = async (inner: CallSpec): Promise<void> => {
+      if (spec.op === 'request') await owner.sleep(inner.at);
+      await this.#perform(this.#callOf(inner, owner, call));
+    };
+    return Promise.all((spec.inner ?? []).map(perform));
+  }
+
+  /** Checks that `run` delivers the result or error of its function, and reports a lost lock. */
+  async #run(call: Call, options: object, properties = {}): Promise<Lock | undefined> {
+    const { op, keys, fails } = call.spec;
+    let [used, wasLost] = [undefined as Lock | undefined, false];
+    const body = (lock: Lock) =>
+      this.#section(call, (used = lock), async () => (wasLost = holdsOf(lock).some((hold) => hold.lease.isGivenUp)));
+    const check = (isRight: boolean) => !used || isRight || this.calls.fail(call, 'wrong outcome');
+    await this.calls.track(call, async () => {
+      try {
+        const value: any = await call.owner.locks[op === 'tryRun' ? op : 'run'](
+          keys,
+          Object.assign(body, properties),
+          options,
+        );
+        check(!fails && !wasLost && (value.result ?? value) === call.name);
+      } catch (error: any) {
+        check(fails ? error === OWN_ERROR : error.result === call.name);
+        throw error;
+      }
+    });
+    return used;
+  }
+
+  /** A request whose handler keeps its locks while interceptors run. With a timeout, the request may end before the handler. */
+  async #request(call: Call, options: object): Promise<void> {
+    const { spec, owner } = call;
+    const Retained = owner.copy.get<typeof RetainedLocks>('core/sections/retained-locks', 'RetainedLocks');
+    const retained = new Retained(() => undefined);
+    let lock: Lock | undefined;
+    const handling: Promise<unknown> = owner.copy.get('core/sections/sections', 'runWithRetained')(
+      retained,
+      async () => {
+        lock = await this.#run(call, options, { retains: true, isHandler: true });
+        if (lock) this.calls.keeping.add(call);
+        await this.#performInner(call);
+      },
+    );
+    await Promise.race([handling, ...(spec.keeps ? [owner.sleep(spec.keeps)] : [])]);
+    const isLost = !spec.keeps && lock && holdsOf(lock).some((hold) => !hold.hasEnded && hold.isLost);
+    const isReported = await retained.release().then(
+      () => false,
+      () => true,
+    );
+    if (isLost && !isReported) this.calls.fail(call, 'wrong outcome', 'has not reported its loss');
+    await handling;
+    this.calls.check();
+    this.calls.keeping.delete(call);
+  }
+
+  async #once(call: Call, options: object): Promise<void> {
+    const { world, losesData, program, isCalm } = this.system;
+    const { spec, owner } = call;
+    const { period = 0, isInterval = false, takeover = true } = spec.op === 'tick' ? program.job! : {};
+    // A cron job that starts late belongs to the nearest tick.
+    const time =
+      isInterval || !period ? owner.unixTime : EPOCH + START + Math.round((world.now - START) / period) * period;
+    const tick = period && {
+      time,
+      next: time + period,
+      takeover,
+      ...(isInterval ? { tolerance: 0.9 * period, period } : { tolerance: period / 2, period: 0 }),
+    };
+    const name = period ? `tick ${time}` : 'once';
+    const work = this.#works.get(name) ?? this.#works.set(name, {}).get(name)!;
+    const body = async (lock: Lock): Promise<void> => {
+      const mayRepeat = losesData || holdsOf(lock).some((hold) => this.system.isUnprotected(hold.lease.claim.holder));
+      const isRepeated =
+        work.isDone ||
+        (!takeover && work.hasStarted) ||
+        (work.mayBeDone &&
+          program.faults.length === 0 &&
+          !program.calls.some(({ op, options }) => op === 'free' || options.maxHold));
+      if (isRepeated && !mayRepeat) world.fail('repeated work', `${call.name} ${name}`);
+      work.hasStarted = true;
+      if (
+        isInterval &&
+        !takeover &&
+        isCalm &&
+        this.#intervalRuns.push(time) > (time - this.#intervalRuns[0]!) / period + 1.11
+      )
+        world.fail('too many runs', call.name);
+      await this.#section(call, lock);
+      if (lock.held) work.mayBeDone = true;
+    };
+    if (tick) call = { ...call, spec: { ...spec, options: (options = { waitTimeout: takeover ? period : 0 }) } };
+    const once = Object.assign(body, tick && { tick });
+    const result = await this.calls.track(call, () =>
+      owner.locks.once(spec.keys[0]!, once, { ...options, remember: '1d' }),
+    );
+    this.calls.markUsed(spec.keys[0]!, spec.options.minHold); // a call that is skipped under the lock also keeps the lock
+    world.log?.(`${call.name} returns ${JSON.stringify(result)}`);
+    if (result?.ran) work.isDone = true;
+    // A tick is also skipped after a later tick, or if it falls during a run.
+    const related = [...this.#works].filter(([each]) => (tick ? each.startsWith('tick') : each === name));
+    const isExplained = related.some(([, each]) =>
+      takeover ? each.mayBeDone : each.hasStarted || program.faults.length > 0,
+    );
+    if (result?.ran === false && !isExplained) this.calls.fail(call, 'skipped work');
+  }
+
+  /** Checks that a leader whose work has ended stays the leader. */
+  async #lead(call: Call, options: object): Promise<void> {
+    const { spec, owner } = call;
+    let terms = 0;
+    const lead = async (lock: Lock): Promise<void> => {
+      if (++terms > 1 && !spec.fails && this.system.isCalm) this.calls.fail(call, 'leader has resigned');
+      await this.#section(call, lock);
+      if (spec.fails) throw OWN_ERROR;
+    };
+    const leadership = owner.locks.lead(spec.keys[0]!, lead, options);
+    await owner.sleep(spec.keeps!);
+    await leadership.stop();
+  }
+
+  async #free(call: Call): Promise<void> {
+    const { system } = this;
+    system.allowTwoHolders(system.isCalm ? system.slack : Infinity); // a delayed or repeated request can remove a holder at any later time
+    await this.calls.track({ ...call, spec: { ...call.spec, options: {} } }, () =>
+      call.owner.locks.free(call.spec.keys[0]!),
+    );
+  }
+
+  async #acquire(call: Call, options: object): Promise<void> {
+    const { op, keys, keeps, inner = [] } = call.spec;
+    const ticket = op === 'ticket' ? { ttl: keeps!, active: 1, hasOverlap: false, round: 0, until: 0 } : undefined;
+    const lock = await this.calls.track(call, () =>
+      call.owner.locks[op === 'tryAcquire' ? op : 'acquire'](keys, options),
+    );
+    if (!lock) return;
+    if (!ticket) return this.#section(call, lock).then(() => lock.release());
+    const text = await this.#useTicket(call, lock, ticket);
+    let time = this.system.world.now;
+    for (const spec of text ? inner : [])
+      this.schedule(spec, (time += spec.at), (owner) =>
+        this.#resume(this.#callOf({ ...spec, keys }, owner), text!, ticket),
+      );
+  }
+
+  async #resume(call: Call, text: string, ticket: Ticket): Promise<void> {
+    const { world, losesData } = this.system;
+    const { state, until } = ticket;
+    const round = ++ticket.round;
+    const isAlone = ticket.active++ === 0;
+    ticket.hasOverlap ||= !isAlone;
+    const lock = await this.calls.track(Object.assign(call, { ticket }), () => call.owner.locks.resume(text));
+    if (lock && state === 'released') this.calls.fail(call, 'resumed after the release');
+    const isValid = isAlone && round === ticket.round && !ticket.state && world.now < until && !losesData;
+    if (
+      call.error === 'stolen' &&
+      isValid &&
+      !this.system.has('clock-forward', 'freeze') &&
+      !this.system.program.calls.some(({ op }) => op === 'free')
+    )
+      this.calls.fail(call, 'valid ticket is refused');
+    if (call.error && call.error !== 'LOCK_UNAVAILABLE' && call.spec.keys.length > 1) ticket.state ??= 'releasing';
+    if (lock) await this.#useTicket(call, lock, ticket);
+    else ticket.active--;
+  }
+
+  /** Uses the lock, and then detaches or releases it. If `detach` fails, uses the lock for another ttl. Resolves with the ticket. */
+  async #useTicket(call: Call, lock: Lock, ticket: Ticket): Promise<string | undefined> {
+    const { world, isCalm, losesData, program, longest } = this.system;
+    const { spec, owner } = Object.assign(call, { ticket });
+    const holds = holdsOf(lock);
+    let text: string | undefined;
+    await this.#section(call, lock, async () => {
+      const [since, { round }] = [world.now, ticket];
+      for (const { key } of holds) this.calls.markUsed(key, longest * 1.01);
+      if (spec.keeps && lock.held) {
+        const detach = { ...call, name: `${call.name} detach`, spec: { ...spec, options: {} } };
+        text = await this.calls.track(detach, () => owner.locks.detach(lock, { ttl: ticket.ttl }));
+        if (!text) await owner.sleep(program.settings.ttl, lock.signal);
+      }
+      if (text) {
+        ticket.until = since + ticket.ttl * 0.98;
+        const isVoid = () =>
+          ticket.state !== undefined || losesData || (ticket.round > round && ticket.ttl < program.settings.ttl);
+        for (const hold of holds)
+          this.holders.reserve({ call, hold }, 'ticket expires early', ticket.until - world.now, isVoid);
+        return;
+      }
+      const wasHeld = lock.held && ticket.active === 1;
+      ticket.state ??= 'releasing';
+      await lock.release();
+      if (wasHeld && isCalm && ticket.active === 1 && !holds.some(({ isLost }) => isLost)) ticket.state = 'released';
+    });
+    ticket.active--;
+    return text;
+  }
+}
