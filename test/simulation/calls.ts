@@ -88,7 +88,10 @@ export class Calls {
     for (const key of keys) this.#awaitedAt.set(key, world.now);
     // Each request may take `commandTimeout`. In a database, a retry that starts just before that time is over may take as long again.
     const timeout = store.commandTimeout * (store instanceof Database ? 2 : 1);
-    const requests = keys.length + ({ once: 2, tick: 3, free: 1 }[op as string] ?? 0);
+    const requests =
+      keys.length +
+      ({ once: 2, tick: 3, free: 1 }[op as string] ??
+        Number(call.ticket !== undefined)); /* `detach` awaits a renewal */
     const pauses = system.durationOf('pause', 'suspend', 'freeze');
     const delay = isCalm
       ? 0

@@ -81,14 +81,18 @@ export class System {
 
   /** Runs a task at the given time, in the instance that `choose` then returns. */
   schedule(time: number, choose: () => Instance, run: (owner: Instance) => Promise<unknown>): void {
-    const { world } = this;
     const task: { owner?: Instance } = {};
     this.#tasks.add(task);
-    const start = () =>
-      run(task.owner!)
-        .catch((error: Error) => world.fail('exception', String(error.stack)))
-        .finally(() => this.#tasks.delete(task));
-    world.at(time, undefined, () => (task.owner = choose()).after(0, start));
+    const start = () => (this.#tasks.delete(task), this.track(task.owner!, run(task.owner!)));
+    this.world.at(time, undefined, () => (task.owner = choose()).after(0, start));
+  }
+
+  /** Keeps the run going until the work has ended. */
+  async track(owner: Instance, work: Promise<unknown>): Promise<void> {
+    const task = { owner };
+    this.#tasks.add(task);
+    await work.catch((error: Error) => this.world.fail('exception', String(error.stack)));
+    this.#tasks.delete(task);
   }
 
   close(instance: Instance): void {

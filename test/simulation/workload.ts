@@ -85,7 +85,7 @@ export class Workload {
   async #section(call: Call, lock: Lock, beforeEnd?: () => Promise<unknown>): Promise<string> {
     const { spec, owner } = call;
     const end = this.holders.begin(call, lock);
-    const inner = spec.op === 'run' ? this.#performInner(call) : undefined;
+    const inner = spec.op === 'run' && this.system.track(owner, this.#performInner(call));
     if (spec.awaitsInner) await inner;
     await owner.sleep(spec.lasts, spec.heeds && lock.signal);
     await beforeEnd?.();

@@ -9,10 +9,10 @@ export const inspectCases: readonly CaseDefinition[] = [
     async run(t) {
       const [a, b] = await t.connectAll(2);
       if (!b!.inspect) return;
-      assert.deepEqual(await b!.inspect(t.key), { holders: [], waiters: 0 });
+      assert.deepEqual(await t.settle(b!.inspect(t.key), 'inspect()'), { holders: [], waiters: 0 });
       const grant = await t.acquire(a!, { label: 'first' });
       const waiting = await t.enqueue(a!, { label: 'second' });
-      const { holders, waiters } = await b!.inspect(t.key);
+      const { holders, waiters } = await t.settle(b!.inspect(t.key), 'inspect()');
       assert.deepEqual(
         holders.map(({ label, mode }) => [label, mode]),
         [['first', 'exclusive']],
@@ -23,7 +23,7 @@ export const inspectCases: readonly CaseDefinition[] = [
       assert.ok(remainingTime > 0, `expected some time to remain, got ${remainingTime} ms`);
       await t.release(grant);
       await t.release(await t.granted(waiting));
-      assert.deepEqual(await b!.inspect(t.key), { holders: [], waiters: 0 });
+      assert.deepEqual(await t.settle(b!.inspect(t.key), 'inspect()'), { holders: [], waiters: 0 });
     },
   },
   {
@@ -36,7 +36,7 @@ export const inspectCases: readonly CaseDefinition[] = [
         await t.acquire(a!, { mode: 'shared', permits: Infinity, label: 'one' }),
         await t.acquire(b!, { mode: 'shared', permits: Infinity, label: 'two' }),
       ];
-      const { holders } = await b!.inspect(t.key);
+      const { holders } = await t.settle(b!.inspect(t.key), 'inspect()');
       assert.deepEqual(holders.map(({ label, mode }) => `${mode} ${label}`).sort(), ['shared one', 'shared two']);
       await Promise.all(grants.map((grant) => t.release(grant)));
     },

@@ -64,7 +64,8 @@ function pointerTo(text: string): number {
 function push(reply: Reply): void {
   if (reply === null) return lua._lua_pushboolean(state, 0);
   if (typeof reply === 'number') return lua._lua_pushnumber(state, reply);
-  if (typeof reply === 'string') return lua._lua_pushstring(state, pointerTo(reply));
+  if (typeof reply === 'string')
+    return lua._lua_pushlstring(state, buffer, lua.stringToUTF8(reply, buffer, BUFFER_SIZE));
   lua._lua_createtable(state, 0, 0);
   for (const [key, value] of Object.entries(reply instanceof Error ? { err: reply.message } : reply)) {
     push(value as Reply);
@@ -77,7 +78,10 @@ function push(reply: Reply): void {
 function read(index: number): Reply {
   const type = lua._lua_type(state, index);
   if (type === LuaType.Number) return Math.trunc(lua._lua_tonumber(state, index));
-  if (type === LuaType.String) return lua.UTF8ToString(lua._lua_tolstring(state, index, 0));
+  if (type === LuaType.String) {
+    const start = lua._lua_tolstring(state, index, 0);
+    return Buffer.from(lua.HEAPU8.buffer, start, lua._lua_objlen(state, index)).toString();
+  }
   if (type !== LuaType.Table) return lua._lua_toboolean(state, index) ? 1 : null;
   const pop = (): Reply => [read(-1), lua._lua_settop(state, -2)][0] as Reply;
   lua._lua_getfield(state, index, pointerTo('err'));

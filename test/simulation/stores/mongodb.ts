@@ -86,7 +86,7 @@ export class MongoStore extends Database<Document> {
     const isMatch = before !== undefined && aggregate([before], [{ $match: filter }]).length > 0;
     if (!isMatch && !upsert) return { matchedCount: 0, upsertedCount: 0 };
     if (!isMatch && before) return Object.assign(new Error('duplicate key'), { code: 11_000 });
-    let value = plain(before ?? { _id }, 0);
+    let value: Document = plain(before ?? { _id, purgeAt: 0 }, 0); // mingo's `$max` does not ignore a missing field
     if (Array.isArray(changes)) value = aggregate([value], changes)[0]!;
     else update(value, changes);
     this.rows.put(_id, value);

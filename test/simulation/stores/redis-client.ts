@@ -138,7 +138,9 @@ export class RedisClient extends EventEmitter {
       if (socket.isClosed) return;
       const reply = command.run(socket);
       const server = `Redis ${socket.server.generation}`;
-      world.log?.(`  ${this.owner.name} to ${server}: ${command.describe()} -> ${JSON.stringify(reply)}`);
+      const isSample = typeof reply === 'string' && reply.startsWith('run_id'); // one of the 32 requests of `topologyOf`
+      if (!isSample)
+        world.log?.(`  ${this.owner.name} to ${server}: ${command.describe()} -> ${JSON.stringify(reply)}`);
       this.#reply(socket, () => this.#unanswered.delete(command) && command.resolve(reply));
     });
   }

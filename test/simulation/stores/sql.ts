@@ -87,7 +87,7 @@ export class SqlStore extends Database<Row> {
         if (!isHeld) throw new LockLostError(key, { reason: 'stolen' });
       },
       forget: (key) => retry(['forget', key], () => this.rows.delete(rowName('done', key))),
-      check: async () => undefined,
+      check: () => send(['check'], () => undefined).catch(String),
       close: () => Promise.all([wakeups.close(), leases.close()]).then(() => void (isClosed = true)),
     };
   }
