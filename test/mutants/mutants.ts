@@ -4,6 +4,7 @@ import { mongodb } from './list/mongodb';
 import { nest } from './list/nest';
 import { oneMachine } from './list/one-machine';
 import { redis } from './list/redis';
+import { simulated } from './list/simulated';
 import { sql } from './list/sql';
 import { zookeeper } from './list/zookeeper';
 import type { Mutant } from './mutant';
@@ -17,6 +18,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...mongodb,
   ...zookeeper,
   ...oneMachine,
+  ...simulated,
 ];
 
 /** The text of its file with the fault. @throws Error if the file has changed so that the fault no longer fits */

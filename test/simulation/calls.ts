@@ -17,6 +17,8 @@ export interface Call {
   ticket?: { active: number; hasOverlap: boolean } | undefined;
   readonly number: number;
   since: number;
+  /** Whether another call of the process was waiting for one of the keys, or using it, when this call was made. */
+  isQueued?: boolean;
   hasLock?: true;
   /** The `reason` or `code` of the error with which the call has failed. */
   error?: string;
@@ -26,6 +28,8 @@ export interface Call {
 export interface Use {
   readonly call: Call;
   readonly hold: Hold;
+  /** Since when the store has no record of the hold, although `held` is true. */
+  missingSince?: number | undefined;
 }
 
 export class Calls {
@@ -56,7 +60,11 @@ export class Calls {
   async track<T>(call: Call, work: () => Promise<T>): Promise<T | undefined> {
     const { world, isCalm } = this.system;
     const { spec, owner } = call;
+    const isNeighbour = (other: Call) =>
+      other.owner === owner && other.spec.keys.some((key) => spec.keys.includes(key));
+    call.isQueued = [...this.waiting, ...this.keeping, ...[...this.uses].map((use) => use.call)].some(isNeighbour);
     this.waiting.add(Object.assign(call, { since: world.now }));
+    this.system.onStep(spec, 'calls', owner);
     world.log?.(`${call.name} calls ${spec.keys.join()} ${JSON.stringify(spec.options)}`);
     try {
       const result = await work();
@@ -67,10 +75,13 @@ export class Calls {
       world.log?.(`${call.name} rejects: ${kind}: ${error.message}`);
       const isExpected =
         ['own', 'LOCK_TIMEOUT', 'maxHold'].includes(kind) ||
+        (spec.options.maxHold && /lost before the work began/.test(error.message)) ||
         (call.parent && ['LOCK_REENTRY', 'released'].includes(kind)) ||
-        (owner.closingSince <= world.now && /shutdown|NOT_READY/.test(kind)) ||
-        (kind === 'stolen' && (call.ticket || this.system.program.calls.some(({ op }) => op === 'free'))) ||
-        (!isCalm && /^LOCK_(LOST|UNAVAILABLE)$/.test(error.code));
+        (owner.closingSince <= world.now && /shutdown|NOT_READY/.test(kind) && !(isCalm && spec.op === 'free')) ||
+        (kind === 'stolen' && (call.ticket || this.system.uses('free'))) ||
+        (!isCalm &&
+          /^LOCK_(LOST|UNAVAILABLE)$/.test(error.code) &&
+          !(spec.op === 'free' && /backend was closed/.test(error.message)));
       if (!isExpected) this.fail(call, 'unexpected error', `${kind}: ${error.message}`);
       if (kind === 'LOCK_TIMEOUT') this.#checkBusy(call);
       return undefined;
@@ -88,50 +99,49 @@ export class Calls {
     for (const key of keys) this.#awaitedAt.set(key, world.now);
     // Each request may take `commandTimeout`. In a database, a retry that starts just before that time is over may take as long again.
     const timeout = store.commandTimeout * (store instanceof Database ? 2 : 1);
-    const requests =
-      keys.length +
-      ({ once: 2, tick: 3, free: 1 }[op as string] ??
-        Number(call.ticket !== undefined)); /* `detach` awaits a renewal */
+    const extra = { once: 2, tick: 3, free: 1 }[op as string] ?? (call.ticket ? 1 : 0); // `detach` first awaits a renewal
     const pauses = system.durationOf('pause', 'suspend', 'freeze');
     const delay = isCalm
       ? 0
-      : requests * timeout + pauses + (pauses && store.commandTimeout * system.program.faults.length);
+      : (keys.length + extra) * timeout + pauses + (pauses && store.commandTimeout * system.program.faults.length);
     const limit = ((options.waitTimeout ?? 0) + delay) * 1.01 + slack + 200;
     if (world.now - call.since > limit) this.fail(call, 'late result', `has exceeded ${limit.toFixed(0)} ms`);
   }
 
-  /** Checks that a call that starts its critical section has not overtaken an earlier caller of its process. */
-  checkOrder(call: Call): void {
+  /** Checks that a call has overtaken no earlier caller of its process, and no caller of another process that has waited for long. */
+  checkOrder(call: Call, hold: Hold): void {
+    const { world, isCalm, slack, program } = this.system;
     const isPlain = ({ parent, spec }: Call) =>
       !parent && spec.keys.length === 1 && /^(try)?(run|acquire)$/i.test(spec.op);
     const isShared = ({ spec }: Call) => 'mode' in spec.options || 'permits' in spec.options;
-    if (!isPlain(call) || !this.system.isCalm) return;
+    if (!isPlain(call) || !isCalm) return;
+    const { claim } = hold.lease;
     for (const other of this.waiting) {
-      if (other.number >= call.number) return;
       const { keys, options } = other.spec;
-      const mayWait = this.system.world.now - other.since < (options.waitTimeout ?? 0) * 0.99 - 2;
-      if (
-        other.owner === call.owner &&
-        keys[0] === call.spec.keys[0] &&
-        isPlain(other) &&
-        mayWait &&
-        !(isShared(call) && isShared(other))
-      )
-        this.fail(call, 'order', `has overtaken ${other.name}`);
+      if (other.number >= call.number || keys[0] !== hold.key || !isPlain(other) || (isShared(call) && isShared(other)))
+        continue;
+      if (world.now - other.since > (options.waitTimeout ?? 0) * 0.99 - 2) continue;
+      const isOverdue =
+        !other.isQueued &&
+        !program.isMixed &&
+        claim.wait &&
+        this.system.claimedAt(claim.holder) > other.since + 500 + slack;
+      if (other.owner === call.owner || isOverdue) this.fail(call, 'order', `has overtaken ${other.name}`);
     }
   }
 
   /** Checks that no call waits for a lock that nobody uses. */
   check(): void {
     const { world, isCalm, slack, program } = this.system;
-    // A lock that a shutdown has abandoned stays in the store for its ttl.
-    for (const { call, hold } of this.uses) this.markUsed(hold.key, call.owner.isClosed ? hold.ttl * 1.01 : 0);
+    // A critical section keeps all its keys until its re-entrant calls have ended.
+    for (const { call } of this.uses)
+      for (const key of [...call.spec.keys, ...(call.parent?.spec.keys ?? [])]) this.markUsed(key);
     if (!isCalm || program.isMixed) return;
     // A call with several keys holds some of them while it waits.
     for (const { spec } of [...this.keeping, ...[...this.waiting].filter(({ spec }) => spec.keys.length > 1)])
       for (const key of spec.keys) this.markUsed(key);
     // A shutdown, a ticket or a tick can shorten a lease. PostgreSQL and MongoDB do not notify the waiters, which retry within 2 s.
-    const mayShorten = program.faults.length > 0 || program.calls.some(({ op }) => op === 'ticket' || op === 'tick');
+    const mayShorten = program.faults.length > 0 || this.system.uses('ticket', 'tick');
     const limit = slack + (mayShorten && /^(postgres|mongodb)$/.test(program.store) ? 2_000 : 0);
     for (const call of this.waiting) {
       const since = Math.max(call.since, this.#usedUntil.get(call.spec.keys[0]!) ?? 0);
@@ -144,10 +154,17 @@ export class Calls {
   #checkBusy(call: Call): void {
     const { world, isCalm, slack, program } = this.system;
     if (world.now - call.since < (call.spec.options.waitTimeout ?? 0) * 0.99 - 2) this.fail(call, 'early timeout');
-    const records = [this.#usedUntil, this.#awaitedAt, ...(isCalm && !program.isMixed ? [] : [this.storedAt])];
+    if (!isCalm && (program.store === 'memory' || this.system.has('split'))) return; // `storedAt` is incomplete
+    // During an outage, only the store or a caller of the same process can prove that the lock is busy.
+    const isStrict = !isCalm && !call.isQueued;
+    const records = [
+      this.#usedUntil,
+      ...(isStrict ? [] : [this.#awaitedAt]),
+      ...(isCalm && !program.isMixed ? [] : [this.storedAt]),
+    ];
     const wasBusy = (key: string): boolean =>
       records.some((times) => (times.get(key) ?? -Infinity) >= call.since - slack) ||
-      [...this.waiting].some((other) => other !== call && other.spec.keys.includes(key));
+      (!isStrict && [...this.waiting].some((other) => other !== call && other.spec.keys.includes(key)));
     if (!call.spec.keys.some(wasBusy)) this.fail(call, 'busy without a holder');
   }
 }

@@ -18,7 +18,7 @@ export class Holders {
   sections = 0;
   /** The longest time for which two holders have overlapped after a fault that allows that, in ms, not counting pauses. */
   overlap = 0;
-  readonly reservations: Reservation[] = [];
+  readonly #reservations: Reservation[] = [];
   /** The limits of the call that has acquired each hold. */
   readonly #limits = new Map<Hold, { readonly permits: number; readonly endsAt: number }>();
   readonly #lastTokens = new Map<string, Use>();
@@ -33,7 +33,8 @@ export class Holders {
   begin(call: Call, lock: Lock): () => void {
     const { world } = this.system;
     const { options, op } = call.spec;
-    this.calls.checkOrder(call);
+    this.calls.checkOrder(call, holdsOf(lock)[0]!);
+    this.system.onStep(call.spec, 'begins', call.owner);
     this.calls.stopWaiting(call);
     this.sections++;
     call.hasLock = true;
@@ -82,11 +83,14 @@ export class Holders {
       const rivals = held.filter((other) => other.hold.key === hold.key && !this.#mayShare(use, other));
       const fits = (others: Use[]) => new Set(others.map((other) => other.hold)).size < this.#limits.get(hold)!.permits;
       hasOverlap ||= !fits(rivals) && [use, ...rivals].every(({ call }) => call.owner.pausedUntil <= world.now);
-      if (this.#isUnprotected(hold)) continue;
-      if (!fits(rivals.filter((other) => !this.#isUnprotected(other.hold))))
+      if (!this.#isUnprotected(hold) && !fits(rivals.filter((other) => !this.#isUnprotected(other.hold))))
         world.fail('two holders', `${call.name} and ${rivals.map((other) => other.call.name).join()} hold ${hold.key}`);
-      if (locks && !losesData && !call.ticket && !locks.get(hold.key)?.holders.includes(hold.lease.claim.holder))
+      if (!locks || call.ticket || locks.get(hold.key)?.holders.includes(hold.lease.claim.holder))
+        use.missingSince = undefined;
+      else if (!losesData && !this.#isUnprotected(hold))
         world.fail('held, but not in the store', `${call.name} ${hold.key}`);
+      else if (world.now - (use.missingSince ??= world.now) > this.#detectionTime(hold))
+        world.fail('undetected loss', call.name);
     }
     this.overlap = Math.max(this.overlap, world.now - (this.#overlapSince ?? world.now));
     this.#overlapSince = hasOverlap ? (this.#overlapSince ?? world.now) : undefined;
@@ -109,9 +113,12 @@ export class Holders {
   }
 
   checkClosed(instance: Instance): void {
-    const { world, program, isCalm, slack } = this.system;
+    const { world, program, isCalm, slack, longest } = this.system;
     const [took, timeout = 10_000] = [world.now - instance.closingSince, program.settings.shutdownTimeout];
     if (isCalm && took > timeout * 1.01 + 1_010 + slack) world.fail('slow shutdown', instance.name);
+    // The locks that a shutdown abandons stay in the store until they expire.
+    if (took > timeout * 0.99)
+      for (const key of program.calls.flatMap(({ keys }) => keys).concat('c')) this.calls.markUsed(key, longest * 1.01);
     for (const { call } of this.calls.uses)
       if (call.owner === instance && call.spec.op === 'run' && took < timeout * 0.99)
         this.calls.fail(call, 'early shutdown');
@@ -130,38 +137,25 @@ export class Holders {
       if (!mayDecrease)
         system.world.fail('token order', `${call.name} has ${fencingToken} for ${key}, after ${last.call.name}`);
     } else if (mode === 'exclusive') this.#lastTokens.set(key, use);
-    for (const each of this.reservations)
-      if (
-        each.hold.key === key &&
-        system.world.now < each.until &&
-        !isSameTicket(each) &&
-        !each.isVoid() &&
-        !this.#isUnprotected(each.hold) &&
-        !this.#isUnprotected(hold)
-      )
-        system.world.fail(
-          each.invariant,
-          `${call.name} has ${key}, which ${each.call.name} keeps until ${each.until.toFixed(0)}`,
-        );
-    // `minHold` counts from the start of the critical section. A crash may shorten it by the time that the grant was in transit.
+    const { world, isCalm } = system;
+    for (const each of this.#reservations) {
+      if (each.hold.key !== key || world.now >= each.until || isSameTicket(each) || each.isVoid()) continue;
+      if (!this.#isUnprotected(each.hold) && !this.#isUnprotected(hold))
+        world.fail(each.invariant, `${call.name} has ${key}, which ${each.call.name} keeps`);
+    }
     const { minHold = 0, maxHold } = call.spec.options;
-    const elapsed = hold.context.clock.now() - hold.since;
     this.calls.markUsed(key, (call.spec.op === 'tick' ? 2_500 : minHold) * 1.01);
     if (mode !== 'exclusive' || call.owner.options.isOld) return;
-    const left = system.isCalm ? Infinity : hold.remainingTime();
-    this.reserve(use, 'minHold', Math.min(minHold - elapsed, left), () => hold.isLost);
+    // `minHold` counts from the acquisition. A crash may shorten it by the age of the lease.
+    const [elapsed, left] = [hold.context.clock.now() - hold.since, hold.remainingTime()];
+    this.reserve(use, 'minHold', minHold - Math.max(elapsed, isCalm ? 0 : hold.ttl - left), () => hold.isLost);
     // After `maxHold`, a critical section has the rest of its lease to end.
-    if (maxHold && !call.ticket)
-      this.reserve(
-        use,
-        'maxHold',
-        Math.min(maxHold + hold.ttl / 2, left, hold.ttl / 2) - elapsed,
-        () => !this.calls.uses.has(use),
-      );
+    if (maxHold && isCalm && !call.ticket)
+      this.reserve(use, 'maxHold', hold.ttl / 2 - elapsed, () => !this.calls.uses.has(use));
   }
 
   reserve(use: Use, invariant: string, ms: number, isVoid: () => boolean): void {
-    if (ms > 0) this.reservations.push({ ...use, invariant, until: this.system.world.now + ms * 0.98 - 3, isVoid });
+    if (ms > 0) this.#reservations.push({ ...use, invariant, until: this.system.world.now + ms * 0.98 - 3, isVoid });
   }
 
   /** Returns whether two uses may overlap: the uses of one ticket, of one shared hold, or of a critical section and its re-entrant calls. */
@@ -172,6 +166,15 @@ export class Holders {
     return (
       hold.mode === 'shared' || joins === 1 || (joins === 2 && this.system.program.settings.reentry !== 'explicit')
     );
+  }
+
+  /** How long a holder may need to detect that the store has lost its lock: until its next renewal or, at worst, its deadline. */
+  #detectionTime({ ttl }: Hold): number {
+    const { system } = this;
+    const isResponsive = system.program.faults.every(({ kind }) => /close|clock/.test(kind));
+    // An old primary confirms renewals for up to 8 s: see docs/decisions/0019-failovers-of-redis.md.
+    const delays = system.durationOf('freeze') + (system.has('split') ? 8_000 : 0);
+    return system.slack + (isResponsive ? ttl * 0.34 : ttl * 1.01 + delays);
   }
 
   #isUnprotected(hold: Hold): boolean {

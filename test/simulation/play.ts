@@ -24,7 +24,6 @@ export async function play(program: Program, trace?: string[]): Promise<Result> 
   world.afterStep = () => holders.check();
   system.onClosed = (instance) => holders.checkClosed(instance);
   for (const spec of program.calls) workload.schedule(spec, START + spec.at);
-  for (const fault of program.faults) world.at(START + fault.at, undefined, () => system.inject(fault));
   await runToEnd(system).catch((error: Error) => world.fail('exception', String(error.stack)));
   process.off('unhandledRejection', onRejection);
   return { violations: world.violations, sections: holders.sections, overlap: holders.overlap };
@@ -33,11 +32,12 @@ export async function play(program: Program, trace?: string[]): Promise<Result> 
 /** Checks that every call settles, and that no lock or timer is left. */
 async function runToEnd(system: System): Promise<void> {
   const { world, program, store, isCalm, longest, slack } = system;
-  await world.run(START + Math.max(0, ...program.faults.map(({ at, ms }) => at + ms)));
+  await world.run(5e6, system.isIdle);
+  await world.run(system.faultsUntil);
   await world.run(5e6, system.isIdle);
   if (!system.isIdle()) return world.fail('call never settles', '');
   // Without faults, only tickets and `minHold` keep a lock. After a fault, a lock may remain until it expires.
-  const mayRemain = program.faults.length > 0 || program.calls.some(({ op }) => op === 'ticket');
+  const mayRemain = program.faults.length > 0 || system.uses('ticket');
   const expiry = isCalm
     ? longest
     : 2 * longest + 2 * store.commandTimeout + system.durationOf('clock-back', 'freeze', 'suspend');

@@ -4,6 +4,7 @@ import { STORE_NAMES, type StoreName } from './stores';
 
 /** One call of the application. All times are in ms. */
 export interface CallSpec {
+  id?: number;
   op: 'run' | 'tryRun' | 'acquire' | 'tryAcquire' | 'once' | 'tick' | 'ticket' | 'resume' | 'lead' | 'request' | 'free';
   /** The start time. For `resume` and the inner calls of a request, the delay after the previous step. */
   at: number;
@@ -42,9 +43,13 @@ const SAFE = [
 ] as const;
 const UNSAFE = ['failover', 'wipe', 'clock-forward', 'freeze'] as const;
 
-/** A fault of the process `by`, or of the store. See faults.ts. */
+export type Step = 'calls' | 'begins' | 'ends';
+
+/** A fault of the process `by`, or of the store. See system.ts. */
 export interface Fault {
   kind: (typeof SAFE)[number] | (typeof UNSAFE)[number] | 'split';
+  /** If set, the fault hits the process of that call, `at` ms after that step of the call. */
+  after?: `${number} ${Step}`;
   at: number;
   by: number;
   ms: number;
@@ -69,10 +74,10 @@ export function generate(seed: number): Program {
   const pick = <const T>(...items: T[]): T => random.pick(items);
   const list = <T>(from: number, to: number, make: (_: unknown, i: number) => T): T[] =>
     Array.from({ length: random.between(from, to) }, make);
-  const features = new Map<string, boolean>();
+  const features = new Map<string, number>();
   const maybe = (feature: string, percent = 35): boolean => {
-    if (!features.has(feature)) features.set(feature, random.chance(35));
-    return features.get(feature)! && random.chance(percent);
+    if (!features.has(feature)) features.set(feature, pick(0, 0, 0, 0, 0, 1, 1, 3)); // absent, normal or dominant
+    return random.chance(percent * features.get(feature)!);
   };
   const flag = <K extends string>(name: K, percent: number) =>
     (random.chance(percent) ? { [name]: true } : {}) as Partial<Record<K, true>>;
@@ -81,11 +86,21 @@ export function generate(seed: number): Program {
   const [ttl, span] = [pick(1_000, 3_000, 3_000, 10_000, 30_000), pick(20, 300, 3_000, 10_000)];
   const by = (): number => random.between(0, processes - 1);
   const lasts = (): number => pick(0, 0, 1, 5, 30, 200, 200, ttl * 0.31, ttl * 1.2);
-  const base = (op: CallSpec['op'], at: number, keys: string[]): CallSpec => ({
-    ...{ op, at, by: by(), keys, lasts: lasts(), options: {} },
-    ...flag('heeds', 50),
-    ...flag('fails', 15),
-  });
+  const all: CallSpec[] = [];
+  const base = (op: CallSpec['op'], at: number, keys: string[]): CallSpec => {
+    const id = all.length;
+    return (all[id] = {
+      id,
+      op,
+      at,
+      by: by(),
+      keys,
+      lasts: lasts(),
+      options: {},
+      ...flag('heeds', 50),
+      ...flag('fails', 15),
+    });
+  };
   const sharing = () =>
     maybe('shared', 60) ? pick({ mode: 'shared' }, { permits }, { permits }, { permits: random.between(1, 3) }) : {};
 
@@ -138,7 +153,12 @@ export function generate(seed: number): Program {
   for (let tick = 0; job && tick < 4; tick++)
     for (let i = 0; i < processes; i++) {
       const at = job.period * (tick + (job.isInterval ? (0.95 * i) % 1 : pick(0, 0, 0.01, 0.4)));
-      calls.push({ ...base('tick', at, ['job']), by: i, lasts: pick(0, 5, 200, job.period * 1.2) });
+      // A few instances lock the job's key without `@OncePerTick`.
+      calls.push({
+        ...base(random.chance(90) ? 'tick' : 'tryRun', at, ['job']),
+        by: i,
+        lasts: pick(0, 5, 200, job.period * 1.2),
+      });
     }
 
   const hasGrace = store === 'redis-grace' || store === 'redis-sentinel';
@@ -149,19 +169,17 @@ export function generate(seed: number): Program {
   if (store.startsWith('mongodb')) kinds = kinds.filter((kind) => kind !== 'failover'); // majority writes survive a failover
   if (store === 'memory') kinds = kinds.filter((kind) => kind === 'pause' || kind === 'close');
   if (random.chance(30)) kinds = pick([], ['close']);
+  const latency = pick(0.2, 1, 1, 15);
   const fault = (): Fault => {
-    const near = random.pick(calls); // most faults happen while a request is in flight
-    const delay = pick(0, 0, near.lasts, ttl / 3) + random.between(0, 400) / 100;
-    const at = random.chance(70) ? near.at + delay : random.between(0, span + ttl);
-    return {
-      kind: random.pick(kinds),
-      at,
-      by: random.chance(60) ? near.by : by(),
-      ms: pick(20, 300, 1_200, 2_500, ttl * 0.8, ttl * 1.5),
-    };
+    const what = { kind: random.pick(kinds), by: by(), ms: pick(20, 300, 1_200, 2_500, ttl * 0.8, ttl * 1.5) };
+    if (random.chance(30)) return { ...what, at: random.between(0, span + ttl) };
+    // Most faults happen while a request is in flight, preferably one of the rarer operations.
+    const [one, other] = [random.pick(all), random.pick(all)];
+    const at = pick(0, 0, 0, ttl / 3) + (latency * random.between(0, pick(20, 60))) / 10;
+    return { ...what, at, after: `${(one.op === 'run' ? other : one).id!} ${pick('calls', 'begins', 'ends')}` };
   };
   return {
-    ...{ seed, store, processes, latency: pick(0.2, 1, 1, 15), ...flag('isMixed', store === 'memory' ? 0 : 20) },
+    ...{ seed, store, processes, latency, ...flag('isMixed', store === 'memory' ? 0 : 20) },
     settings: {
       ttl,
       maxLocalHandoffs: pick(0, 2, 32, 32),

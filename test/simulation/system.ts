@@ -1,6 +1,6 @@
 import type { LockService } from '../../lib/core/lock-service';
 import { Process } from './process';
-import type { Fault, Program } from './program';
+import type { CallSpec, Fault, Program, Step } from './program';
 import { MemoryStore, STORES } from './stores';
 import type { RedisStore } from './stores/redis';
 import type { Store } from './stores/store';
@@ -37,6 +37,11 @@ export class System {
   readonly #claimedAt = new Map<string, number>();
   /** Claims up to this time have met a fault that allows two holders: see the table in docs/safety.md. */
   #unsafeUntil = -Infinity;
+  /** The number of calls of `free` in progress. */
+  freeing = 0;
+  /** The end of the last fault that has been scheduled. */
+  faultsUntil = START;
+  readonly #pendingFaults: Set<Fault>;
   readonly #tasks = new Set<{ owner?: Instance }>();
 
   constructor(
@@ -54,6 +59,8 @@ export class System {
     this.isCalm = faults.every(({ kind }) => kind === 'close');
     this.losesData = this.has('failover', 'split', 'wipe');
     this.slack = 40 * latency + 250;
+    this.#pendingFaults = new Set(faults);
+    for (const fault of faults) if (!fault.after) this.#schedule(fault, START);
     this.current = Array.from({ length: processes }, (_, i) =>
       this.#start(program.isMixed === true && i === processes - 1),
     );
@@ -63,13 +70,29 @@ export class System {
     return this.program.faults.some(({ kind }) => kinds.includes(kind));
   }
 
+  uses(...ops: CallSpec['op'][]): boolean {
+    return this.program.calls.some(({ op }) => ops.includes(op));
+  }
+
   /** The total duration of these faults, in ms. */
   durationOf(...kinds: Fault['kind'][]): number {
     return this.program.faults.reduce((sum, { kind, ms }) => sum + (kinds.includes(kind) ? ms : 0), 0);
   }
 
   isUnprotected(holder: string): boolean {
-    return this.#claimedAt.get(holder.slice(0, 24))! <= this.#unsafeUntil;
+    return this.freeing > 0 || this.claimedAt(holder) <= this.#unsafeUntil;
+  }
+
+  claimedAt(holder: string): number {
+    return this.#claimedAt.get(holder.slice(0, 24))!;
+  }
+
+  /** Schedules the faults that follow this step of a call. */
+  onStep({ id }: CallSpec, step: Step, owner: Instance): void {
+    const by = this.current.indexOf(owner);
+    for (const fault of this.#pendingFaults)
+      if (fault.after === `${id} ${step}` && by >= 0 && this.#pendingFaults.delete(fault))
+        this.#schedule({ ...fault, by }, this.world.now);
   }
 
   allowTwoHolders(ms = 0): void {
@@ -109,7 +132,12 @@ export class System {
     );
   }
 
-  inject({ kind, by, ms }: Fault): void {
+  #schedule(fault: Fault, from: number): void {
+    this.faultsUntil = Math.max(this.faultsUntil, from + fault.at + fault.ms);
+    this.world.at(from + fault.at, undefined, () => this.#inject(fault));
+  }
+
+  #inject({ kind, by, ms }: Fault): void {
     const { world, store, instances } = this;
     const instance = this.current[by]!;
     const hasGrace = (store as RedisStore).settings?.grace !== undefined;

@@ -4,17 +4,9 @@ import type { Lock } from '../../lib/core/lock';
 import type { RetainedLocks } from '../../lib/core/sections/retained-locks';
 import { type Call, type Calls, OWN_ERROR } from './calls';
 import { type Holders, holdsOf } from './holders';
+import { Once } from './once';
 import type { CallSpec } from './program';
-import { type Instance, START, type System } from './system';
-import { EPOCH } from './world';
-
-/** What is known about one run of `once`, or one tick. */
-interface Work {
-  /** Whether a run has started, has ended under its lock, and was reported as done to its caller. */
-  hasStarted?: true;
-  mayBeDone?: true;
-  isDone?: true;
-}
+import type { Instance, System } from './system';
 
 interface Ticket {
   /** The number of calls that use the lock or try to resume it. */
@@ -29,15 +21,16 @@ interface Ticket {
 }
 
 export class Workload {
-  readonly #works = new Map<string, Work>();
-  readonly #intervalRuns: number[] = [];
+  readonly #once: Once;
   #count = 0;
 
   constructor(
     private readonly system: System,
     private readonly calls: Calls,
     private readonly holders: Holders,
-  ) {}
+  ) {
+    this.#once = new Once(system, calls, holders, (call, lock) => this.#section(call, lock));
+  }
 
   /** Schedules a call. The previous release gets only the calls that it supports without known faults. */
   schedule(spec: CallSpec, time: number, perform = (owner: Instance) => this.#repeat(spec, owner)): void {
@@ -74,7 +67,7 @@ export class Workload {
     if (abortAfter) void abort();
     if (spec.op === 'run' || spec.op === 'tryRun') await this.#run(call, options);
     else if (spec.op === 'request') await this.#request(call, options);
-    else if (spec.op === 'once' || spec.op === 'tick') await this.#once(call, options);
+    else if (spec.op === 'once' || spec.op === 'tick') await this.#once.perform(call, options);
     else if (spec.op === 'lead') await this.#lead(call, options);
     else if (spec.op === 'free') await this.#free(call);
     else await this.#acquire(call, options);
@@ -88,6 +81,7 @@ export class Workload {
     const inner = spec.op === 'run' && this.system.track(owner, this.#performInner(call));
     if (spec.awaitsInner) await inner;
     await owner.sleep(spec.lasts, spec.heeds && lock.signal);
+    this.system.onStep(spec, 'ends', owner);
     await beforeEnd?.();
     end();
     if (spec.fails && /run|request|once|tick$/i.test(spec.op)) throw OWN_ERROR;
@@ -152,57 +146,6 @@ export class Workload {
     this.calls.keeping.delete(call);
   }
 
-  async #once(call: Call, options: object): Promise<void> {
-    const { world, losesData, program, isCalm } = this.system;
-    const { spec, owner } = call;
-    const { period = 0, isInterval = false, takeover = true } = spec.op === 'tick' ? program.job! : {};
-    // A cron job that starts late belongs to the nearest tick.
-    const time =
-      isInterval || !period ? owner.unixTime : EPOCH + START + Math.round((world.now - START) / period) * period;
-    const tick = period && {
-      time,
-      next: time + period,
-      takeover,
-      ...(isInterval ? { tolerance: 0.9 * period, period } : { tolerance: period / 2, period: 0 }),
-    };
-    const name = period ? `tick ${time}` : 'once';
-    const work = this.#works.get(name) ?? this.#works.set(name, {}).get(name)!;
-    const body = async (lock: Lock): Promise<void> => {
-      const mayRepeat = losesData || holdsOf(lock).some((hold) => this.system.isUnprotected(hold.lease.claim.holder));
-      const isRepeated =
-        work.isDone ||
-        (!takeover && work.hasStarted) ||
-        (work.mayBeDone &&
-          program.faults.length === 0 &&
-          !program.calls.some(({ op, options }) => op === 'free' || options.maxHold));
-      if (isRepeated && !mayRepeat) world.fail('repeated work', `${call.name} ${name}`);
-      work.hasStarted = true;
-      if (
-        isInterval &&
-        !takeover &&
-        isCalm &&
-        this.#intervalRuns.push(time) > (time - this.#intervalRuns[0]!) / period + 1.11
-      )
-        world.fail('too many runs', call.name);
-      await this.#section(call, lock);
-      if (lock.held) work.mayBeDone = true;
-    };
-    if (tick) call = { ...call, spec: { ...spec, options: (options = { waitTimeout: takeover ? period : 0 }) } };
-    const once = Object.assign(body, tick && { tick });
-    const result = await this.calls.track(call, () =>
-      owner.locks.once(spec.keys[0]!, once, { ...options, remember: '1d' }),
-    );
-    this.calls.markUsed(spec.keys[0]!, spec.options.minHold); // a call that is skipped under the lock also keeps the lock
-    world.log?.(`${call.name} returns ${JSON.stringify(result)}`);
-    if (result?.ran) work.isDone = true;
-    // A tick is also skipped after a later tick, or if it falls during a run.
-    const related = [...this.#works].filter(([each]) => (tick ? each.startsWith('tick') : each === name));
-    const isExplained = related.some(([, each]) =>
-      takeover ? each.mayBeDone : each.hasStarted || program.faults.length > 0,
-    );
-    if (result?.ran === false && !isExplained) this.calls.fail(call, 'skipped work');
-  }
-
   /** Checks that a leader whose work has ended stays the leader. */
   async #lead(call: Call, options: object): Promise<void> {
     const { spec, owner } = call;
@@ -219,10 +162,10 @@ export class Workload {
 
   async #free(call: Call): Promise<void> {
     const { system } = this;
-    system.allowTwoHolders(system.isCalm ? system.slack : Infinity); // a delayed or repeated request can remove a holder at any later time
-    await this.calls.track({ ...call, spec: { ...call.spec, options: {} } }, () =>
-      call.owner.locks.free(call.spec.keys[0]!),
-    );
+    system.freeing++;
+    await this.calls.track(call, () => call.owner.locks.free(call.spec.keys[0]!));
+    system.freeing--;
+    system.allowTwoHolders();
   }
 
   async #acquire(call: Call, options: object): Promise<void> {
@@ -250,12 +193,7 @@ export class Workload {
     const lock = await this.calls.track(Object.assign(call, { ticket }), () => call.owner.locks.resume(text));
     if (lock && state === 'released') this.calls.fail(call, 'resumed after the release');
     const isValid = isAlone && round === ticket.round && !ticket.state && world.now < until && !losesData;
-    if (
-      call.error === 'stolen' &&
-      isValid &&
-      !this.system.has('clock-forward', 'freeze') &&
-      !this.system.program.calls.some(({ op }) => op === 'free')
-    )
+    if (call.error === 'stolen' && isValid && !this.system.has('clock-forward', 'freeze') && !this.system.uses('free'))
       this.calls.fail(call, 'valid ticket is refused');
     if (call.error && call.error !== 'LOCK_UNAVAILABLE' && call.spec.keys.length > 1) ticket.state ??= 'releasing';
     if (lock) await this.#useTicket(call, lock, ticket);

@@ -265,8 +265,9 @@ export class Hold implements Lock, Indexed {
   finish(): void {
     if (!this.#end && !this.#isAwaited) {
       this.#endedBy = 'shutdown';
+      const abort = this.#abort; // `end` discards the function if `minHold` keeps the lock
       void this.end({ ok: true });
-      this.#abort?.(this.lostError());
+      abort?.(this.lostError());
     }
     if (!this.#isLingering) return;
     const settle = (): void => this.#settle();

@@ -56,8 +56,13 @@ interface MembershipSettings {
  * else. Acquiring a lock therefore needs no extra commands. For the rules and assumptions, see docs/decisions/0019-failovers-of-redis.md.
  */
 export class Membership {
-  /** Limits the Redis operations. `unjoined` allows only restoring locks, `joined` everything except granting locks, `open` everything. */
-  #stage: 'unjoined' | 'joined' | 'open' = 'unjoined';
+  /**
+   * Limits the Redis operations. `unjoined` allows only restoring locks, `joined` everything except granting locks, and `open` everything.
+   * `contested` is like `joined`, but also blocks renewals: a missing member may still trust the old primary, where leases expire.
+   */
+  #stage: 'unjoined' | 'contested' | 'joined' | 'open' = 'unjoined';
+  /** The server that this process has last joined, and the local time until which another member may trust its predecessor. */
+  #joined = { server: '', contestedUntil: 0 };
   readonly #member = randomUUID();
   /**
    * When two heartbeats ran, on the server's clock. The heartbeat at `known` is old enough to survive a typical failover. `last` replaces
@@ -103,7 +108,7 @@ export class Membership {
 
   /** Why the server grants no new locks although it is reachable. `undefined` if it grants them, or if this process has not joined. */
   get blockReason(): string | undefined {
-    if (this.#stage !== 'joined') return undefined;
+    if (this.#stage === 'unjoined' || this.#stage === 'open') return undefined;
     return this.isPrimary
       ? 'gives no new locks since a failover, until all processes have restored their locks'
       : 'gives no locks while most of its replicas are silent, since one of them may have replaced it';
@@ -115,6 +120,7 @@ export class Membership {
     if (!this.#stopWaitingForExit) void this.#join(); // this process left the registry in order to exit, but is still running
     if (this.#stage === 'unjoined') return false;
     if (HARMLESS.has(operation)) return true;
+    if (this.#stage === 'contested' && operation.startsWith('renew')) return false;
     return now < this.#primaryUntil && (this.#stage === 'open' || !NEEDS_ALL_LOCKS.has(operation));
   }
 
@@ -174,6 +180,8 @@ export class Membership {
         if (current === undefined) return this.#giveUp('INFO does not name the server');
         if (server !== '' && server !== current) return void this.#join(); // a failover behind a proxy: start again
         server = current;
+        if (server !== this.#joined.server)
+          this.#joined = { server, contestedUntil: systemClock.now() + OLD_PRIMARY_OVERLAP + CONFIRMATION_TTL };
         if (isNew) [this.#newUntil, this.#primaryUntil] = [sentAt + OLD_PRIMARY_OVERLAP, 0];
         const lasts = needsReplicas ? CONFIRMATION_TTL : MEMBER_TIMEOUT; // how long the server is trusted to stay primary, in ms
         this.#primaryUntil = Math.min(this.#primaryUntil, sentAt + lasts);
@@ -190,7 +198,8 @@ export class Membership {
         this.error = undefined;
         this.#report();
         const isOpen = wait <= 0 && this.isPrimary;
-        this.#enter(isOpen ? 'open' : 'joined', !wasPrimary && this.isPrimary);
+        const isContested = wait > 0 && needsReplicas && sentAt < this.#joined.contestedUntil;
+        this.#enter(isOpen ? 'open' : isContested ? 'contested' : 'joined', !wasPrimary && this.isPrimary);
         if (isOpen) {
           [attempts, delay] = [0, HEARTBEAT_INTERVAL];
           this.settings.onHeartbeat();
@@ -253,7 +262,7 @@ export class Membership {
     this.#onChecked(warning);
   }
 
-  #enter(stage: 'joined' | 'open', isReconfirmed = false): void {
+  #enter(stage: 'contested' | 'joined' | 'open', isReconfirmed = false): void {
     if (stage === this.#stage && !isReconfirmed) return;
     this.#stage = stage;
     this.settings.onChange();

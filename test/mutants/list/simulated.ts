@@ -1,0 +1,28 @@
+import type { Mutant } from '../mutant';
+
+const [MEMBERSHIP, REGISTRY] = ['membership', 'registry'].map((name) => `backends/redis/failover/${name}.ts`) as [
+  string,
+  string,
+];
+const ATTEMPT = 'backends/redis/attempt.ts';
+
+// prettier-ignore
+const FAULTS: readonly (readonly [name: string, breaks: string, file: string, from: string, to: string])[] = [
+  ['grace-grants-while-closed', 'A new primary grants no lock while a member is missing.', MEMBERSHIP, '!NEEDS_ALL_LOCKS.has(operation)', 'true'],
+  ['grace-restores-nothing', 'A process restores its locks before it joins.', MEMBERSHIP, 'await this.settings.restoreLocks();', 'await null;'],
+  ['grace-trusts-old-primary', 'Only a confirmed primary is used.', MEMBERSHIP, 'if (needsNoConfirmation || (', 'if (true || ('],
+  ['grace-renews-while-contested', 'No lease is renewed while an old primary may grant it.', MEMBERSHIP, "operation.startsWith('renew')", 'false'],
+  ['grace-accepts-late-grant', 'A grant counts only while its server is confirmed.', ATTEMPT, 'isPrimary === false', 'isPrimary === null'],
+  ['grace-accepts-stale-notification', 'A replaced primary cannot grant by notification.', ATTEMPT, "kind === 'grant' && isTrusted", "kind === 'grant'"],
+  ['grace-release-grants', 'A release grants nothing while a member is missing.', 'backends/redis/batcher.ts', 'operation.isRelease && this', 'false && this'],
+  ['grace-ends-early', 'A new primary waits until the locks of a missing member have expired.', REGISTRY, 'now + ms, each', 'now + 100, each'],
+  ['grace-ignores-unknown-members', 'A server that has lost its members waits for all of grace.', REGISTRY, "lost[#lost + 1] = 'others'", ''],
+  ['grace-ignores-promotion', 'A server that is promoted again counts as new.', REGISTRY, "not past:find('[^0]')", 'true'],
+  ['handle-with-min-hold-ends-silently', 'A shutdown aborts the signal of a lock that it releases.', 'core/holding/hold.ts', '      abort?.(', '      this.#abort?.('],
+];
+
+/** Faults for which test/simulation/regressions.jsonl has a program. */
+export const simulated: readonly Mutant[] = FAULTS.map(([name, breaks, file, from, to]) => ({
+  ...{ name, breaks, file, from, to },
+  suspects: ['simulation/regressions.test.ts'],
+}));

@@ -1,0 +1,65 @@
+// Makes the calls of `once` and of `@OncePerTick`, and checks that work is neither repeated nor skipped.
+import type { Lock } from '../../lib/core/lock';
+import type { Tick } from '../../lib/core/locked-body';
+import type { Call, Calls } from './calls';
+import { type Holders, holdsOf } from './holders';
+import { START, type System } from './system';
+import { EPOCH } from './world';
+
+export class Once {
+  /** The ticks (0 for `once`) whose work has started, and whose work was reported as done. */
+  readonly #started = new Set<number>();
+  readonly #done = new Set<number>();
+  /** When the last work for each key has ended under its lock. */
+  readonly #endedAt = new Map<string, number>();
+
+  constructor(
+    private readonly system: System,
+    private readonly calls: Calls,
+    private readonly holders: Holders,
+    private readonly section: (call: Call, lock: Lock) => Promise<unknown>,
+  ) {}
+
+  async perform(call: Call, options: object): Promise<void> {
+    const { system, calls } = this;
+    const { world, program, losesData, slack } = system;
+    const key = call.spec.keys[0]!;
+    const tick = call.spec.op === 'tick' ? this.#tickOf(call) : undefined;
+    const { time = 0, next = 0, period = 0, takeover = true } = tick ?? {};
+    if (tick)
+      call = { ...call, spec: { ...call.spec, options: (options = { waitTimeout: takeover ? next - time : 0 }) } };
+    const isFlawless =
+      program.faults.length === 0 && !program.calls.some(({ op, options }) => op === 'free' || options.maxHold);
+    const work = async (lock: Lock): Promise<void> => {
+      const hold = holdsOf(lock)[0]!;
+      // With `takeover`, a tick that falls during a successful run is skipped too.
+      const hasJustEnded = takeover && (this.#endedAt.get(key) ?? 0) > (tick ? call.since + slack : 0);
+      const isRepeated = (takeover ? this.#done : this.#started).has(time) || (isFlawless && hasJustEnded);
+      if (isRepeated && !losesData && !system.isUnprotected(hold.lease.claim.holder)) calls.fail(call, 'repeated work');
+      const ticks = [...this.#started.add(time)].filter(Boolean);
+      if (period && !takeover && system.isCalm && ticks.length > (time - ticks[0]!) / period + 1.11)
+        calls.fail(call, 'too many runs');
+      await this.section(call, lock);
+      if (lock.held) this.#endedAt.set(key, world.now);
+      if (!takeover && isFlawless)
+        this.holders.reserve({ call, hold }, 'short run', (time + next) / 2 - call.owner.unixTime, () => false);
+    };
+    const result = await calls.track(call, () =>
+      call.owner.locks.once(key, Object.assign(work, { tick }), { ...options, remember: '1d' }),
+    );
+    world.log?.(`${call.name} returns ${JSON.stringify(result)}`);
+    calls.markUsed(key, call.spec.options.minHold); // a call that is skipped under the lock also keeps the lock
+    if (result?.ran) this.#done.add(time);
+    // Without `takeover`, a fault just after the record can prevent the run.
+    const isExplained = takeover ? this.#endedAt.has(key) : this.#started.size > 0 || program.faults.length > 0;
+    if (result?.ran === false && !isExplained) calls.fail(call, 'skipped work');
+  }
+
+  /** Computes the tick as lib/nest/schedule.ts does. */
+  #tickOf({ owner: { unixTime } }: Call): Tick {
+    const { period, isInterval, takeover } = this.system.program.job!;
+    if (isInterval) return { time: unixTime, next: unixTime + period, tolerance: 0.9 * period, period, takeover };
+    const time = EPOCH + START + Math.round((unixTime - EPOCH - START) / period) * period;
+    return { time, next: time + period, tolerance: period / 2, period: 0, takeover };
+  }
+}
