@@ -1,7 +1,6 @@
 // The invariants of waiting calls: their order, their deadlines and their errors.
 import type { Hold } from '../../lib/core/holding/hold';
 import type { CallSpec } from './program';
-import { Database } from './stores/database';
 import type { Instance, System } from './system';
 
 /** The error of a critical section that fails, and the reason of an abort. */
@@ -17,8 +16,8 @@ export interface Call {
   ticket?: { active: number; hasOverlap: boolean } | undefined;
   readonly number: number;
   since: number;
-  /** Whether another call of the process was waiting for one of the keys, or using it, when this call was made. */
-  isQueued?: boolean;
+  /** Since when other calls of the process have continuously waited for one of the keys, or used it. Infinity if there were none. */
+  queuedSince: number;
   hasLock?: true;
   /** The `reason` or `code` of the error with which the call has failed. */
   error?: string;
@@ -62,7 +61,8 @@ export class Calls {
     const { spec, owner } = call;
     const isNeighbour = (other: Call) =>
       other.owner === owner && other.spec.keys.some((key) => spec.keys.includes(key));
-    call.isQueued = [...this.waiting, ...this.keeping, ...[...this.uses].map((use) => use.call)].some(isNeighbour);
+    const neighbours = [...this.waiting, ...this.keeping, ...[...this.uses].map((use) => use.call)].filter(isNeighbour);
+    call.queuedSince = Math.min(...neighbours.map(({ since, queuedSince }) => Math.min(since, queuedSince)));
     this.waiting.add(Object.assign(call, { since: world.now }));
     this.system.onStep(spec, 'calls', owner);
     world.log?.(`${call.name} calls ${spec.keys.join()} ${JSON.stringify(spec.options)}`);
@@ -97,9 +97,9 @@ export class Calls {
     if (!this.waiting.delete(call)) return;
     const { keys, op, options } = call.spec;
     for (const key of keys) this.#awaitedAt.set(key, world.now);
-    // Each request may take `commandTimeout`. In a database, a retry that starts just before that time is over may take as long again.
-    const timeout = store.commandTimeout * (store instanceof Database ? 2 : 1);
-    const extra = { once: 2, tick: 3, free: 1 }[op as string] ?? (call.ticket ? 1 : 0); // `detach` first awaits a renewal
+    // Each request may take `commandTimeout`. In a database or with `grace`, a retry just before that time may take as long again.
+    const timeout = store.commandTimeout * (/^redis(-polling)?$/.test(system.program.store) ? 1 : 2);
+    const extra = { once: 2, tick: 3, free: 1 }[op as string] ?? (call.ticket || call.parent ? 1 : 0); // `detach` awaits a renewal, and an interceptor a release
     const pauses = system.durationOf('pause', 'suspend', 'freeze');
     const delay = isCalm
       ? 0
@@ -122,7 +122,8 @@ export class Calls {
         continue;
       if (world.now - other.since > (options.waitTimeout ?? 0) * 0.99 - 2) continue;
       const isOverdue =
-        !other.isQueued &&
+        other.queuedSince === Infinity &&
+        world.now - other.since < 2_500 && // later, a waiter for a lease may remove its mark
         !program.isMixed &&
         claim.wait &&
         this.system.claimedAt(claim.holder) > other.since + 500 + slack;
@@ -155,16 +156,16 @@ export class Calls {
     const { world, isCalm, slack, program } = this.system;
     if (world.now - call.since < (call.spec.options.waitTimeout ?? 0) * 0.99 - 2) this.fail(call, 'early timeout');
     if (!isCalm && (program.store === 'memory' || this.system.has('split'))) return; // `storedAt` is incomplete
-    // During an outage, only the store or a caller of the same process can prove that the lock is busy.
-    const isStrict = !isCalm && !call.isQueued;
+    // During an outage, other waiters prove nothing, but a call may rely on an earlier reply to its process.
+    const since = (isCalm ? call.since : Math.min(call.since, call.queuedSince)) - slack;
     const records = [
       this.#usedUntil,
-      ...(isStrict ? [] : [this.#awaitedAt]),
-      ...(isCalm && !program.isMixed ? [] : [this.storedAt]),
+      isCalm ? this.#awaitedAt : this.storedAt,
+      ...(program.isMixed ? [this.storedAt] : []),
     ];
     const wasBusy = (key: string): boolean =>
-      records.some((times) => (times.get(key) ?? -Infinity) >= call.since - slack) ||
-      (!isStrict && [...this.waiting].some((other) => other !== call && other.spec.keys.includes(key)));
+      records.some((times) => (times.get(key) ?? -Infinity) >= since) ||
+      (isCalm && [...this.waiting].some((other) => other !== call && other.spec.keys.includes(key)));
     if (!call.spec.keys.some(wasBusy)) this.fail(call, 'busy without a holder');
   }
 }

@@ -41,7 +41,13 @@ async function runToEnd(system: System): Promise<void> {
   const expiry = isCalm
     ? longest
     : 2 * longest + 2 * store.commandTimeout + system.durationOf('clock-back', 'freeze', 'suspend');
-  await world.run(world.now + (mayRemain ? expiry + 5_000 : 2_600) + slack);
+  await world.run(
+    world.now +
+      (mayRemain
+        ? expiry + 5_000
+        : Math.max(2_600, ...program.calls.map(({ options }) => (options.minHold ?? 0) * 1.01))) +
+      slack,
+  );
   for (const [key, { holders }] of store.locks() ?? []) if (holders.length > 0) world.fail('leaked lock', key);
   for (const instance of system.instances)
     if (!instance.isDead && instance.closingSince === Infinity) system.close(instance);

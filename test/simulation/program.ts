@@ -85,7 +85,9 @@ export function generate(seed: number): Program {
   const [processes, permits] = [random.between(2, 4), pick(2, 3)];
   const [ttl, span] = [pick(1_000, 3_000, 3_000, 10_000, 30_000), pick(20, 300, 3_000, 10_000)];
   const by = (): number => random.between(0, processes - 1);
-  const lasts = (): number => pick(0, 0, 1, 5, 30, 200, 200, ttl * 0.31, ttl * 1.2);
+  const hasGrace = store === 'redis-grace' || store === 'redis-sentinel';
+  const longest = hasGrace ? 2 * ttl + 15_900 : ttl * 1.5; // outlasts the wait for a missing process
+  const lasts = (): number => pick(0, 0, 1, 5, 30, 200, 200, ttl * 0.31, ttl * 1.2, maybe('long') ? longest : 0);
   const all: CallSpec[] = [];
   const base = (op: CallSpec['op'], at: number, keys: string[]): CallSpec => {
     const id = all.length;
@@ -112,7 +114,7 @@ export function generate(seed: number): Program {
     const keys =
       op === 'lead'
         ? ['leader']
-        : op !== 'once' && maybe('keys')
+        : op !== 'once' && (maybe('keys') || (op === 'ticket' && random.chance(30)))
           ? pick<string[]>(['a', 'b'], ['b', 'c'], ['b'])
           : ['a'];
     const spec = base(op, random.between(0, span * 10) / 10, keys);
@@ -123,7 +125,7 @@ export function generate(seed: number): Program {
     if (op === 'lead') return { ...spec, keeps: pick(1, 200, 5_000, 20_000) };
     if (!op.startsWith('try')) options.waitTimeout = pick(0, 20, 500, 10_000, 10_000, 1e6, 1e6);
     if (op !== 'once' && op !== 'ticket') Object.assign(options, sharing());
-    if (maybe('minHold')) options.minHold = pick(50, 500, 2_500);
+    if (maybe('minHold')) options.minHold = pick(50, 500, Math.min(ttl * 2.5, 7_500));
     if (maybe('maxHold')) options.maxHold = Math.max(options.minHold ?? 0, pick(100, 1_000, 4_000));
     if (maybe('abort')) spec.abortAfter = pick(-random.between(1, 20), 0.1, 1, 3, random.between(1, 60), 700);
     if (maybe('loop') && op !== 'ticket') Object.assign(spec, { times: pick(3, 12), lasts: Math.min(spec.lasts, 200) });
@@ -161,17 +163,19 @@ export function generate(seed: number): Program {
       });
     }
 
-  const hasGrace = store === 'redis-grace' || store === 'redis-sentinel';
   let kinds: Fault['kind'][] = [...SAFE.filter(() => random.chance(30)), ...UNSAFE.filter(() => random.chance(10))];
-  if (hasGrace && random.chance(60)) kinds.push(...pick(['failover'], ['failover', 'failover'], ['wipe']));
+  if (hasGrace && random.chance(80))
+    kinds.push(...Array(1 + (kinds.length >> 1)).fill(pick('failover', 'failover', 'wipe')));
   if (store === 'redis-sentinel')
     kinds = kinds.map((kind) => (kind === 'failover' || kind === 'wipe' ? pick('failover', 'split') : kind));
   if (store.startsWith('mongodb')) kinds = kinds.filter((kind) => kind !== 'failover'); // majority writes survive a failover
   if (store === 'memory') kinds = kinds.filter((kind) => kind === 'pause' || kind === 'close');
-  if (random.chance(30)) kinds = pick([], ['close']);
+  if (random.chance(hasGrace ? 10 : 30)) kinds = pick([], ['close']);
   const latency = pick(0.2, 1, 1, 15);
+  let previous: Fault | undefined;
   const fault = (): Fault => {
-    const what = { kind: random.pick(kinds), by: by(), ms: pick(20, 300, 1_200, 2_500, ttl * 0.8, ttl * 1.5) };
+    const what = { kind: random.pick(kinds), by: by(), ms: pick(20, 300, 1_200, 2_500, ttl * 0.8, longest) };
+    if (previous && random.chance(40)) return { ...previous, ...what, at: previous.at + latency * pick(0, 1, 3, 100) };
     if (random.chance(30)) return { ...what, at: random.between(0, span + ttl) };
     // Most faults happen while a request is in flight, preferably one of the rarer operations.
     const [one, other] = [random.pick(all), random.pick(all)];
@@ -186,7 +190,7 @@ export function generate(seed: number): Program {
       reentry: pick('explicit', 'infer'),
       shutdownTimeout: pick(500, 10_000),
     },
-    ...{ ...(job && { job }), calls, faults: kinds.length === 0 ? [] : list(1, 6, fault) },
+    ...{ ...(job && { job }), calls, faults: kinds.length === 0 ? [] : list(1, 6, () => (previous = fault())) },
   };
 }
 

@@ -49,6 +49,7 @@ export class Workload {
       owner,
       parent,
       since: 0,
+      queuedSince: Infinity,
       number: ++this.#count,
       name: `#${this.#count} ${owner.name} ${parent ? 'inner ' : ''}${spec.op}`,
     };

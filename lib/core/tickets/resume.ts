@@ -37,9 +37,9 @@ export function tokenRelativeTo(token: bigint, first: Detached, { fence }: Detac
 
 /** The `Hold` of a resumed lock. Its overrides let a retried job resume the lock until the holder releases it, but not afterwards. */
 export class ResumedHold extends Hold {
-  /** Leaves the lock in the store for the next `resume`. Releases the lock instead if another lock of the same ticket was lost. */
+  /** Leaves the lock in the store for the next `resume`. If another lock of the ticket was lost, releases it after its `minHold`. */
   override cancel(error: unknown): void {
-    if (error instanceof LockLostError) super.cancel(error);
+    if (error instanceof LockLostError) void this.end({ error });
     else this.leaveInStore();
   }
 

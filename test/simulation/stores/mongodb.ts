@@ -43,7 +43,7 @@ export class MongoStore extends Database<Document> {
 
   connect(owner: Process): LockBackend {
     const send = <T>(name: string, args: unknown[], run: (now: number, ...args: any[]) => T | Error): Promise<T> =>
-      this.request(owner, [name, ...args], (now) => run(now, ...plain(args, now)));
+      this.request(owner, [name, args.flat()[0]], (now) => run(now, ...plain(args, now)));
     const cursor = (...args: Parameters<typeof send>) => ({ toArray: () => send(...args) });
     const updateOne =
       (name: string) =>
