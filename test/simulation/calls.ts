@@ -36,7 +36,7 @@ export class Calls {
   readonly waiting = new Set<Call>();
   /** The keys that application code is using. */
   readonly uses = new Set<Use>();
-  /** The requests and leaders that keep their locks outside a critical section. */
+  /** The requests that keep their locks outside a critical section. */
   readonly keeping = new Set<Call>();
   /** For each key, until when the application has used the lock, or may have left it in the store. */
   readonly #usedUntil = new Map<string, number>();
@@ -99,11 +99,11 @@ export class Calls {
     for (const key of keys) this.#awaitedAt.set(key, world.now);
     // Each request may take `commandTimeout`. In a database or with `grace`, a retry just before that time may take as long again.
     const timeout = store.commandTimeout * (/^redis(-polling)?$/.test(system.program.store) ? 1 : 2);
-    const extra = { once: 2, tick: 3, free: 1 }[op as string] ?? (call.ticket || call.parent ? 1 : 0); // `detach` awaits a renewal, and an interceptor a release
+    // `detach` first awaits a renewal, and an interceptor may await a release.
+    const requests =
+      keys.length + ({ once: 2, tick: 3, free: 1 }[op as string] ?? (call.ticket || call.parent ? 1 : 0));
     const pauses = system.durationOf('pause', 'suspend', 'freeze');
-    const delay = isCalm
-      ? 0
-      : (keys.length + extra) * timeout + pauses + (pauses && store.commandTimeout * system.program.faults.length);
+    const delay = isCalm ? 0 : (requests + (pauses && system.program.faults.length)) * timeout + pauses;
     const limit = ((options.waitTimeout ?? 0) + delay) * 1.01 + slack + 200;
     if (world.now - call.since > limit) this.fail(call, 'late result', `has exceeded ${limit.toFixed(0)} ms`);
   }
@@ -158,11 +158,8 @@ export class Calls {
     if (!isCalm && (program.store === 'memory' || this.system.has('split'))) return; // `storedAt` is incomplete
     // During an outage, other waiters prove nothing, but a call may rely on an earlier reply to its process.
     const since = (isCalm ? call.since : Math.min(call.since, call.queuedSince)) - slack;
-    const records = [
-      this.#usedUntil,
-      isCalm ? this.#awaitedAt : this.storedAt,
-      ...(program.isMixed ? [this.storedAt] : []),
-    ];
+    const records = [this.#usedUntil, isCalm ? this.#awaitedAt : this.storedAt];
+    if (program.isMixed) records.push(this.storedAt);
     const wasBusy = (key: string): boolean =>
       records.some((times) => (times.get(key) ?? -Infinity) >= since) ||
       (isCalm && [...this.waiting].some((other) => other !== call && other.spec.keys.includes(key)));

@@ -1,5 +1,4 @@
-import type { Clock } from '../../lib/core/runtime/clock';
-import type { createClock } from '../../lib/core/runtime/clock';
+import type { Clock, createClock } from '../../lib/core/runtime/clock';
 import { Random } from '../chaos/random';
 import { type Copy, copyFor } from './copies';
 import { EPOCH, type Event, type World } from './world';
@@ -33,8 +32,6 @@ export class Process {
   readonly until = { cut: 0, mute: 0, slow: 0, refuse: 0 };
   /** For each open connection, a function that closes it. */
   readonly connections = new Set<() => void>();
-  readonly #origin: number;
-  readonly #rate: number;
   /** For how long each clock has stood still, in ms, including the rest of the current stop. */
   readonly #stopped = { monotonic: 0, wall: 0, until: 0 };
 
@@ -45,17 +42,16 @@ export class Process {
   ) {
     this.name = `${options.isOld ? 'old' : 'p'}${index}`;
     this.random = seeded(options.seed * 16 + index + 1);
-    this.#origin = options.hasOwnClock ? this.fraction() * 1e6 : 0;
-    this.#rate = options.hasOwnClock ? 1 + (this.fraction() - 0.5) * 0.008 : 1;
+    const origin = options.hasOwnClock ? this.fraction() * 1e6 : 0;
+    const rate = options.hasOwnClock ? 1 + (this.fraction() - 0.5) * 0.008 : 1;
     this.copy = copyFor(this, index);
     const create = this.copy.get<typeof createClock>('core/runtime/clock', 'createClock');
+    const read = (clock: 'monotonic' | 'wall') => () =>
+      origin + (Math.max(world.now, this.#stopped.until) - this.#stopped[clock]) * rate;
     this.clock = {
-      now: create(
-        () => this.#read('monotonic'),
-        () => this.#read('wall'),
-      ).now,
+      now: create(read('monotonic'), read('wall')).now,
       setTimeout: (callback, ms) => {
-        const timer = this.after(Math.max(1, ms) / this.#rate + this.fraction() * 0.3, callback);
+        const timer = this.after(Math.max(1, ms) / rate + this.fraction() * 0.3, callback);
         return Object.assign(timer, {
           hasRef: true,
           ref: () => (timer.hasRef = true),
@@ -111,10 +107,5 @@ export class Process {
     if (!isDetectable) this.#stopped.wall += ms;
     for (const event of [...this.world.events])
       if (event.owner === this && event.hasRef !== undefined) this.world.move(event, event.time + ms);
-  }
-
-  #read(clock: 'monotonic' | 'wall'): number {
-    const time = Math.max(this.world.now, this.#stopped.until) - this.#stopped[clock];
-    return this.#origin + time * this.#rate;
   }
 }

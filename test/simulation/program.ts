@@ -90,33 +90,17 @@ export function generate(seed: number): Program {
   const lasts = (): number => pick(0, 0, 1, 5, 30, 200, 200, ttl * 0.31, ttl * 1.2, maybe('long') ? longest : 0);
   const all: CallSpec[] = [];
   const base = (op: CallSpec['op'], at: number, keys: string[]): CallSpec => {
-    const id = all.length;
-    return (all[id] = {
-      id,
-      op,
-      at,
-      by: by(),
-      keys,
-      lasts: lasts(),
-      options: {},
-      ...flag('heeds', 50),
-      ...flag('fails', 15),
-    });
+    const flags = { ...flag('heeds', 50), ...flag('fails', 15) };
+    return (all[all.length] = { id: all.length, op, at, by: by(), keys, lasts: lasts(), options: {}, ...flags });
   };
   const sharing = () =>
     maybe('shared', 60) ? pick({ mode: 'shared' }, { permits }, { permits }, { permits: random.between(1, 3) }) : {};
 
   const call = (): CallSpec => {
-    const op =
-      (['once', 'ticket', 'request', 'lead', 'tryRun', 'tryAcquire', 'acquire'] as const).find((each) =>
-        maybe(each, 22),
-      ) ?? 'run';
-    const keys =
-      op === 'lead'
-        ? ['leader']
-        : op !== 'once' && (maybe('keys') || (op === 'ticket' && random.chance(30)))
-          ? pick<string[]>(['a', 'b'], ['b', 'c'], ['b'])
-          : ['a'];
+    const ops = ['once', 'ticket', 'request', 'lead', 'tryRun', 'tryAcquire', 'acquire'] as const;
+    const op = ops.find((each) => maybe(each, 22)) ?? 'run';
+    const hasOtherKeys = op !== 'lead' && op !== 'once' && (maybe('keys') || (op === 'ticket' && random.chance(30)));
+    const keys = hasOtherKeys ? pick<string[]>(['a', 'b'], ['b', 'c'], ['b']) : [op === 'lead' ? 'leader' : 'a'];
     const spec = base(op, random.between(0, span * 10) / 10, keys);
     if (maybe('free', 5)) return { ...spec, op: 'free', keys: ['a'] };
     const { options } = spec;
@@ -132,10 +116,7 @@ export function generate(seed: number): Program {
     if (op === 'run' && maybe('unconfirmed')) options['confirmRelease'] = false;
     if (op === 'acquire' && random.chance(30)) options['onShutdown'] = 'release';
     if (op === 'ticket') {
-      const resume = (): CallSpec => ({
-        ...base('resume', pick(0, 5, 300, ttl * 1.5), keys),
-        ...pick({}, {}, { keeps: 1 }),
-      });
+      const resume = () => ({ ...base('resume', pick(0, 5, 300, ttl * 1.5), keys), ...pick({}, {}, { keeps: 1 }) });
       return { ...spec, keeps: pick(ttl / 4, ttl / 2, ttl * 4), inner: list(0, 3, resume) };
     }
     if (op !== 'request' && !(op === 'run' && maybe('nested', 50))) return spec;
@@ -155,12 +136,8 @@ export function generate(seed: number): Program {
   for (let tick = 0; job && tick < 4; tick++)
     for (let i = 0; i < processes; i++) {
       const at = job.period * (tick + (job.isInterval ? (0.95 * i) % 1 : pick(0, 0, 0.01, 0.4)));
-      // A few instances lock the job's key without `@OncePerTick`.
-      calls.push({
-        ...base(random.chance(90) ? 'tick' : 'tryRun', at, ['job']),
-        by: i,
-        lasts: pick(0, 5, 200, job.period * 1.2),
-      });
+      const op = random.chance(90) ? 'tick' : 'tryRun'; // a few instances lock the job's key without `@OncePerTick`
+      calls.push({ ...base(op, at, ['job']), by: i, lasts: pick(0, 5, 200, job.period * 1.2) });
     }
 
   let kinds: Fault['kind'][] = [...SAFE.filter(() => random.chance(30)), ...UNSAFE.filter(() => random.chance(10))];
@@ -171,7 +148,7 @@ export function generate(seed: number): Program {
   if (store.startsWith('mongodb')) kinds = kinds.filter((kind) => kind !== 'failover'); // majority writes survive a failover
   if (store === 'memory') kinds = kinds.filter((kind) => kind === 'pause' || kind === 'close');
   if (random.chance(hasGrace ? 10 : 30)) kinds = pick([], ['close']);
-  const latency = pick(0.2, 1, 1, 15);
+  const [latency, shutdownTimeout] = [pick(0.2, 1, 1, 15), pick(500, 10_000)];
   let previous: Fault | undefined;
   const fault = (): Fault => {
     const what = { kind: random.pick(kinds), by: by(), ms: pick(20, 300, 1_200, 2_500, ttl * 0.8, longest) };
@@ -184,12 +161,7 @@ export function generate(seed: number): Program {
   };
   return {
     ...{ seed, store, processes, latency, ...flag('isMixed', store === 'memory' ? 0 : 20) },
-    settings: {
-      ttl,
-      maxLocalHandoffs: pick(0, 2, 32, 32),
-      reentry: pick('explicit', 'infer'),
-      shutdownTimeout: pick(500, 10_000),
-    },
+    settings: { ttl, maxLocalHandoffs: pick(0, 2, 32, 32), reentry: pick('explicit', 'infer'), shutdownTimeout },
     ...{ ...(job && { job }), calls, faults: kinds.length === 0 ? [] : list(1, 6, () => (previous = fault())) },
   };
 }

@@ -49,21 +49,16 @@ export class System {
     readonly program: Program,
   ) {
     const { calls, faults, settings, latency, processes } = program;
-    const durations = calls.flatMap(({ op, options, keeps = 0 }) => [
-      options.ttl ?? 0,
-      options.minHold ?? 0,
-      op === 'ticket' ? keeps : 0,
-    ]);
-    this.longest = Math.max(settings.ttl, ...durations, program.job ? 2_500 : 0);
+    const ttls = calls.map(({ op, options, keeps = 0 }) => Math.max(options.ttl ?? 0, op === 'ticket' ? keeps : 0));
+    const minHolds = calls.map(({ op, options }) => (op === 'tick' ? 2_500 : (options.minHold ?? 0)));
+    this.longest = Math.max(settings.ttl, ...ttls, ...minHolds);
     this.store = STORES[program.store](world, this.longest);
     this.isCalm = faults.every(({ kind }) => kind === 'close');
     this.losesData = this.has('failover', 'split', 'wipe');
     this.slack = 40 * latency + 250;
     this.#pendingFaults = new Set(faults);
     for (const fault of faults) if (!fault.after) this.#schedule(fault, START);
-    this.current = Array.from({ length: processes }, (_, i) =>
-      this.#start(program.isMixed === true && i === processes - 1),
-    );
+    this.current = Array.from({ length: processes }, (_, i) => this.#start(i === processes - 1 && program.isMixed));
   }
 
   has(...kinds: Fault['kind'][]): boolean {
@@ -119,17 +114,14 @@ export class System {
   }
 
   close(instance: Instance): void {
-    this.schedule(
-      this.world.now,
-      () => instance,
-      async () => {
-        instance.closingSince = Math.min(instance.closingSince, this.world.now);
-        await instance.locks.close();
-        instance.isClosed = true;
-        this.world.log?.(`${instance.name} has closed`);
-        this.onClosed(instance);
-      },
-    );
+    const close = async (): Promise<void> => {
+      instance.closingSince = Math.min(instance.closingSince, this.world.now);
+      await instance.locks.close();
+      instance.isClosed = true;
+      this.world.log?.(`${instance.name} has closed`);
+      this.onClosed(instance);
+    };
+    this.schedule(this.world.now, () => instance, close);
   }
 
   #schedule(fault: Fault, from: number): void {
@@ -149,7 +141,7 @@ export class System {
         if (instances.length === MAX_PROCESSES || (hasGrace && this.has('wipe'))) return;
         if (kind === 'close') this.close(instance);
         else Object.assign(instance, { isDead: true }).disconnect();
-        this.current[by] = this.#start(false);
+        this.current[by] = this.#start();
         return;
       case 'pause':
         for (const each of store instanceof MemoryStore ? [store.host, ...instances] : [instance])
@@ -183,15 +175,11 @@ export class System {
     }
   }
 
-  #start(isOld: boolean): Instance {
+  #start(isOld = false): Instance {
     const { world, store, program } = this;
     const { seed, latency, settings } = program;
-    const instance = new Instance(world, this.instances.length, {
-      seed,
-      latency,
-      isOld,
-      hasOwnClock: program.store !== 'memory',
-    });
+    const hasOwnClock = !(store instanceof MemoryStore);
+    const instance = new Instance(world, this.instances.length, { seed, latency, isOld, hasOwnClock });
     const backend = store.connect(instance);
     const acquire = backend.acquire.bind(backend);
     backend.acquire = (claim) => {

@@ -44,15 +44,8 @@ export class Workload {
   }
 
   #callOf(spec: CallSpec, owner: Instance, parent?: Call): Call {
-    return {
-      spec,
-      owner,
-      parent,
-      since: 0,
-      queuedSince: Infinity,
-      number: ++this.#count,
-      name: `#${this.#count} ${owner.name} ${parent ? 'inner ' : ''}${spec.op}`,
-    };
+    const name = `#${++this.#count} ${owner.name} ${parent ? 'inner ' : ''}${spec.op}`;
+    return { spec, owner, parent, name, number: this.#count, since: 0, queuedSince: Infinity };
   }
 
   async #perform(call: Call): Promise<void> {
@@ -104,14 +97,11 @@ export class Workload {
     let [used, wasLost] = [undefined as Lock | undefined, false];
     const body = (lock: Lock) =>
       this.#section(call, (used = lock), async () => (wasLost = holdsOf(lock).some((hold) => hold.lease.isGivenUp)));
+    Object.assign(body, properties);
     const check = (isRight: boolean) => !used || isRight || this.calls.fail(call, 'wrong outcome');
     await this.calls.track(call, async () => {
       try {
-        const value: any = await call.owner.locks[op === 'tryRun' ? op : 'run'](
-          keys,
-          Object.assign(body, properties),
-          options,
-        );
+        const value: any = await call.owner.locks[op === 'tryRun' ? op : 'run'](keys, body, options);
         check(!fails && !wasLost && (value.result ?? value) === call.name);
       } catch (error: any) {
         check(fails ? error === OWN_ERROR : error.result === call.name);
@@ -127,21 +117,16 @@ export class Workload {
     const Retained = owner.copy.get<typeof RetainedLocks>('core/sections/retained-locks', 'RetainedLocks');
     const retained = new Retained(() => undefined);
     let lock: Lock | undefined;
-    const handling: Promise<unknown> = owner.copy.get('core/sections/sections', 'runWithRetained')(
-      retained,
-      async () => {
-        lock = await this.#run(call, options, { retains: true, isHandler: true });
-        if (lock) this.calls.keeping.add(call);
-        await this.#performInner(call);
-      },
-    );
+    const runWithRetained = owner.copy.get('core/sections/sections', 'runWithRetained');
+    const handling: Promise<unknown> = runWithRetained(retained, async () => {
+      lock = await this.#run(call, options, { retains: true, isHandler: true });
+      if (lock) this.calls.keeping.add(call);
+      await this.#performInner(call);
+    });
     await Promise.race([handling, ...(spec.keeps ? [owner.sleep(spec.keeps)] : [])]);
     const isLost = !spec.keeps && lock && holdsOf(lock).some((hold) => !hold.hasEnded && hold.isLost);
-    const isReported = await retained.release().then(
-      () => false,
-      () => true,
-    );
-    if (isLost && !isReported) this.calls.fail(call, 'wrong outcome', 'has not reported its loss');
+    const error = await retained.release().catch((reason: unknown) => reason);
+    if (isLost && !error) this.calls.fail(call, 'wrong outcome', 'has not reported its loss');
     await handling;
     this.calls.check();
     this.calls.keeping.delete(call);
@@ -172,17 +157,14 @@ export class Workload {
   async #acquire(call: Call, options: object): Promise<void> {
     const { op, keys, keeps, inner = [] } = call.spec;
     const ticket = op === 'ticket' ? { ttl: keeps!, active: 1, hasOverlap: false, round: 0, until: 0 } : undefined;
-    const lock = await this.calls.track(call, () =>
-      call.owner.locks[op === 'tryAcquire' ? op : 'acquire'](keys, options),
-    );
+    const method = op === 'tryAcquire' ? op : 'acquire';
+    const lock = await this.calls.track(call, () => call.owner.locks[method](keys, options));
     if (!lock) return;
     if (!ticket) return this.#section(call, lock).then(() => lock.release());
     const text = await this.#useTicket(call, lock, ticket);
     let time = this.system.world.now;
-    for (const spec of text ? inner : [])
-      this.schedule(spec, (time += spec.at), (owner) =>
-        this.#resume(this.#callOf({ ...spec, keys }, owner), text!, ticket),
-      );
+    const resume = (spec: CallSpec) => (owner: Instance) => this.#resume(this.#callOf(spec, owner), text!, ticket);
+    for (const spec of text ? inner : []) this.schedule(spec, (time += spec.at), resume({ ...spec, keys }));
   }
 
   async #resume(call: Call, text: string, ticket: Ticket): Promise<void> {

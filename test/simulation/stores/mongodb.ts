@@ -45,20 +45,13 @@ export class MongoStore extends Database<Document> {
     const send = <T>(name: string, args: unknown[], run: (now: number, ...args: any[]) => T | Error): Promise<T> =>
       this.request(owner, [name, args.flat()[0]], (now) => run(now, ...plain(args, now)));
     const cursor = (...args: Parameters<typeof send>) => ({ toArray: () => send(...args) });
-    const updateOne =
-      (name: string) =>
-      (...args: unknown[]) =>
-        send(name, args, (_, ...[filter, changes, options]) => this.#update(filter, changes, options));
+    const updateOne = (...args: unknown[]) => send('update', args, (_, ...[a, b, c]) => this.#update(a, b, c));
+    const isMatched = ({ updateOne: one }: Document) => (this.#update(one.filter, one.update) as any).matchedCount;
     const collection = {
       createIndex: () => send('createIndex', [], () => null),
-      findOneAndUpdate: updateOne('findOneAndUpdate'),
-      updateOne: updateOne('updateOne'),
-      bulkWrite: (updates: unknown[]) =>
-        send('bulkWrite', updates, (_, ...all) => ({
-          matchedCount: all.filter(
-            ({ updateOne: each }) => (this.#update(each.filter, each.update) as Document)['matchedCount'],
-          ).length,
-        })),
+      ...{ updateOne, findOneAndUpdate: updateOne },
+      bulkWrite: (all: unknown[]) =>
+        send('bulkWrite', [all], (_, list) => ({ matchedCount: list.filter(isMatched).length })),
       findOne: ({ _id }: Document) => send('findOne', [_id], () => this.rows.get(_id) ?? null),
       find: (filter: unknown) =>
         cursor('find', [filter], (_, query) => aggregate(this.rows.values(), [{ $match: query }])),
@@ -68,12 +61,8 @@ export class MongoStore extends Database<Document> {
     };
     const hello = (now: number) => ({ localTime: Math.floor(now / 1_000), setName: this.isReplicaSet ? 'set' : null });
     const db = { collection: () => collection, command: () => send('hello', [], hello) };
-    const client = {
-      connect: async () => undefined,
-      close: async () => undefined,
-      on: () => undefined,
-      options: { hosts: [] },
-    };
+    const succeed = async () => undefined;
+    const client = { connect: succeed, close: succeed, on: succeed, options: { hosts: [] } };
     const target = Object.assign([client, db], { client, db: () => db }); // the previous release expects the array
     const settings = { target, collection: 'nestlock', commandTimeout: this.commandTimeout };
     const open = () => owner.copy.get('backends/mongodb/store', 'mongoStore')(settings);

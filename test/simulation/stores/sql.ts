@@ -50,31 +50,20 @@ export class SqlStore extends Database<Row> {
     const wakeups = this.isPostgres
       ? new Listener(this.#notifier(owner, send), clock, timeouts, commandTimeout)
       : kit('lease/wakeups', 'noWakeups');
-    const statements = Object.fromEntries(
-      Object.entries(this.#statements(owner.options.isOld)).map(([name, run]) => [
-        name,
-        (_: unknown, ...args: any[]) => send([name, ...args], (now) => run(now, ...args)),
-      ]),
-    );
+    const statements: Record<string, unknown> = {};
+    for (const [name, run] of Object.entries(this.#statements(owner.options.isOld)))
+      statements[name] = (_: unknown, ...args: any[]) => send([name, ...args], (now) => run(now, ...args));
     const heldRows = async function* (this: SqlStore) {
       const rows = await retry(['list'], (now) => [...this.rows.keys()].map((name) => this.#read(now, name)));
       yield* rows.filter(({ expiresAt, now }) => expiresAt > now);
     }.bind(this);
-    const leases: LeaseStrategy = new (kit('lease/lease.strategy', 'LeaseStrategy'))({
-      ...context,
-      statements,
-      wakeups,
-      heldRows,
-    });
+    const Strategy = kit('lease/lease.strategy', 'LeaseStrategy');
+    const leases: LeaseStrategy = new Strategy({ ...context, statements, wakeups, heldRows });
+    const methods = ['acquire', 'renew', 'inspect', 'list', 'free', 'resume'] as const;
     /** A record of `once` is a row whose `fence` is the start of the run. */
     const began = (key: string) => this.rows.get(rowName('done', key))?.fence;
     return {
-      ...Object.fromEntries(
-        (['acquire', 'renew', 'inspect', 'list', 'free', 'resume'] as const).map((name) => [
-          name,
-          leases[name].bind(leases),
-        ]),
-      ),
+      ...Object.fromEntries(methods.map((name) => [name, leases[name].bind(leases)])),
       recall: (key) => retry(['recall', key], (now) => ({ now: now / 1_000, began: began(key) })),
       remember: async (key, work, holding) => {
         const { claim } = (holding as { grant: LeaseGrant }).grant;
@@ -129,10 +118,8 @@ export class SqlStore extends Database<Row> {
     const enqueue = (now: number, { row: name, id, label, waited, isLegacy }: Mark) => {
       const [row, end] = [this.rows.get(name), now + micros(MARK_TTL)];
       if (!row || row.holder === id) return undefined;
-      update(name, {
-        awaited: isPostgres,
-        shared: { ...row.shared, [id]: [isLegacy ? end : 0, micros(waited) - now, label, end] },
-      });
+      const mark = [isLegacy ? end : 0, micros(waited) - now, label, end] as const;
+      update(name, { awaited: isPostgres, shared: { ...row.shared, [id]: mark } });
       return isPostgres ? this.#read(now, name) : undefined;
     };
     const oldEnqueue = (now: number, claim: RowClaim, waited: number) =>
@@ -152,10 +139,8 @@ export class SqlStore extends Database<Row> {
       },
       share: (now, claim: RowClaim) => {
         if ((this.rows.get(claim.row)?.expiresAt ?? Infinity) > now) return undefined;
-        return grant(now, claim, {
-          holder: null,
-          shared: { [claim.holder]: [now + micros(claim.ttl), limitOf(claim), claim.label] },
-        });
+        const entry = [now + micros(claim.ttl), limitOf(claim), claim.label] as const;
+        return grant(now, claim, { holder: null, shared: { [claim.holder]: entry } });
       },
       release: (now, { row: name, holder }: RowClaim) => {
         const row = this.rows.get(name);
@@ -168,10 +153,8 @@ export class SqlStore extends Database<Row> {
       },
       replace: (now, before: LeaseRow, { holder, label, fence, expiresAt, shared, awaited, wakes }: LeaseRow) => {
         const row = this.#read(now, before.name);
-        if (
-          (['isMissing', 'fence', 'expiresAt', 'awaited', 'stamp'] as const).some((name) => row[name] !== before[name])
-        )
-          return false;
+        const compared = ['isMissing', 'fence', 'expiresAt', 'awaited', 'stamp'] as const;
+        if (compared.some((name) => row[name] !== before[name])) return false;
         update(before.name, { holder, label, fence, expiresAt, shared, awaited: isPostgres && awaited });
         if (awaited && wakes && !before.isMissing) this.notify(before.name);
         return true;
