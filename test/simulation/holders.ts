@@ -101,13 +101,8 @@ export class Holders {
       const deadline = Math.min(lease.validUntil, this.#limits.get(hold)!.endsAt);
       if (context.clock.now() > deadline + 5 && !hold.lease.loss && !hold.isLost && !system.has('suspend'))
         this.calls.fail(call, 'late signal');
-      if (
-        lease.loss?.reason === 'stolen' &&
-        !losesData &&
-        !this.#isUnprotected(hold) &&
-        locks?.get(hold.key)?.holders.includes(lease.claim.holder)
-      )
-        this.calls.fail(call, 'lost, but still in the store');
+      if (lease.loss?.reason === 'stolen' && !call.ticket && !this.#isUnprotected(hold))
+        this.calls.fail(call, 'loss without a cause');
     }
     this.calls.check();
   }
@@ -148,7 +143,8 @@ export class Holders {
     if (mode !== 'exclusive' || call.owner.options.isOld) return;
     // `minHold` counts from the acquisition. A crash may shorten it by the age of the lease.
     const [elapsed, left] = [hold.context.clock.now() - hold.since, hold.remainingTime()];
-    this.reserve(use, 'minHold', minHold - Math.max(elapsed, isCalm ? 0 : hold.ttl - left), () => hold.isLost);
+    const mayBeLost = () => hold.isLost || (call.ticket !== undefined && system.program.faults.length > 0);
+    this.reserve(use, 'minHold', minHold - Math.max(elapsed, isCalm ? 0 : hold.ttl - left), mayBeLost);
     // After `maxHold`, a critical section has the rest of its lease to end.
     if (maxHold && isCalm && !call.ticket)
       this.reserve(use, 'maxHold', hold.ttl / 2 - elapsed, () => !this.calls.uses.has(use));

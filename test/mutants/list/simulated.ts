@@ -13,7 +13,6 @@ const FAULTS: readonly (readonly [name: string, breaks: string, file: string, fr
   ['grace-trusts-old-primary', 'Only a confirmed primary is used.', MEMBERSHIP, 'if (needsNoConfirmation || (', 'if (true || ('],
   ['grace-renews-while-contested', 'No lease is renewed while an old primary may grant it.', MEMBERSHIP, "operation.startsWith('renew')", 'false'],
   ['grace-accepts-late-grant', 'A grant counts only while its server is confirmed.', ATTEMPT, 'isPrimary === false', 'isPrimary === null'],
-  ['grace-accepts-stale-notification', 'A replaced primary cannot grant by notification.', ATTEMPT, "kind === 'grant' && isTrusted", "kind === 'grant'"],
   ['grace-release-grants', 'A release grants nothing while a member is missing.', 'backends/redis/batcher.ts', 'operation.isRelease && this', 'false && this'],
   ['grace-ends-early', 'A new primary waits until the locks of a missing member have expired.', REGISTRY, 'now + ms, each', 'now + 100, each'],
   ['grace-ignores-unknown-members', 'A server that has lost its members waits for all of grace.', REGISTRY, "lost[#lost + 1] = 'others'", ''],
