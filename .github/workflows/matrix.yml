@@ -1,4 +1,4 @@
-name: Version matrix
+name: Version matrix and simulation
 
 on:
   schedule:
@@ -25,5 +25,21 @@ jobs:
       - run: npm run test:matrix
         env:
           CFLAGS: -O0 # compiles the native drivers faster
+          CXXFLAGS: -O0
+          JOBS: max
+
+  simulation:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 90
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - uses: actions/setup-node@v5
+        with:
+          node-version: 20
+      - run: npm run simulate -- --seeds 50000 --from "$((GITHUB_RUN_NUMBER * 50000 + 1))" # new seeds in each run
+        env:
+          CFLAGS: -O0
           CXXFLAGS: -O0
           JOBS: max
