@@ -36,7 +36,7 @@ export class Calls {
   readonly waiting = new Set<Call>();
   /** The keys that application code is using. */
   readonly uses = new Set<Use>();
-  /** The requests that keep their locks outside a critical section. */
+  /** The calls that keep their locks after their critical section: requests, `once`, and inner calls. */
   readonly keeping = new Set<Call>();
   /** For each key, until when the application has used the lock, or may have left it in the store. */
   readonly #usedUntil = new Map<string, number>();
@@ -80,6 +80,7 @@ export class Calls {
         (owner.closingSince <= world.now && /shutdown|NOT_READY/.test(kind) && !(isCalm && spec.op === 'free')) ||
         (kind === 'stolen' && (call.ticket || this.system.uses('free'))) ||
         (!isCalm &&
+          !(this.system.isBrief && /could not be acquired/.test(error.message)) &&
           /^LOCK_(LOST|UNAVAILABLE)$/.test(error.code) &&
           !(spec.op === 'free' && /backend was closed/.test(error.message)));
       if (!isExpected) this.fail(call, 'unexpected error', `${kind}: ${error.message}`);
@@ -87,6 +88,7 @@ export class Calls {
       return undefined;
     } finally {
       this.stopWaiting(call);
+      this.keeping.delete(call);
     }
   }
 
@@ -114,7 +116,7 @@ export class Calls {
     const isPlain = ({ parent, spec }: Call) =>
       !parent && spec.keys.length === 1 && /^(try)?(run|acquire)$/i.test(spec.op);
     const isShared = ({ spec }: Call) => 'mode' in spec.options || 'permits' in spec.options;
-    if (!isPlain(call) || !isCalm) return;
+    if (!isPlain(call) || !isCalm || this.system.isUnprotected(hold.lease.claim.holder)) return;
     const { claim } = hold.lease;
     for (const other of this.waiting) {
       const { keys, options } = other.spec;
@@ -125,6 +127,7 @@ export class Calls {
         other.queuedSince === Infinity &&
         world.now - other.since < 2_500 && // later, a waiter for a lease may remove its mark
         !program.isMixed &&
+        !isShared(other) && // a reader adds its mark only when it is next woken
         claim.wait &&
         this.system.claimedAt(claim.holder) > other.since + 500 + slack;
       if (other.owner === call.owner || isOverdue) this.fail(call, 'order', `has overtaken ${other.name}`);
@@ -134,13 +137,12 @@ export class Calls {
   /** Checks that no call waits for a lock that nobody uses. */
   check(): void {
     const { world, isCalm, slack, program } = this.system;
-    // A critical section keeps all its keys until its re-entrant calls have ended.
-    for (const { call } of this.uses)
-      for (const key of [...call.spec.keys, ...(call.parent?.spec.keys ?? [])]) this.markUsed(key);
+    // A critical section keeps all its keys until its re-entrant calls have settled.
+    for (const { spec, parent } of [...this.keeping, ...[...this.uses].map(({ call }) => call)])
+      for (const key of [...spec.keys, ...(parent?.spec.keys ?? [])]) this.markUsed(key);
     if (!isCalm || program.isMixed) return;
     // A call with several keys holds some of them while it waits.
-    for (const { spec } of [...this.keeping, ...[...this.waiting].filter(({ spec }) => spec.keys.length > 1)])
-      for (const key of spec.keys) this.markUsed(key);
+    for (const { spec } of this.waiting) if (spec.keys.length > 1) for (const key of spec.keys) this.markUsed(key);
     // A shutdown, a ticket or a tick can shorten a lease. PostgreSQL and MongoDB do not notify the waiters, which retry within 2 s.
     const mayShorten = program.faults.length > 0 || this.system.uses('ticket', 'tick');
     const limit = slack + (mayShorten && /^(postgres|mongodb)$/.test(program.store) ? 2_000 : 0);

@@ -125,9 +125,9 @@ export class Holders {
     const { key, fencingToken, mode } = hold;
     const last = this.#lastTokens.get(key);
     const isSameTicket = (other: Use): boolean => call.ticket !== undefined && other.call.ticket === call.ticket;
-    // Tokens can decrease if the store's clock is behind and its data is lost. Racing attempts to resume can start in any order.
-    const mayDecrease =
-      this.#isUnprotected(hold) || (system.losesData && system.has('clock-back')) || (last && isSameTicket(last));
+    // The exceptions of docs/safety.md. Racing attempts to resume can also start in any order.
+    const isAhead = system.has('clock-back') || (last?.call.ticket && last.call.spec.keys.length > 1);
+    const mayDecrease = this.#isUnprotected(hold) || (system.losesData && isAhead) || (last && isSameTicket(last));
     if (last && fencingToken <= last.hold.fencingToken) {
       if (!mayDecrease)
         system.world.fail('token order', `${call.name} has ${fencingToken} for ${key}, after ${last.call.name}`);
@@ -146,8 +146,7 @@ export class Holders {
     const mayBeLost = () => hold.isLost || (call.ticket !== undefined && system.program.faults.length > 0);
     this.reserve(use, 'minHold', minHold - Math.max(elapsed, isCalm ? 0 : hold.ttl - left), mayBeLost);
     // After `maxHold`, a critical section has the rest of its lease to end.
-    if (maxHold && isCalm && !call.ticket)
-      this.reserve(use, 'maxHold', hold.ttl / 2 - elapsed, () => !this.calls.uses.has(use));
+    if (maxHold && isCalm && !call.ticket) this.reserve(use, 'maxHold', hold.ttl / 2 - elapsed, () => hold.hasEnded);
   }
 
   reserve(use: Use, invariant: string, ms: number, isVoid: () => boolean): void {

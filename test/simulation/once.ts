@@ -40,6 +40,7 @@ export class Once {
       if (period && !takeover && system.isCalm && ticks.length > (time - ticks[0]!) / period + 1.11)
         calls.fail(call, 'too many runs');
       await this.section(call, lock);
+      calls.keeping.add(call);
       if (lock.held) this.#endedAt.set(key, world.now);
       if (!takeover && isFlawless)
         this.holders.reserve({ call, hold }, 'short run', (time + next) / 2 - call.owner.unixTime, () => false);

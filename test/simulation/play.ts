@@ -37,7 +37,7 @@ async function runToEnd(system: System): Promise<void> {
   await world.run(5e6, system.isIdle);
   if (!system.isIdle()) return world.fail('call never settles', '');
   // Without faults, only tickets and `minHold` keep a lock. After a fault, a lock may remain until it expires.
-  const mayRemain = program.faults.length > 0 || system.uses('ticket');
+  const mayRemain = !system.isBrief || system.uses('ticket');
   const expiry = isCalm
     ? longest
     : 2 * longest + 2 * store.commandTimeout + system.durationOf('clock-back', 'freeze', 'suspend');

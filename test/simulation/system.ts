@@ -26,6 +26,8 @@ export class System {
   readonly current: Instance[];
   /** Whether the only faults are graceful shutdowns. */
   readonly isCalm: boolean;
+  /** Whether the only faults are outages that are too brief to fail a call or a release. */
+  readonly isBrief: boolean;
   readonly losesData: boolean;
   /** A few round trips and a poll, in ms. */
   readonly slack: number;
@@ -54,6 +56,9 @@ export class System {
     this.longest = Math.max(settings.ttl, ...ttls, ...minHolds);
     this.store = STORES[program.store](world, this.longest);
     this.isCalm = faults.every(({ kind }) => kind === 'close');
+    this.isBrief = faults.every(
+      ({ kind, ms }) => kind === 'drop' || (/refuse|restart/.test(kind) && ms * faults.length < 700),
+    );
     this.losesData = this.has('failover', 'split', 'wipe');
     this.slack = 40 * latency + 250;
     this.#pendingFaults = new Set(faults);
@@ -180,6 +185,7 @@ export class System {
     const { seed, latency, settings } = program;
     const hasOwnClock = !(store instanceof MemoryStore);
     const instance = new Instance(world, this.instances.length, { seed, latency, isOld, hasOwnClock });
+    if (!hasOwnClock) instance.pausedUntil = store.host.pausedUntil;
     const backend = store.connect(instance);
     const acquire = backend.acquire.bind(backend);
     backend.acquire = (claim) => {

@@ -15,8 +15,9 @@ interface Ticket {
   readonly ttl: number;
   /** The number of attempts to resume. */
   round: number;
-  /** Until when the ticket must be valid. */
+  /** Until when the ticket must be valid, and when it must have expired. */
   until: number;
+  expiry?: number;
   state?: 'releasing' | 'released';
 }
 
@@ -78,6 +79,7 @@ export class Workload {
     this.system.onStep(spec, 'ends', owner);
     await beforeEnd?.();
     end();
+    if (call.parent) this.calls.keeping.add(call);
     if (spec.fails && /run|request|once|tick$/i.test(spec.op)) throw OWN_ERROR;
     return call.name;
   }
@@ -168,13 +170,14 @@ export class Workload {
   }
 
   async #resume(call: Call, text: string, ticket: Ticket): Promise<void> {
-    const { world, losesData } = this.system;
-    const { state, until } = ticket;
+    const { world, losesData, isCalm } = this.system;
+    const { state, until, expiry } = ticket;
     const round = ++ticket.round;
     const isAlone = ticket.active++ === 0;
     ticket.hasOverlap ||= !isAlone;
     const lock = await this.calls.track(Object.assign(call, { ticket }), () => call.owner.locks.resume(text));
-    if (lock && state === 'released') this.calls.fail(call, 'resumed after the release');
+    const isOver = state === 'released' || (isAlone && isCalm && call.since > expiry!);
+    if (lock && isOver) this.calls.fail(call, 'resumed after its end');
     const isValid = isAlone && round === ticket.round && !ticket.state && world.now < until && !losesData;
     if (call.error === 'stolen' && isValid && !this.system.has('clock-forward', 'freeze') && !this.system.uses('free'))
       this.calls.fail(call, 'valid ticket is refused');
@@ -199,6 +202,8 @@ export class Workload {
       }
       if (text) {
         ticket.until = since + ticket.ttl * 0.98;
+        ticket.expiry =
+          world.now + Math.max(ticket.ttl, spec.options.minHold ?? (spec.op === 'resume' ? longest : 0)) + 50;
         const isVoid = () =>
           ticket.state !== undefined || losesData || (ticket.round > round && ticket.ttl < program.settings.ttl);
         for (const hold of holds)
