@@ -176,7 +176,7 @@ export class Workload {
     const isAlone = ticket.active++ === 0;
     ticket.hasOverlap ||= !isAlone;
     const lock = await this.calls.track(Object.assign(call, { ticket }), () => call.owner.locks.resume(text));
-    const isOver = state === 'released' || (isAlone && isCalm && call.since > expiry!);
+    const isOver = state === 'released' || (isAlone && isCalm && !state && call.since > expiry!);
     if (lock && isOver) this.calls.fail(call, 'resumed after its end');
     const isValid = isAlone && round === ticket.round && !ticket.state && world.now < until && !losesData;
     if (call.error === 'stolen' && isValid && !this.system.has('clock-forward', 'freeze') && !this.system.uses('free'))
