@@ -68,7 +68,7 @@ function push(reply: Reply): void {
     return lua._lua_pushlstring(state, buffer, lua.stringToUTF8(reply, buffer, BUFFER_SIZE));
   lua._lua_createtable(state, 0, 0);
   for (const [key, value] of Object.entries(reply instanceof Error ? { err: reply.message } : reply)) {
-    push(value as Reply);
+    push(value);
     if (Array.isArray(reply)) lua._lua_rawseti(state, -2, Number(key) + 1);
     else lua._lua_setfield(state, -2, pointerTo(key));
   }
