@@ -39,7 +39,9 @@ module.exports = {
     '\\.m?js$': ['@swc/jest', plainJs],
   },
   // The Lua interpreter and one file of the MongoDB driver use `import()` too.
-  transformIgnorePatterns: [`/node_modules/(?!(${[...esModules, ...releases].join('|')})/|wasmoon|.*/runtime_adapters)`],
+  transformIgnorePatterns: [
+    `/node_modules/(?!(${[...esModules, ...releases].join('|')})/|wasmoon|.*/runtime_adapters)`,
+  ],
   collectCoverageFrom: ['lib/**/*.ts'],
   reporters: [['default', { summaryThreshold: Infinity }]], // scripts/test.mjs lists the failures
   // Most tests wait most of the time: two cores serve several workers.
