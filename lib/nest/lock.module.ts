@@ -1,6 +1,13 @@
-import type { BeforeApplicationShutdown, DynamicModule, OnApplicationShutdown, OnModuleInit } from '@nestjs/common';
+import type {
+  BeforeApplicationShutdown,
+  DynamicModule,
+  NestInterceptor,
+  NestModule,
+  OnApplicationShutdown,
+  OnModuleInit,
+} from '@nestjs/common';
 import { Inject, Module, Optional } from '@nestjs/common';
-import type { ApplicationConfig, ModulesContainer } from '@nestjs/core';
+import type { ApplicationConfig, HttpAdapterHost, ModulesContainer } from '@nestjs/core';
 import { warnOfExtraArguments } from '../core/input/checks';
 import { LockConfigError } from '../core/errors';
 import type { OrUndefined } from '../core/options';
@@ -9,11 +16,12 @@ import type { LockModuleExtras, LockModuleOptions } from './lock-module.options'
 import { checkAsyncOptions, checkModuleOptions } from './lock-module.options';
 import type { LockModuleAsyncOptions } from './lock.module-definition';
 import { getServiceRefToken } from './lock.tokens';
-import { APP_CONFIG, MODULES } from './nest-copies';
-import { ConfigurableModuleClass, OWN_REF, OWN_SERVICE } from './lock.module-definition';
+import { ADAPTER_HOST, APP_CONFIG, MODULES } from './nest-copies';
+import { ConfigurableModuleClass, INTERCEPTOR, OWN_REF, OWN_SERVICE } from './lock.module-definition';
 import { checkMethods, warnIfOnceUnsupported } from './check-methods';
 import { startElections } from './leader.decorator';
 import { attachProvided, warnOfUnlockedOverrides } from './provided-instances';
+import { useGuardForRoutes } from './route-guard';
 import { warnOfSameKeys } from './same-keys';
 
 /**
@@ -27,9 +35,10 @@ import { warnOfSameKeys } from './same-keys';
 @Module({})
 export class LockModule
   extends ConfigurableModuleClass
-  implements OnModuleInit, BeforeApplicationShutdown, OnApplicationShutdown
+  implements NestModule, OnModuleInit, BeforeApplicationShutdown, OnApplicationShutdown
 {
   private readonly ref: LockServiceRef;
+  private restoreInterceptor: (() => void) | undefined;
 
   /**
    * Configures the module.
@@ -59,6 +68,8 @@ export class LockModule
     @Optional() @Inject(OWN_REF) ref?: LockServiceRef,
     @Optional() @Inject(OWN_SERVICE) private readonly locks?: Locks,
     @Optional() @Inject(APP_CONFIG) private readonly config?: ApplicationConfig,
+    @Optional() @Inject(INTERCEPTOR) private readonly interceptor?: NestInterceptor,
+    @Optional() @Inject(ADAPTER_HOST) private readonly host?: HttpAdapterHost,
   ) {
     super();
     if (!ref) {
@@ -71,6 +82,15 @@ export class LockModule
     this.checkUnique();
     if (locks && !ref.service) openRef(ref, locks); // a test has overridden the provider of the service
     this.addHooks();
+  }
+
+  /** Removes the global interceptor from HTTP routes that do not need it. Nest calls this method just before it builds the routes. */
+  configure(): void {
+    this.restoreInterceptor ??= useGuardForRoutes(
+      this.config!,
+      this.interceptor!,
+      this.host?.httpAdapter?.getHttpServer(),
+    );
   }
 
   /** Connects objects from `useFactory` and `useValue` providers to this module, and checks the locked methods. */
@@ -108,8 +128,13 @@ export class LockModule
     // Leaders must resign before any of the application's `onModuleDestroy` hooks runs, since such a hook may wait for a leader's work.
     const onModuleDestroy = (): void => locks?.resign?.();
     const onApplicationBootstrap = (): void => startElections(modules, ref); // runs after all modules have started
+    // The first `onModuleInit` hook runs after Nest has built the routes, and before `GraphQLModule` builds the resolvers.
+    const onModuleInit = (): void => {
+      this.restoreInterceptor?.();
+      this.restoreInterceptor = undefined;
+    };
     for (const module of modules.values()) {
-      const useValue = module === root ? { onApplicationBootstrap, onModuleDestroy } : { onModuleDestroy };
+      const useValue = { onModuleInit, onModuleDestroy, ...(module === root && { onApplicationBootstrap }) };
       module.addProvider({ provide, useValue });
       // Within a module, Nest 12 starts the provider with the highest `hierarchyLevel` last, and destroys it first.
       Object.assign(module.providers.get(provide)!, { hierarchyLevel: Infinity });

@@ -10,6 +10,7 @@ import { isEventHandler, logUnhandled } from './log-unhandled';
 import { loggerOf, warnOnce } from './nest-copies';
 import { isSse, RequestContext } from './request-context';
 import { RequestProgress, USE_METHOD_SCOPE } from './request-progress';
+import { replacedInterceptor } from './route-guard';
 
 /**
  * Returns the locks that stay held until the interceptors have finished. By default, an `@Sse` handler has none, because its interceptors
@@ -50,6 +51,8 @@ function holdLocks(
   locks: readonly LockedMethod[],
   next: CallHandler,
 ): Observable<unknown> {
+  // If the global interceptor was replaced, this one also takes its place, and therefore counts as the second-outermost.
+  const replaced = replacedInterceptor(execution);
   return new Observable((subscriber) => {
     const handler = execution.getHandler();
     const warn = (problem: string): void => warnOnce(handler, `The lock of ${locks[0]!.where} ${problem}`);
@@ -60,7 +63,7 @@ function holdLocks(
       if (subscriber.closed) stop();
     });
     const outlasting = outlastingLocks(handler, locks);
-    const context = new RequestContext(execution, { locks, outlasting, retained, acquired: [], progress });
+    const context = new RequestContext(execution, { locks, outlasting, retained, acquired: [], progress }, !replaced);
     running.set(execution, context);
     const isOneWay = !context.hasResponse && (execution.getType() === 'ws' || isEventHandler(handler));
     // Buffer each value for one microtask. Most handlers complete within that time, and `complete()` emits the buffered values only
@@ -96,7 +99,7 @@ function holdLocks(
     };
     const handle = (): Observable<unknown> =>
       locks.some(({ scope }) => scope === 'request')
-        ? from(pausingCall(execution, lockRequest(locks, interceptor))).pipe(
+        ? from(pausingCall(execution, lockRequest(locks, replaced ?? interceptor))).pipe(
             concatMap((busy) => (busy ? of(busy.answer) : next.handle().pipe(takeUntil(leftEarly(context))))),
           )
         : next.handle();

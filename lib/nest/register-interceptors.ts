@@ -27,7 +27,7 @@ export function registerInterceptors(
   config: ApplicationConfig,
   modules: ModulesContainer,
   ref: LockServiceRef,
-): true {
+): LockInterceptor {
   const interceptor = globals.get(config) ?? new LockInterceptor();
   globals.set(config, interceptor);
   addRef(interceptor, ref);
@@ -36,7 +36,7 @@ export function registerInterceptors(
   const prototypes = classesWith(modules, ref);
   if (prototypes.size > 0) checkMetadataKey();
   for (const prototype of prototypes) prependInterceptors(prototype);
-  return true;
+  return interceptor;
 }
 
 /**
