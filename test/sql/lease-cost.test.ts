@@ -1,6 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises';
+import { LeaseAttempt } from '../../lib/backends/kit/lease/attempt';
 import { PooledDatabase } from '../../lib/backends/sql/database/pooled-database';
-import { PostgresLease } from '../../lib/backends/sql/lease/postgres';
 import { PostgresListener } from '../../lib/backends/sql/lease/postgres-listener';
 import type { LockService } from '../../lib/core/lock-service';
 import { until } from '../servers/until';
@@ -86,20 +86,33 @@ describe('PostgreSQL: services that wait for one lease', () => {
     await until(`${count} marks`, async () => (await on().query(marks)).length === count);
   }
 
-  it('take turns, with a number of statements per lock that does not grow with the services', async () => {
+  it('take turns, and a release does not wake all of them', async () => {
     const [services, rounds] = [await listening(16), 4];
+    // Count only the attempts that a release's notification starts. Attempts after a timer depend on the machine's load.
+    const tryAcquire = jest.spyOn(LeaseAttempt.prototype, 'tryAcquire');
+    const { listen } = PostgresListener.prototype;
+    let attempts = 0;
+    jest.spyOn(PostgresListener.prototype, 'listen').mockImplementation(function (this: PostgresListener, row, wake) {
+      let isRelease = false; // a release sends two notifications, which arrive together: one with names, and one without
+      return listen.call(this, row, (next) => {
+        const before = tryAcquire.mock.calls.length;
+        isRelease ||= next !== undefined;
+        queueMicrotask(() => (isRelease = false));
+        wake(next);
+        if (isRelease) attempts += tryAcquire.mock.calls.length - before;
+      });
+    });
     const lock = await services[0]!.acquire('hot');
     const turns: number[] = [];
     const working = services.map(async (locks, i) => {
       for (let round = 0; round < rounds; round++) await locks.run('hot', () => sleep(5, turns.push(i)));
     });
     await marked('hot', services.length);
-    const spies = (['take', 'read'] as const).map((name) => jest.spyOn(PostgresLease.prototype, name));
     await Promise.all([lock.release(), ...working]);
-    const attempts = spies.reduce((sum, spy) => sum + spy.mock.calls.length, 0);
-    for (const spy of spies) spy.mockRestore();
-    // About two for each lock. If each release woke every service, there would be more than ten.
-    expect(attempts / turns.length).toBeLessThan(7);
+    jest.restoreAllMocks();
+    // About one for each lock. If each release woke every service, there would be more than ten.
+    expect(attempts).toBeGreaterThan(0);
+    expect(attempts / turns.length).toBeLessThan(5);
     expect(new Set(turns.slice(0, 2 * services.length)).size).toBe(services.length);
   });
 });

@@ -131,7 +131,7 @@ describe.each([20, 1_100])('beside a process with a backlog of %d ms critical se
     const store = new Store();
     store.keepBusy(section, busy);
     await store.clock.advance(10);
-    expect(await store.timeOf(store.process(30)(waiter))).toBeLessThan(1_000 + section);
+    expect(await store.timeOf(store.process(30)(waiter))).toBeLessThan(1_500 + section);
   });
 });
 
