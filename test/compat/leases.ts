@@ -25,6 +25,16 @@ export function describeLeases(start: (version: Version) => Promise<Member>, wit
     await passOn(await start(first), await start(second), {}, { mode: 'shared' });
   });
 
+  itWorks('each of many keys that both versions request at once has one holder', async (first, second) => {
+    const members = [await start(first), await start(second)];
+    const keys = Array.from({ length: 20 }, () => randomUUID());
+    const results = await Promise.all(
+      members.map(({ locks }) => Promise.all(keys.map((key) => locks.tryAcquire(key)))),
+    );
+    expect(keys.map((_, i) => results.filter((locks) => locks[i]).length)).toEqual(keys.map(() => 1));
+    await Promise.all(results.flat().map(async (lock) => lock?.release()));
+  });
+
   itWorks('minHold applies to both versions', async (first, second) => {
     const members = [await start(first), await start(second)] as const;
     const key = randomUUID();

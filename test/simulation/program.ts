@@ -128,6 +128,14 @@ export function generate(seed: number): Program {
     return { ...spec, inner: list(1, 2, inner), ...flag('awaitsInner', 70) };
   };
   const calls = list(2, pick(5, 13, 30), call);
+  // Bursts on several keys, which share their statements in PostgreSQL. Other stores skip this, so that it does not displace other faults.
+  for (let burst = store === 'postgres' ? pick(0, 0, 1, 3) : 0; burst > 0; burst--) {
+    const together = { at: random.between(0, span), by: by(), lasts: lasts() };
+    for (const key of 'abcde') {
+      const spec = { ...base('run', 0, [key]), ...together, options: { waitTimeout: pick(0, 500, 1e6) } };
+      calls.push(random.chance(15) ? { ...spec, abortAfter: pick(0.1, 1, 3) } : spec);
+    }
+  }
   const job = maybe('job', 50) && {
     period: pick(1_000, 5_000),
     isInterval: random.chance(40),

@@ -4,7 +4,7 @@ import type { LockStore } from '../../../lib/backends/kit/connecting-backend';
 import type { LeaseGrant } from '../../../lib/backends/kit/lease/grant';
 import type { LeaseStrategy } from '../../../lib/backends/kit/lease/lease.strategy';
 import { type Entry, type LeaseRow, limitOf, MARK_TTL, micros } from '../../../lib/backends/kit/lease/row';
-import type { LeaseStatements, Mark } from '../../../lib/backends/kit/lease/statements';
+import type { LeaseStatements, Mark, Take } from '../../../lib/backends/kit/lease/statements';
 import { type RowClaim, rowName } from '../../../lib/backends/kit/row-names';
 import type { LockBackend } from '../../../lib/core/backend';
 import { LockLostError } from '../../../lib/core/errors';
@@ -12,6 +12,8 @@ import type { Process } from '../process';
 import type { World } from '../world';
 import { Database, type Row } from './database';
 import { backendOf } from './store';
+
+type Statements = Partial<Record<keyof LeaseStatements, (now: number, ...args: any[]) => unknown>>;
 
 const EMPTY: Row = { holder: null, label: null, fence: 0, expiresAt: 0, shared: {}, awaited: false };
 
@@ -106,7 +108,7 @@ export class SqlStore extends Database<Row> {
   }
 
   /** @param isOld - whether to use the statements of the previous release, in which only PostgreSQL has marks */
-  #statements(isOld = false): Partial<Record<keyof LeaseStatements, (now: number, ...args: any[]) => unknown>> {
+  #statements(isOld = false): Statements {
     const { isPostgres } = this;
     const update = (name: string, changes: Partial<Row>) =>
       this.rows.put(name, { ...(this.rows.get(name) ?? EMPTY), ...changes });
@@ -124,7 +126,7 @@ export class SqlStore extends Database<Row> {
     };
     const oldEnqueue = (now: number, claim: RowClaim, waited: number) =>
       enqueue(now, { ...claim, id: claim.holder, waited, isLegacy: false });
-    return {
+    const statements = {
       ...(!isOld ? { enqueue } : isPostgres && { enqueue: oldEnqueue }),
       read: (now, name: string) => this.#read(now, name),
       take: (now, claim: RowClaim, yields = false) => {
@@ -172,6 +174,14 @@ export class SqlStore extends Database<Row> {
         }
         return { renewed, unknown: new Set() };
       },
+    } satisfies Statements;
+    if (isOld || !isPostgres) return statements;
+    return {
+      ...statements,
+      takeAll: (now, takes: readonly Take[]) =>
+        new Map(takes.map(({ row, claim, yields }) => [row, statements.take(now, claim, yields)])),
+      releaseAll: (now, claims: readonly RowClaim[]) =>
+        new Map(claims.filter((claim) => statements.release(now, claim)).map(({ row }) => [row, true])),
     };
   }
 }

@@ -153,10 +153,7 @@ export class LeaseAttempt implements RowWaiter {
   #take(yields: boolean): Promise<bigint | undefined> {
     const { context, rows } = this.strategy;
     this.#sentAt = context.clock.now();
-    return rows.send(
-      (statements, database) => statements.take(database, this.rowClaim, yields),
-      this.#onUnknownOutcome,
-    );
+    return rows.take(this.rowClaim, yields, this.#onUnknownOutcome);
   }
 
   /** Continues after a new claim's `take` was refused: acquires the lock if the waiting rule allows it, or else adds the claim's mark. */

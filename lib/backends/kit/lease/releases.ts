@@ -87,8 +87,7 @@ export class Releases {
 
   /** Removes the claim from the row's holders. Resolves with `false` if the claim was not a holder. */
   #end(claim: RowClaim, onUnknownOutcome?: () => void): Promise<boolean> {
-    if (claim.mode !== 'shared')
-      return this.rows.send((statements, database) => statements.release(database, claim), onUnknownOutcome);
+    if (claim.mode !== 'shared') return this.rows.release(claim, onUnknownOutcome);
     return this.rows.change(claim.row, withoutEntries, claim.holder, onUnknownOutcome).then(({ result }) => result);
   }
 }

@@ -1,6 +1,8 @@
 import { hadNoEffect } from '../requests';
+import type { RowClaim } from '../row-names';
+import { Batcher } from './batcher';
 import type { Changed, LeaseRow } from './row';
-import type { LeaseContext, LeaseStatements, Mark } from './statements';
+import type { LeaseContext, LeaseStatements, Mark, Take } from './statements';
 
 /** Applies a batch of changes of one kind to a row. Returns the same row if there is nothing to write. */
 type Rule<Item, Result> = (row: LeaseRow, items: readonly Item[]) => Changed<Result>;
@@ -18,12 +20,48 @@ export interface ReadRow extends LeaseRow {
   readonly readAt: number;
 }
 
-/** Reads and changes rows by compare-and-set. */
+/** Sends the statements for rows, and changes rows by compare-and-set. */
 export class LeaseRows {
   /** Changes that are queued behind an in-flight change of the same row, by row name. */
   readonly #changes = new Map<string, Change[]>();
+  readonly #take: (take: Take) => Promise<bigint | undefined>;
+  readonly #release: (claim: RowClaim) => Promise<boolean>;
 
-  constructor(readonly context: LeaseContext) {}
+  constructor(readonly context: LeaseContext) {
+    const { statements, database } = context;
+    this.#take = this.#batched(
+      ({ claim, yields }) => statements.take(database, claim, yields),
+      statements.takeAll?.bind(statements),
+    );
+    this.#release = this.#batched(
+      (claim) => statements.release(database, claim),
+      statements.releaseAll?.bind(statements),
+    );
+  }
+
+  /** Returns a function that batches concurrent calls of `one`, if the database has a statement for that. */
+  #batched<Request extends { readonly row: string }, Result>(
+    one: (request: Request) => Promise<Result>,
+    all?: (database: unknown, requests: readonly Request[]) => Promise<ReadonlyMap<string, Result>>,
+  ): (request: Request) => Promise<Result> {
+    if (!all) return one;
+    const { clock, database, dialect } = this.context;
+    // A batch that the server has rejected had no effect. Its requests are sent one by one, so that one stuck row fails only its caller.
+    const noneIfRefused = (error: unknown): ReadonlyMap<string, Result> => {
+      if (dialect.isRefusal(error)) return new Map();
+      throw error;
+    };
+    const batcher = new Batcher(clock, { one, all: (requests) => all(database, requests).catch(noneIfRefused) });
+    return (request) => batcher.send(request);
+  }
+
+  take(claim: RowClaim, yields: boolean, onUnknownOutcome: () => void): Promise<bigint | undefined> {
+    return this.send(() => this.#take({ row: claim.row, claim, yields }), onUnknownOutcome);
+  }
+
+  release(claim: RowClaim, onUnknownOutcome?: () => void): Promise<boolean> {
+    return this.send(() => this.#release(claim), onUnknownOutcome);
+  }
 
   /** Sends a statement. Calls `onUnknownOutcome` if the statement fails but may have taken effect. */
   send<T>(

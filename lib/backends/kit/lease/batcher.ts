@@ -1,0 +1,85 @@
+import { Alarm } from '../../../core/runtime/alarm';
+import { type Clock, setImmediate } from '../../../core/runtime/clock';
+
+/** Fewer requests are sent one by one, because the statement for one request is prepared and the statement for a batch is not. */
+const MIN_BATCH = 3;
+const MAX_BATCH = 128;
+
+/** While this many statements are running, new requests wait for one of them to end, but for at most `MAX_DELAY` ms. */
+const MAX_RUNNING = 3;
+const MAX_DELAY = 5;
+
+export interface BatchStatements<Request, Result> {
+  one(request: Request): Promise<Result>;
+  /** Resolves with the results by row name. A request without a result has had no effect, and is sent again with `one`. */
+  all(requests: readonly Request[]): Promise<ReadonlyMap<string, Result>>;
+}
+
+interface Call<Request, Result> {
+  readonly request: Request;
+  readonly resolve: (result: Result) => void;
+  readonly reject: (error: unknown) => void;
+}
+
+/**
+ * Combines concurrent requests for different rows into one statement, and therefore one commit. A lone request is sent at once. If a batch
+ * fails, each of its callers receives the error, and retries or undoes its own request.
+ */
+export class Batcher<Request extends { readonly row: string }, Result> {
+  #queue: Call<Request, Result>[] = [];
+  #running = 0;
+  readonly #alarm: Alarm;
+
+  constructor(
+    clock: Clock,
+    private readonly statements: BatchStatements<Request, Result>,
+  ) {
+    this.#alarm = new Alarm(clock);
+  }
+
+  send(request: Request): Promise<Result> {
+    if (this.#running === 0 && this.#queue.length === 0) return this.#track(this.statements.one(request));
+    return new Promise((resolve, reject) => {
+      if (this.#queue.push({ request, resolve, reject }) > 1) return;
+      if (this.#running < MAX_RUNNING) setImmediate(this.#flush);
+      else this.#alarm.set(MAX_DELAY, this.#flush);
+    });
+  }
+
+  readonly #flush = (): void => {
+    this.#alarm.stop();
+    const firstByRow = new Map<string, Call<Request, Result>>();
+    const repeated: Call<Request, Result>[] = []; // one statement cannot change a row twice
+    for (const call of this.#queue.splice(0))
+      if (firstByRow.has(call.request.row)) repeated.push(call);
+      else firstByRow.set(call.request.row, call);
+    const calls = [...firstByRow.values()];
+    while (calls.length >= MIN_BATCH) this.#sendAll(calls.splice(0, MAX_BATCH));
+    for (const call of [...calls, ...repeated]) this.#sendOne(call);
+  };
+
+  #sendOne({ request, resolve, reject }: Call<Request, Result>): void {
+    this.#track(this.statements.one(request)).then(resolve, reject);
+  }
+
+  #sendAll(calls: readonly Call<Request, Result>[]): void {
+    this.#track(this.statements.all(calls.map(({ request }) => request))).then(
+      (results) => {
+        for (const call of calls)
+          if (results.has(call.request.row)) call.resolve(results.get(call.request.row)!);
+          else this.#sendOne(call);
+      },
+      (error: unknown) => calls.forEach(({ reject }) => reject(error)),
+    );
+  }
+
+  #track<T>(statement: Promise<T>): Promise<T> {
+    this.#running++;
+    statement.then(this.#onEnd, this.#onEnd);
+    return statement;
+  }
+
+  readonly #onEnd = (): void => {
+    if (--this.#running < MAX_RUNNING && this.#alarm.isSet) this.#flush();
+  };
+}
