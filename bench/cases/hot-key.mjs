@@ -60,22 +60,35 @@ export async function nextInLine(bench, { title, sectionMs }) {
   return { rows: [row], tables: [{ ...figuresTable(title, figures), note }], problems: problemsOf(figures) };
 }
 
-/** Several processes with one caller each: what does it cost to pass a lock from one to another? */
+/**
+ * Measures the hand-off between processes with one caller each. A polling library has a higher rate here, because its holder takes the lock
+ * again while the other processes sleep. The rows therefore also show the longest wait.
+ */
 export async function handOver(bench, { title, processes, goal }) {
-  const contenders = bench.plan.allRivals ? bench.contenders : [{ library: 'nestlock' }];
+  const contenders = bench.contenders.filter(({ setting }) => bench.plan.allRivals || setting !== 'default');
   const pools = poolsOf(bench, contenders, processes);
   const shape = { waiters: 1, sectionMs: 0, bursts: false, rounds: bench.plan.rounds };
   const figures = await contended(bench, { contenders, pools, ...shape });
   for (const pool of pools.values()) pool.stop();
-  const [nestlock] = figures;
-  const row = {
-    title,
-    nestlock: `${number(nestlock.rate)}/s`,
-    result: `${number(nestlock.perSection)} commands per lock`,
-    goal: `≤ ${number(goal)}`,
-    met: nestlock.perSection <= goal,
+  const [nestlock, ...rivals] = figures;
+  const fastest = rivals.reduce((best, rival) => (rival.rate > best.rate ? rival : best));
+  const row = (suffix, name, unit) => ({
+    title: title + suffix,
+    nestlock: `${number(nestlock[name])}${unit}`,
+    against: `${nameOf(fastest)} ${number(fastest[name])}${unit}`,
+    result: `${number(nestlock[name] / fastest[name])} ×`,
+  });
+  const commands = { result: number(nestlock.perSection), goal: `≤ ${number(goal)}`, met: nestlock.perSection <= goal };
+  return {
+    rows: [
+      row('', 'rate', '/s'),
+      row(': p99 wait', 'p99', ' ms'),
+      row(': max wait', 'longest', ' ms'),
+      { ...row(': commands per lock', 'perSection', ''), ...commands },
+    ],
+    tables: [figuresTable(title, figures)],
+    problems: problemsOf(figures),
   };
-  return { rows: [row], tables: [figuresTable(title, figures)], problems: problemsOf(figures) };
 }
 
 /** nestlock with the best rival, each of its variants if there are several. */

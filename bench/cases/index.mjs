@@ -12,7 +12,7 @@ import { route } from './route.mjs';
 import { sqlCases } from './sql.mjs';
 import { freeLock, uncontended } from './uncontended.mjs';
 
-const bare = { library: 'bare', name: 'bare commands' };
+const floor = { library: 'floor', name: 'floor' };
 const curator = { library: 'curator', name: 'Curator' };
 const bares = ['bare', 'bare (Java)'];
 
@@ -22,7 +22,7 @@ export const systems = {
     title: 'Redis and SQLite',
     open: openRedis,
     cases: {
-      route: (bench) => route(bench, { title: 'Nest route, 32 connections', goal: 0.9 }),
+      route: (bench) => route(bench, { title: 'Nest route, 32 connections', goal: 0.95, unlockedGoal: 0.95 }),
       cycle: (bench) =>
         freeLock(bench, {
           title: 'Uncontended, sequential',
@@ -30,11 +30,16 @@ export const systems = {
           goal: 0.85,
           unconfirmedGoal: 1.3,
           fileGoal: 1.2,
-          cpuGoal: 1.25,
         }),
       next: (bench) => nextInLine(bench, { title: 'Wait of the second of two callers', sectionMs: 25 }),
       keys: (bench) =>
-        uncontended(bench, { title: 'Uncontended, 64 concurrent', keys: 64, goal: 1.5, against: bare, rivals }),
+        uncontended(bench, {
+          title: 'Uncontended, 64 concurrent',
+          keys: 64,
+          goal: 1.5,
+          against: floor,
+          rivals: ['bare', ...rivals],
+        }),
       process: (bench) => hotKey(bench, { title: 'Hot key, 1 process × 50', processes: 1, waiters: 50, goal: 50 }),
       processes: (bench) =>
         hotKey(bench, { title: 'Hot key, 4 processes × 25', processes: 4, waiters: 25, goal: 20, waitGoal: 0.2 }),

@@ -4,10 +4,13 @@ import { alternate, interquartileRange, ratioOf } from '../rounds.mjs';
 import { median } from '../statistics.mjs';
 
 const CONNECTIONS = 32;
-const LIBRARIES = ['nestlock', 'murlock', 'no-lock'];
+const LIBRARIES = ['nestlock', 'murlock', 'no-lock', 'unlocked'];
 
-/** Compares a Nest route that locks a new key per request with the same route under murlock, and without a lock. */
-export async function route(bench, { title, goal }) {
+/**
+ * Compares a Nest route that locks a new key per request with the same route under murlock, and without a lock. Also compares the route
+ * without a lock in applications with and without `LockModule`.
+ */
+export async function route(bench, { title, goal, unlockedGoal }) {
   const { warmUpRequests, requests, ...repetitions } = bench.plan.route;
   const rounds = await alternate(LIBRARIES, {
     ...repetitions,
@@ -16,18 +19,22 @@ export async function route(bench, { title, goal }) {
     measure: (app) => load(app, requests),
   });
   const medianOf = (library, figure) => median(rounds[library].map((round) => round[figure]));
-  const row = (suffix, rival, figure, unit) => ({
-    title: title + suffix,
-    nestlock: `${number(medianOf('nestlock', figure))}${unit}`,
-    against: `${rival} ${number(medianOf(rival, figure))}${unit}`,
-    result: `${number(ratioOf(rounds.nestlock, rounds[rival], figure))} ×`,
-  });
-  const met = ratioOf(rounds.nestlock, rounds.murlock) >= goal;
+  const row = (suffix, own, rival, { figure = 'rate', unit = '/s', atLeast } = {}) => {
+    const ratio = ratioOf(rounds[own], rounds[rival], figure);
+    return {
+      title: title + suffix,
+      nestlock: `${number(medianOf(own, figure))}${unit}`,
+      against: `${rival} ${number(medianOf(rival, figure))}${unit}`,
+      result: `${number(ratio)} ×`,
+      ...(atLeast && { goal: `≥ ${number(atLeast)} ×`, met: ratio >= atLeast }),
+    };
+  };
   return {
     rows: [
-      { ...row('', 'murlock', 'rate', '/s'), goal: `≥ ${number(goal)} ×`, met },
-      row('', 'no-lock', 'rate', '/s'),
-      row(': app CPU time per request', 'murlock', 'cpu', ' µs'),
+      row(', without a lock', 'unlocked', 'no-lock', { atLeast: unlockedGoal }),
+      row('', 'nestlock', 'murlock', { atLeast: goal }),
+      row('', 'nestlock', 'no-lock'),
+      row(': app CPU time per request', 'nestlock', 'murlock', { figure: 'cpu', unit: ' µs' }),
     ],
     tables: [
       {

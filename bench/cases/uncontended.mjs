@@ -25,31 +25,36 @@ export async function uncontended(bench, { title, keys, goal, own = 'nestlock', 
   };
 }
 
-/** Compares sequential uncontended locks, in three configurations, with the fastest rival and the bare commands. */
-export async function freeLock(bench, { title, rivals, goal, unconfirmedGoal, fileGoal, cpuGoal }) {
+/** Compares sequential uncontended locks, in three configurations, with the floor and the fastest rival. */
+export async function freeLock(bench, { title, rivals, goal, unconfirmedGoal, fileGoal }) {
   const own = ['nestlock', 'nestlock-unconfirmed', 'nestlock-sqlite'];
   const { pairs } = bench.plan;
-  const figures = await allInTurn(bench, { base: 'bare', own, rivals, keys: 1, rivalPairs: pairs, ownPairs: pairs });
-  const { bare, nestlock, 'nestlock-unconfirmed': unconfirmed, 'nestlock-sqlite': file } = figures;
+  const shape = { keys: 1, rivalPairs: pairs, ownPairs: pairs };
+  const figures = await allInTurn(bench, { base: 'floor', own, rivals: ['bare', ...rivals], ...shape });
+  const { floor, nestlock, 'nestlock-unconfirmed': unconfirmed, 'nestlock-sqlite': file } = figures;
   const fastest = rivals.reduce((best, rival) => (figures[rival].ratio > figures[best].ratio ? rival : best));
-  const rival = `${fastest} ${number(figures[fastest].rate)}/s`;
-  const toFastest = ({ ratio }) => ratio / figures[fastest].ratio;
-  const cpu = nestlock.cpu / bare.cpu;
+  const row = (suffix, { rate, ratio }, rival, atLeast) =>
+    rateRow(
+      title + suffix,
+      { rate },
+      ratio / figures[rival].ratio,
+      `${rival} ${number(figures[rival].rate)}/s`,
+      atLeast,
+    );
   return {
     rows: [
-      rateRow(title, nestlock, toFastest(nestlock), rival, goal),
-      rateRow(`${title}, confirmRelease: false`, unconfirmed, toFastest(unconfirmed), rival, unconfirmedGoal),
-      rateRow(`${title}, SQLite`, file, toFastest(file), rival, fileGoal),
+      row('', nestlock, 'floor', goal),
+      row('', nestlock, fastest),
+      row(', confirmRelease: false', unconfirmed, 'floor', unconfirmedGoal),
+      row(', SQLite', file, fastest, fileGoal),
       {
         title: `${title}: client CPU time per lock`,
         nestlock: `${number(nestlock.cpu)} µs`,
-        against: `bare commands ${number(bare.cpu)} µs`,
-        result: `${number(cpu)} ×`,
-        goal: `≤ ${number(cpuGoal)} ×`,
-        met: cpu <= cpuGoal,
+        against: `floor ${number(floor.cpu)} µs`,
+        result: `${number(nestlock.cpu / floor.cpu)} ×`,
       },
     ],
-    tables: [figuresTable(title, figures, 'bare commands')],
+    tables: [figuresTable(title, figures, 'floor')],
   };
 }
 

@@ -8,7 +8,7 @@ const SETUP = `
   GRANT ALL ON *.* TO bench@'%';
 `;
 
-/** A MariaDB by itself, with the settings of the tests: it writes its log without waiting for the disk. */
+/** Starts a MariaDB server whose commits wait for the disk, as in production. */
 export async function startMariaDb() {
   const { port, stop } = await startServer({
     command({ port, folder, prepare }) {
@@ -19,7 +19,6 @@ export async function startMariaDb() {
       return [
         ...['mariadbd', ...data, '--bind-address=127.0.0.1', `--port=${port}`, '--max-connections=300'],
         ...[`--socket=${join(folder, 'socket')}`, `--pid-file=${join(folder, 'pid')}`, `--init-file=${setup}`],
-        ...['--innodb-flush-log-at-trx-commit=2', '--innodb-doublewrite=OFF'],
       ];
     },
     ready: /ready for connections/,

@@ -5,7 +5,7 @@ import { startServer } from './server.mjs';
 /** Where Debian has its programs, in a folder for each version. */
 const FOLDER = '/usr/lib/postgresql';
 
-/** A PostgreSQL by itself, with the settings of the tests: it writes its log without waiting for the disk. */
+/** Starts a PostgreSQL server whose commits wait for the disk, as in production. */
 export async function startPostgres() {
   const programs = folderOfPrograms();
   const { port, stop } = await startServer({
@@ -15,7 +15,7 @@ export async function startPostgres() {
       prepare(join(programs, 'initdb'), args);
       const lines = [
         ...["listen_addresses = '127.0.0.1'", `port = ${port}`, `unix_socket_directories = '${folder}'`],
-        ...['max_connections = 300', 'fsync = off', 'full_page_writes = off'],
+        'max_connections = 300',
       ];
       appendFileSync(join(data, 'postgresql.conf'), `\n${lines.join('\n')}\n`);
       return [join(programs, 'postgres'), '-D', data];
