@@ -19,6 +19,11 @@ export class FenceSequence {
 
   constructor(private readonly names: PostgresNames) {}
 
+  /** Returns whether `check` has found that the connection has a session of its own, without a pooler in between. */
+  keepsSession({ client }: Connection): boolean {
+    return this.#checkedBy.has(client);
+  }
+
   /** Advances the sequence to the server's clock if it is behind. Runs once per session. Call it outside transactions. */
   async check({ client, query }: Connection): Promise<void> {
     if (this.#checkedBy.has(client)) return;
