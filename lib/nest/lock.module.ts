@@ -1,6 +1,7 @@
 import type {
   BeforeApplicationShutdown,
   DynamicModule,
+  MiddlewareConsumer,
   NestInterceptor,
   NestModule,
   OnApplicationShutdown,
@@ -85,7 +86,7 @@ export class LockModule
   }
 
   /** Removes the global interceptor from HTTP routes that do not need it. Nest calls this method just before it builds the routes. */
-  configure(): void {
+  configure(_consumer: MiddlewareConsumer): void {
     this.restoreInterceptor ??= useGuardForRoutes(
       this.config!,
       this.interceptor!,

@@ -46,7 +46,7 @@ export function useGuardForRoutes(
   if (config.getGlobalGuards()[0] !== guard) return undefined; // Nest has returned a copy of its list, so keep the interceptor
   config.getGlobalInterceptors().shift();
   // Before Node.js 24, the async context would otherwise pass to the next request on a keep-alive connection.
-  server?.prependListener?.('request', () => RequestContext.enter(undefined));
+  server?.prependListener?.('request', () => RequestContext.current() && RequestContext.enter(undefined));
   return () => {
     const guards = config.getGlobalGuards();
     guards.splice(guards.indexOf(guard), 1);

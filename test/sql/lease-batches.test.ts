@@ -94,6 +94,28 @@ it('excludes another service, and issues increasing tokens', async () => {
   await compete([await on().service({}, LONG), await on().service({}, LONG)]);
 });
 
+it('does not take a row that another process takes while the batch runs', async () => {
+  const [locks, keys] = [await on().service({ commandTimeout: '60s' }, LONG), newKeys(5)];
+  await releaseEach(await acquireAll(locks, keys));
+  // The trigger pauses the batch after it has seen the row as free, and before it locks the row.
+  const row = `'lease:nestlock:${keys[3]}'`;
+  await on().query(
+    'CREATE FUNCTION pause() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN ' +
+      `WHILE EXISTS (SELECT FROM nestlock WHERE key = ${row} AND holder IS NULL) LOOP PERFORM pg_sleep(0.01); END LOOP; RETURN NEW; END $$`,
+    `CREATE TRIGGER pause BEFORE INSERT ON nestlock FOR EACH ROW WHEN (NEW.key = ${row}) EXECUTE FUNCTION pause()`,
+  );
+  closeLater(() => on().query('DROP FUNCTION pause CASCADE'));
+  const requests = Promise.all(keys.map((key) => locks.tryAcquire(key)));
+  await until(
+    'the pause',
+    async () => (await on().query("SELECT FROM pg_stat_activity WHERE wait_event = 'PgSleep'")).length > 0,
+  );
+  await on().query(`UPDATE nestlock SET holder = 'other', expires_at = 4e15 WHERE key = ${row}`);
+  const all = await requests;
+  expect(all.map((lock) => lock !== null)).toEqual([true, true, true, false, true]);
+  await releaseEach(all);
+});
+
 it('issues a greater token than the row has, also if that is ahead of the clock', async () => {
   const [locks, keys] = [await on().service({}, LONG), newKeys(5)];
   await releaseEach(await acquireAll(locks, keys));
