@@ -7,7 +7,7 @@ import { startPgBouncer } from '../servers/pgbouncer';
 import type { PostgresServer } from '../servers/postgres';
 import { until } from '../servers/until';
 import { DATABASES, type UserConnection } from './databases';
-import { closeLater, useDatabase, waited } from './support';
+import { closeLater, gate, useDatabase, waited } from './support';
 
 const on = useDatabase(DATABASES[0]!);
 const LONG = { ttl: '10m' } as const;
@@ -185,7 +185,7 @@ it('a stuck row delays only the release of that row', async () => {
   const unlock = await lockRow(keys[5]!);
   const releases = all.map((lock) => lock.release());
   await Promise.all(releases.filter((_, i) => i !== 5));
-  expect(await held(keys)).toEqual([keys[5]]);
+  expect([await held(keys), await outcomesOf(releaseAll)]).toEqual([[keys[5]], ['ok']]);
   await unlock();
   await releases[5];
   expect(await held(keys)).toEqual([]);
@@ -259,8 +259,11 @@ describe('the reply for a batch is lost', () => {
 
   it('a release is not reported as a lost lock', async () => {
     const [locks, keys] = [await losing(releaseAll), newKeys(6)];
-    const all = await acquireAll(locks, keys);
-    await expect(releaseEach(all)).resolves.toHaveLength(6);
+    const [end, entered] = [gate(), new Set<string>()];
+    const runs = Promise.all(keys.map((key) => locks.run(key, () => (entered.add(key), end.opened))));
+    await until('all critical sections', () => entered.size === keys.length);
+    end.open();
+    await expect(runs).resolves.toHaveLength(6);
     expect(await outcomesOf(releaseAll)).toContain('ECONNRESET');
     expect(await held(keys)).toEqual([]);
   });
