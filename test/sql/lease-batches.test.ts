@@ -179,6 +179,20 @@ it('a stuck row delays only the acquisition of that row', async () => {
   await releaseEach([...others, await requests[5]!]);
 });
 
+it('several stuck statements do not block later requests', async () => {
+  const [locks, keys] = [await on().service({ commandTimeout: '10m' }, LONG), newKeys(5)];
+  await releaseEach(await acquireAll(locks, keys));
+  const stuck = keys.slice(0, 4);
+  const unlocks = await Promise.all(stuck.map(lockRow));
+  const requests = acquireAll(locks, stuck);
+  await until('the rejection of the batch', async () => (await outcomesOf(takeAll)).includes('55P03'));
+  await on().waiting(stuck.length);
+  let other: Lock | undefined;
+  void locks.acquire(keys[4]!).then((lock) => (other = lock));
+  await until('the other lock', () => other).finally(() => Promise.all(unlocks.map((unlock) => unlock())));
+  await releaseEach([other!, ...(await requests)]);
+});
+
 it('a stuck row delays only the release of that row', async () => {
   const [locks, keys] = [await on().service({ commandTimeout: '60s' }, LONG), newKeys(10)];
   const all = await acquireAll(locks, keys);
