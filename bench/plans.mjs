@@ -38,7 +38,7 @@ const long = {
   patienceMs: 2_000,
   counted: { ttl: 10_000, rivalMs: 2_000 },
   allRivals: true,
-  route: { warmUpRequests: 10_000, requests: 2_500, rounds: 10, restarts: 1 },
+  route: { warmUpRequests: 20_000, requests: 2_000, rounds: 20, restarts: 2 },
   hotRow: { rounds: 13, roundMs: 400 },
   growth: { ...quick.growth, rounds: 3, warmUpMs: 4_000, limitMs: 20_000 },
   zookeeper: { ...zookeeper, pairs: { rounds: 12, restarts: 1 } },

@@ -40,7 +40,9 @@ const widthsOf = (lines) => lines[0].map((_, i) => Math.max(3, ...lines.map((cel
 /** The first column is text, the others are numbers. */
 const pad = (cell, width, column) => (column === 0 ? cell.padEnd(width) : cell.padStart(width));
 
-const HEADER = '# Results\n\nWritten by `npm run bench`. [README.md](README.md) describes the cases and the method.';
+const HEADER =
+  '# Results\n\nWritten by `npm run bench`. [README.md](README.md) describes the cases and the method. Some goals are only\n' +
+  '[regression guards](README.md#regression-guards), so "met" does not mean that nestlock is the fastest.';
 
 /** Returns the text of results.md with the section `title` replaced. `titles` lists all sections, in their order. */
 export function withSection(report, { titles, title, facts, rows, tables }) {

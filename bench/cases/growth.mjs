@@ -18,7 +18,7 @@ export const growthCases = {
       title: 'SQLite hot key, 30 vs 3 processes',
       library: 'nestlock',
       sizes: [3, 30].map((processes) => ({ processes, waiters: 1 })),
-      cost: { figure: 'cpu', name: 'CPU time per lock', unit: ' µs' },
+      cost: { figure: 'cpu', name: 'CPU time per lock', unit: ' µs', goal: 4 },
     }),
   'growth-postgres': ({ postgres }) =>
     instances(postgres, {
@@ -88,7 +88,7 @@ async function instances(store, { title, library, sizes, cost }) {
   const starved = small.starved + large.starved;
   return {
     rows: [
-      growthRow(`${title}: ${cost.name}`, small[cost.figure], large[cost.figure], cost.unit),
+      growthRow(`${title}: ${cost.name}`, small[cost.figure], large[cost.figure], cost.unit, cost.goal),
       { ...growthRow(`${title}: max wait`, small.longest, large.longest, ' ms'), goal: undefined, met: undefined },
       { title: `${title}: starved callers`, result: String(starved), goal: '0', met: starved === 0 },
     ],
@@ -132,11 +132,11 @@ async function onceBatch(store) {
 
 const count = (value) => value.toLocaleString('en-US');
 
-const growthRow = (title, small, large, unit) => ({
+const growthRow = (title, small, large, unit, goal = GOAL) => ({
   title,
   nestlock: `${number(large)}${unit}`,
   against: Number.isNaN(small) ? '–' : `${number(small)}${unit}`,
   result: `${number(large / small)} ×`,
-  goal: `≤ ${number(GOAL)} ×`,
-  met: large / small <= GOAL,
+  goal: `≤ ${number(goal)} ×`,
+  met: large / small <= goal,
 });

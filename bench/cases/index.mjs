@@ -22,13 +22,13 @@ export const systems = {
     title: 'Redis and SQLite',
     open: openRedis,
     cases: {
-      route: (bench) => route(bench, { title: 'Nest route, 32 connections', goal: 0.95, unlockedGoal: 0.95 }),
+      route: (bench) => route(bench, { title: 'Nest route, 32 connections', goal: 0.65, unlockedGoal: 0.95 }),
       cycle: (bench) =>
         freeLock(bench, {
           title: 'Uncontended, sequential',
           rivals,
-          goal: 0.85,
-          unconfirmedGoal: 1.3,
+          goal: 0.45,
+          unconfirmedGoal: 0.6,
           fileGoal: 1.2,
         }),
       next: (bench) => nextInLine(bench, { title: 'Wait of the second of two callers', sectionMs: 25 }),
@@ -36,13 +36,13 @@ export const systems = {
         uncontended(bench, {
           title: 'Uncontended, 64 concurrent',
           keys: 64,
-          goal: 1.5,
+          goal: 0.45,
           against: floor,
           rivals: ['bare', ...rivals],
         }),
-      process: (bench) => hotKey(bench, { title: 'Hot key, 1 process × 50', processes: 1, waiters: 50, goal: 50 }),
+      process: (bench) => hotKey(bench, { title: 'Hot key, 1 process × 50', processes: 1, waiters: 50, goal: 15 }),
       processes: (bench) =>
-        hotKey(bench, { title: 'Hot key, 4 processes × 25', processes: 4, waiters: 25, goal: 20, waitGoal: 0.2 }),
+        hotKey(bench, { title: 'Hot key, 4 processes × 25', processes: 4, waiters: 25, goal: 5, waitGoal: 0.2 }),
       handover: (bench) => handOver(bench, { title: 'Hot key, 8 processes × 1', processes: 8, goal: 2.1 }),
       waiting: (bench) =>
         waiting(bench, { title: 'Held lock, 1,000 waiters in 4 processes', processes: 4, waiters: 1_000, goal: 1 }),

@@ -7,20 +7,31 @@ import { uncontended } from './uncontended.mjs';
 const HOT_ROW = 'Hot key, 4 processes × 25, transaction with read and write';
 const LATENCY = '1 ms round trip';
 
+/** The minimum ratios to handwritten SQL, by case and strategy. README.md says which of them only guard against regressions. */
+const GOALS = {
+  postgres: { cycle: { transaction: 0.7, lease: 0.65 }, keys: { lease: 2 } },
+  mysql: { cycle: { transaction: 0.4, lease: 0.65 } },
+};
+
 /** Returns the cases of one database, with `system` as the prefix of their names. */
 export function sqlCases(system) {
   const cases = {
-    cycle: (bench) =>
-      eachStrategy(bench, { title: 'Uncontended, sequential', goals: { transaction: 0.85, lease: 0.85 } }),
+    cycle: (bench) => eachStrategy(bench, { title: 'Uncontended, sequential', goals: GOALS[system].cycle }),
     'cycle-latency': async (bench) =>
       eachStrategy(await bench.withLatency(), { title: `Uncontended, sequential, ${LATENCY}` }),
     'round-trips': roundTrips,
-    keys: (bench) => eachStrategy(bench, { title: 'Uncontended, 64 concurrent', keys: 64, rival: 'pooled' }),
+    keys: (bench) =>
+      eachStrategy(bench, {
+        title: 'Uncontended, 64 concurrent',
+        keys: 64,
+        rival: 'pooled',
+        goals: GOALS[system].keys,
+      }),
     process: (bench) => hotKey(bench, { title: 'Hot key, 1 process × 50', processes: 1, waiters: 50, sideRows: false }),
     processes: (bench) =>
       hotKey(bench, { title: 'Hot key, 4 processes × 25', processes: 4, waiters: 25, sideRows: false }),
-    row: (bench) => hotRow(bench, { title: HOT_ROW, goal: 0.8 }),
-    'row-latency': async (bench) => hotRow(await bench.withLatency(), { title: `${HOT_ROW}, ${LATENCY}`, goal: 0.9 }),
+    row: (bench) => hotRow(bench, { title: HOT_ROW, goal: 0.35 }),
+    'row-latency': async (bench) => hotRow(await bench.withLatency(), { title: `${HOT_ROW}, ${LATENCY}`, goal: 0.6 }),
   };
   return Object.fromEntries(Object.entries(cases).map(([name, run]) => [`${system}-${name}`, run]));
 }

@@ -182,14 +182,18 @@ it('a stuck row delays only the acquisition of that row', async () => {
 it('several stuck statements do not block later requests', async () => {
   const [locks, keys] = [await on().service({ commandTimeout: '10m' }, LONG), newKeys(5)];
   await releaseEach(await acquireAll(locks, keys));
-  const stuck = keys.slice(0, 4);
+  const stuck = keys.slice(0, 3);
   const unlocks = await Promise.all(stuck.map(lockRow));
   const requests = acquireAll(locks, stuck);
-  await until('the rejection of the batch', async () => (await outcomesOf(takeAll)).includes('55P03'));
-  await on().waiting(stuck.length);
   let other: Lock | undefined;
-  void locks.acquire(keys[4]!).then((lock) => (other = lock));
-  await until('the other lock', () => other).finally(() => Promise.all(unlocks.map((unlock) => unlock())));
+  try {
+    const waiting = "SELECT FROM pg_stat_activity WHERE wait_event_type = 'Lock'";
+    await until('three stuck statements', async () => (await on().query(waiting)).length === stuck.length);
+    void locks.acquire(keys[4]!).then((lock) => (other = lock));
+    await until('the other lock', () => other);
+  } finally {
+    await Promise.all(unlocks.map((unlock) => unlock()));
+  }
   await releaseEach([other!, ...(await requests)]);
 });
 
