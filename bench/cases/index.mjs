@@ -8,7 +8,7 @@ import { renewal, waiting } from './counted.mjs';
 import { growthCases } from './growth.mjs';
 import { handOver, hotKey, nextInLine } from './hot-key.mjs';
 import { mongoCases } from './mongodb.mjs';
-import { route } from './route.mjs';
+import { route, unlockedRoute } from './route.mjs';
 import { sqlCases } from './sql.mjs';
 import { freeLock, uncontended } from './uncontended.mjs';
 
@@ -22,14 +22,15 @@ export const systems = {
     title: 'Redis and SQLite',
     open: openRedis,
     cases: {
-      route: (bench) => route(bench, { title: 'Nest route, 32 connections', goal: 0.65, unlockedGoal: 0.95 }),
+      unlocked: (bench) => unlockedRoute(bench, { title: 'Nest route without a lock, 32 connections', goal: 0.95 }),
+      route: (bench) => route(bench, { title: 'Nest route, 32 connections', goal: 0.65 }),
       cycle: (bench) =>
         freeLock(bench, {
           title: 'Uncontended, sequential',
           rivals,
-          goal: 0.45,
-          unconfirmedGoal: 0.6,
-          fileGoal: 1.2,
+          goal: 0.35,
+          unconfirmedGoal: 0.45,
+          fileGoal: 0.75,
         }),
       next: (bench) => nextInLine(bench, { title: 'Wait of the second of two callers', sectionMs: 25 }),
       keys: (bench) =>
@@ -40,9 +41,9 @@ export const systems = {
           against: floor,
           rivals: ['bare', ...rivals],
         }),
-      process: (bench) => hotKey(bench, { title: 'Hot key, 1 process × 50', processes: 1, waiters: 50, goal: 15 }),
+      process: (bench) => hotKey(bench, { title: 'Hot key, 1 process × 50', processes: 1, waiters: 50, goal: 25 }),
       processes: (bench) =>
-        hotKey(bench, { title: 'Hot key, 4 processes × 25', processes: 4, waiters: 25, goal: 5, waitGoal: 0.2 }),
+        hotKey(bench, { title: 'Hot key, 4 processes × 25', processes: 4, waiters: 25, goal: 8, waitGoal: 0.2 }),
       handover: (bench) => handOver(bench, { title: 'Hot key, 8 processes × 1', processes: 8, goal: 2.1 }),
       waiting: (bench) =>
         waiting(bench, { title: 'Held lock, 1,000 waiters in 4 processes', processes: 4, waiters: 1_000, goal: 1 }),

@@ -4,47 +4,47 @@ import { alternate, interquartileRange, ratioOf } from '../rounds.mjs';
 import { median } from '../statistics.mjs';
 
 const CONNECTIONS = 32;
-const LIBRARIES = ['nestlock', 'murlock', 'no-lock', 'unlocked'];
 
-/**
- * Compares a Nest route that locks a new key per request with the same route under murlock, and without a lock. Also compares the route
- * without a lock in applications with and without `LockModule`.
- */
-export async function route(bench, { title, goal, unlockedGoal }) {
-  const { warmUpRequests, requests, ...repetitions } = bench.plan.route;
-  const rounds = await alternate(LIBRARIES, {
+/** Compares a Nest route without a lock in applications with and without `LockModule`. */
+export const unlockedRoute = (bench, row) =>
+  compare(bench, { ...row, libraries: ['unlocked', 'no-lock'], plan: bench.plan.unlockedRoute });
+
+/** Compares a Nest route that locks a new key per request with the same route under murlock, and without a lock. */
+export const route = (bench, row) =>
+  compare(bench, { ...row, libraries: ['nestlock', 'murlock', 'no-lock'], plan: bench.plan.route });
+
+/** Compares the first of the `libraries` with the others. The goal refers to the second. */
+async function compare(bench, { title, goal, libraries, plan: { warmUpRequests, requests, ...repetitions } }) {
+  const [own, base, ...others] = libraries;
+  const rounds = await alternate(libraries, {
     ...repetitions,
     workersOf: bench.app,
     warmUp: (app) => load(app, warmUpRequests),
     measure: (app) => load(app, requests),
   });
   const medianOf = (library, figure) => median(rounds[library].map((round) => round[figure]));
-  const row = (suffix, own, rival, { figure = 'rate', unit = '/s', atLeast } = {}) => {
-    const ratio = ratioOf(rounds[own], rounds[rival], figure);
-    return {
-      title: title + suffix,
-      nestlock: `${number(medianOf(own, figure))}${unit}`,
-      against: `${rival} ${number(medianOf(rival, figure))}${unit}`,
-      result: `${number(ratio)} ×`,
-      ...(atLeast && { goal: `≥ ${number(atLeast)} ×`, met: ratio >= atLeast }),
-    };
-  };
+  const row = (suffix, rival, figure, unit) => ({
+    title: title + suffix,
+    nestlock: `${number(medianOf(own, figure))}${unit}`,
+    against: `${rival} ${number(medianOf(rival, figure))}${unit}`,
+    result: `${number(ratioOf(rounds[own], rounds[rival], figure))} ×`,
+  });
+  const met = ratioOf(rounds[own], rounds[base]) >= goal;
   return {
     rows: [
-      row(', without a lock', 'unlocked', 'no-lock', { atLeast: unlockedGoal }),
-      row('', 'nestlock', 'murlock', { atLeast: goal }),
-      row('', 'nestlock', 'no-lock'),
-      row(': app CPU time per request', 'nestlock', 'murlock', { figure: 'cpu', unit: ' µs' }),
+      { ...row('', base, 'rate', '/s'), goal: `≥ ${number(goal)} ×`, met },
+      ...others.map((other) => row('', other, 'rate', '/s')),
+      row(': app CPU time per request', base, 'cpu', ' µs'),
     ],
     tables: [
       {
         title,
-        head: ['library', 'requests/s', 'ratio to murlock', 'interquartile range', 'app CPU time per request, µs'],
-        body: LIBRARIES.map((library) => [
+        head: ['library', 'requests/s', `ratio to ${base}`, 'interquartile range', 'app CPU time per request, µs'],
+        body: libraries.map((library) => [
           library,
           number(medianOf(library, 'rate')),
-          number(ratioOf(rounds[library], rounds.murlock)),
-          interquartileRange(rounds[library], rounds.murlock),
+          number(ratioOf(rounds[library], rounds[base])),
+          interquartileRange(rounds[library], rounds[base]),
           number(medianOf(library, 'cpu')),
         ]),
       },

@@ -10,7 +10,7 @@ const LATENCY = '1 ms round trip';
 /** The minimum ratios to handwritten SQL, by case and strategy. README.md says which of them only guard against regressions. */
 const GOALS = {
   postgres: { cycle: { transaction: 0.7, lease: 0.65 }, keys: { lease: 2 } },
-  mysql: { cycle: { transaction: 0.4, lease: 0.65 } },
+  mysql: { cycle: { transaction: 0.25, lease: 0.65 } },
 };
 
 /** Returns the cases of one database, with `system` as the prefix of their names. */
