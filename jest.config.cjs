@@ -20,14 +20,14 @@ const esModules = ['@nestjs', '@tokenizer', '@borewit', 'file-type', 'strtok3', 
 const releases = ['\\.cache/nestlock', 'nestlock'];
 
 /** These tests need Wine, servers from conda-forge or a newer Node.js. They run only if an argument names their folder. */
-const omitted = ['matrix/failover', 'matrix/git', 'matrix/rabbitmq', 'matrix/windows'].filter(
+const omitted = ['sql/failover', 'package/git', 'nest/rabbitmq', 'package/windows'].filter(
   (name) => !process.argv.some((arg) => arg.includes(name)),
 );
 
 /** @type {import('jest').Config} */
 module.exports = {
-  globalSetup: '<rootDir>/test/servers/install.ts',
-  testEnvironment: '<rootDir>/test/environment.ts',
+  globalSetup: '<rootDir>/test/support/global-setup.ts',
+  testEnvironment: '<rootDir>/test/support/jest-environment.ts',
   testSequencer: '<rootDir>/scripts/test-order.cjs',
   testMatch: ['<rootDir>/test/**/*.test.ts'],
   testPathIgnorePatterns: ['/node_modules/', ...omitted],

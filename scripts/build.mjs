@@ -3,7 +3,7 @@ import { createHash } from 'node:crypto';
 import { existsSync, mkdirSync, readFileSync, readdirSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { alone } from './alone.mjs';
+import { withCheckoutLock } from './checkout-lock.mjs';
 import { ensureInstalled } from './ensure-installed.mjs';
 import { node, root, tool } from './run.mjs';
 
@@ -30,7 +30,14 @@ const targets = {
     name: 'the sample app',
     needs: 'lib',
     output: 'dist-sample/sample-app/main.js',
-    sources: ['sample-app', 'test/servers', 'lib', 'tsconfig.base.json', 'package.json', 'test/package-lock.json'],
+    sources: [
+      'sample-app',
+      'test/support/servers',
+      'lib',
+      'tsconfig.base.json',
+      'package.json',
+      'test/package-lock.json',
+    ],
     async build() {
       rmSync(join(root, 'dist-sample'), { recursive: true, force: true });
       return (await node(tool('typescript/bin/tsc'), '-p', 'sample-app', '--noCheck')) === 0;
@@ -60,7 +67,7 @@ async function removeInternals() {
 /** Builds the target if it has changed since the last build. Returns false if that fails. */
 export function ensureBuilt(target) {
   const { needs } = targets[target];
-  return alone(async () => (!needs || (await ensureBuilt(needs))) && (isBuilt(target) || build(target)));
+  return withCheckoutLock(async () => (!needs || (await ensureBuilt(needs))) && (isBuilt(target) || build(target)));
 }
 
 async function build(target) {

@@ -4,7 +4,7 @@
 import { existsSync, mkdirSync, readFileSync, readdirSync, readlinkSync, rmSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { alone } from './alone.mjs';
+import { withCheckoutLock } from './checkout-lock.mjs';
 import { npm, root } from './run.mjs';
 
 const modules = join(root, 'node_modules');
@@ -24,7 +24,7 @@ export async function ensureInstalled(purpose = 'tests') {
     return false;
   }
   if (purpose === 'build' && isLinked()) return true;
-  return alone(() => install(PURPOSES[purpose]));
+  return withCheckoutLock(() => install(PURPOSES[purpose]));
 }
 
 async function install(purpose) {

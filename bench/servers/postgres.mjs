@@ -22,7 +22,7 @@ export async function startPostgres() {
     },
     ready: /database system is ready to accept connections/,
     missing: 'Found no postgres: please install postgresql (as Debian and Ubuntu call it).',
-    insteadOfRoot: 'postgres',
+    unprivilegedUser: 'postgres',
     stopSignal: 'SIGQUIT', // so it frees its shared memory
   });
   return { url: `postgres://bench@127.0.0.1:${port}/postgres`, stop };

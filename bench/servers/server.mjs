@@ -12,10 +12,10 @@ for (const [signal, number] of Object.entries(signals)) process.once(signal, () 
  *
  * @param server - `command` makes the program and its arguments out of `port` and `folder`, perhaps with `prepare`, which runs
  *   another one first; `ready` is what it says as soon as it serves; `missing` is said when there is no such program;
- *   `insteadOfRoot` is the user who runs it when we are root, which it refuses; `stopSignal` ends it at once
+ *   `unprivilegedUser` is the user who runs it when we are root, which it refuses; `stopSignal` ends it at once
  */
-export async function startServer({ command, ready, missing, insteadOfRoot, stopSignal = 'SIGKILL' }) {
-  const user = insteadOfRoot && process.getuid?.() === 0 ? userCalled(insteadOfRoot, missing) : {};
+export async function startServer({ command, ready, missing, unprivilegedUser, stopSignal = 'SIGKILL' }) {
+  const user = unprivilegedUser && process.getuid?.() === 0 ? userCalled(unprivilegedUser, missing) : {};
   const folder = mkdtempSync(join(tmpdir(), 'nestlock-bench-'));
   if (user.uid) chownSync(folder, user.uid, user.gid);
   const options = { cwd: folder, env: { ...process.env, PATH: `${process.env.PATH}:/usr/sbin` }, ...user };

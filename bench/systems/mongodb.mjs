@@ -7,7 +7,7 @@ const TTL = 30_000;
 /** Starts a replica set of three members and a standalone server. Each case runs on one of the two. */
 export async function openMongo({ plan }) {
   // The tests' module also installs mongod, for which Debian has no package.
-  const { startMongo, startReplicaSet } = require('../../test/servers/mongodb.ts', import.meta.url);
+  const { startMongo, startReplicaSet } = require('../../test/support/servers/mongodb.ts', import.meta.url);
   const [set, server] = await Promise.all([startReplicaSet(), startMongo()]);
   const mongoPlan = { ...plan, ...plan.mongodb };
   return {

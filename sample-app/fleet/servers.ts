@@ -1,9 +1,9 @@
-import { startMariaDb } from '../../test/servers/mariadb';
-import type * as mongodb from '../../test/servers/mongodb';
-import { HAS_MONGO } from '../../test/servers/mongodb-program';
-import { startPostgres } from '../../test/servers/postgres';
-import { startRedis } from '../../test/servers/redis';
-import { startZooKeeper } from '../../test/servers/zookeeper';
+import { startMariaDb } from '../../test/support/servers/mariadb';
+import type * as mongodb from '../../test/support/servers/mongodb';
+import { HAS_MONGO } from '../../test/support/servers/mongodb-program';
+import { startPostgres } from '../../test/support/servers/postgres';
+import { startRedis } from '../../test/support/servers/redis';
+import { startZooKeeper } from '../../test/support/servers/zookeeper';
 import { type LockServer, makeLockFile } from './lock-file';
 
 /** What the demo needs to know about a backend. See ../backends.ts for how the app creates it. */
@@ -41,6 +41,6 @@ async function startMongoReplicaSet(): Promise<LockServer> {
     );
   }
   // eslint-disable-next-line @typescript-eslint/no-require-imports -- the other backends must not load the MongoDB driver
-  const { startReplicaSet } = require('../../test/servers/mongodb') as typeof mongodb;
+  const { startReplicaSet } = require('../../test/support/servers/mongodb') as typeof mongodb;
   return startReplicaSet({ size: 1 });
 }

@@ -1,8 +1,8 @@
 import { type ChildProcessWithoutNullStreams, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { join } from 'node:path';
-import { until } from '../servers/until';
-import { ownEnv } from '../processes/own-env';
+import { until } from '../support/servers/until';
+import { childEnv } from '../support/processes/child-env';
 
 export const ROOT = join(__dirname, '../..');
 /** Arguments of Node for the command, from its source. */
@@ -24,7 +24,7 @@ export class Command {
 
   /** @param node - the binary and the arguments that start the CLI */
   constructor(args: readonly string[], env: NodeJS.ProcessEnv, [node, ...main] = [process.execPath, ...MAIN]) {
-    this.child = spawn(node, [...main, ...args], { cwd: ROOT, env: ownEnv(env) });
+    this.child = spawn(node, [...main, ...args], { cwd: ROOT, env: childEnv(env) });
     this.child.stdout.on('data', (data: Buffer) => (this.out += data.toString()));
     this.child.stderr.on('data', (data: Buffer) => (this.told += data.toString()));
     this.ended = once(this.child, 'close').then(([code]) => ({ code, out: this.out, told: this.told }));

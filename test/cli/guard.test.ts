@@ -2,9 +2,9 @@ import { once } from 'node:events';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { spawnScript } from '../processes/spawn';
-import { freeze, isGone, send } from '../servers/family';
-import { until } from '../servers/until';
+import { spawnScript } from '../support/processes/spawn';
+import { freeze, isGone, send } from '../support/servers/process-tree';
+import { until } from '../support/servers/until';
 
 test.each(['is ended', 'is killed'])('a guard that %s just before it is sent an order does no harm', async (how) => {
   const child = spawnScript(join(__dirname, 'guard.fixture.ts'), [how]);

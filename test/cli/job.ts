@@ -2,7 +2,7 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { LockService } from '../../lib/core/lock-service';
-import { until } from '../servers/until';
+import { until } from '../support/servers/until';
 import { ROOT } from './command';
 
 const PROGRAM = [join(ROOT, 'scripts/typescript.cjs'), join(__dirname, 'job.fixture.ts')];

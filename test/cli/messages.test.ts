@@ -1,5 +1,5 @@
 import { relative } from 'node:path';
-import { newFile, serviceOn } from '../sqlite/support';
+import { newFile, serviceOn } from '../backends/sqlite/support';
 import { Command, type Ended, ROOT } from './command';
 
 const cli = (url: string, ...args: string[]): Promise<Ended> =>

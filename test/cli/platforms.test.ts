@@ -1,12 +1,12 @@
-// Simulates Windows and macOS with stand-ins for their system programs. test/matrix/windows runs Node.js for Windows under Wine.
+// Simulates Windows and macOS with stand-ins for their system programs. test/package/windows runs Node.js for Windows under Wine.
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { redisBackend } from '../../lib/backends/redis';
 import { LockService } from '../../lib/core/lock-service';
-import { program } from '../servers/program';
-import { type RedisServer, startRedis } from '../servers/redis';
-import { until } from '../servers/until';
+import { program } from '../support/servers/program';
+import { type RedisServer, startRedis } from '../support/servers/redis';
+import { until } from '../support/servers/until';
 import { Command, MAIN } from './command';
 import { Job } from './job';
 

@@ -11,14 +11,14 @@ import { storeOf } from '../../lib/cli/store';
 import type { LockBackend } from '../../lib/core/backend';
 import { LockUnavailableError } from '../../lib/core/errors';
 import { LockService } from '../../lib/core/lock-service';
-import { startCluster } from '../servers/cluster';
-import { freePort, HOST } from '../servers/ports';
-import { program } from '../servers/program';
-import { startProxy } from '../servers/proxy';
-import { startRedis } from '../servers/redis';
-import { startSentinel } from '../servers/sentinel';
-import { until } from '../servers/until';
-import { startZooKeeper } from '../servers/zookeeper';
+import { startCluster } from '../support/servers/cluster';
+import { freePort, HOST } from '../support/servers/ports';
+import { program } from '../support/servers/program';
+import { startProxy } from '../support/servers/proxy';
+import { startRedis } from '../support/servers/redis';
+import { startSentinel } from '../support/servers/sentinel';
+import { until } from '../support/servers/until';
+import { startZooKeeper } from '../support/servers/zookeeper';
 import { Command, type Ended } from './command';
 
 test.each([

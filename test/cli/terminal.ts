@@ -2,7 +2,7 @@ import { type ChildProcessWithoutNullStreams, spawn } from 'node:child_process';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { until } from '../servers/until';
+import { until } from '../support/servers/until';
 import { MAIN, ROOT } from './command';
 
 /** An interactive shell in a terminal, which knows the command `nestlock`. */

@@ -1,7 +1,7 @@
 import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import ts from 'typescript';
-import { membersOf } from './members';
+import { membersOf } from './api-members';
 import { entriesOf, present, releases, type Version } from './versions';
 
 /** Programs of users, as paths in this folder. */

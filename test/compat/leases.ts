@@ -1,7 +1,7 @@
 import { randomUUID } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { until } from '../servers/until';
-import { itWorks as itWorksWith } from './meetings';
+import { until } from '../support/servers/until';
+import { testVersionPairs as itWorksWith } from './version-pairs';
 import { countHolders, passOn, type Member } from './service';
 import { releases, type Version } from './versions';
 
@@ -15,17 +15,17 @@ const TURNS = 200;
  */
 export function describeLeases(start: (version: Version) => Promise<Member>, withBackend = releases): void {
   const withTickets = withBackend.filter((release) => releases.indexOf(release) >= 2); // and with `once`
-  const itWorks: typeof itWorksWith = (scene, play, those = withBackend) => itWorksWith(scene, play, those);
+  const testVersionPairs: typeof itWorksWith = (scene, play, those = withBackend) => itWorksWith(scene, play, those);
 
-  itWorks('a shared holder passes the lock on to an exclusive waiter', async (first, second) => {
+  testVersionPairs('a shared holder passes the lock on to an exclusive waiter', async (first, second) => {
     await passOn(await start(first), await start(second), { mode: 'shared' });
   });
 
-  itWorks('an exclusive holder passes the lock on to a shared waiter', async (first, second) => {
+  testVersionPairs('an exclusive holder passes the lock on to a shared waiter', async (first, second) => {
     await passOn(await start(first), await start(second), {}, { mode: 'shared' });
   });
 
-  itWorks('each of many keys that both versions request at once has one holder', async (first, second) => {
+  testVersionPairs('each of many keys that both versions request at once has one holder', async (first, second) => {
     const members = [await start(first), await start(second)];
     const keys = Array.from({ length: 20 }, () => randomUUID());
     const results = await Promise.all(
@@ -35,14 +35,14 @@ export function describeLeases(start: (version: Version) => Promise<Member>, wit
     await Promise.all(results.flat().map(async (lock) => lock?.release()));
   });
 
-  itWorks('minHold applies to both versions', async (first, second) => {
+  testVersionPairs('minHold applies to both versions', async (first, second) => {
     const members = [await start(first), await start(second)] as const;
     const key = randomUUID();
     await members[0].locks.run(key, () => {}, { minHold: '10m' });
     expect(await countHolders(members, key)).toBe(0);
   });
 
-  itWorks(
+  testVersionPairs(
     'a ticket of one version can be resumed by the other, and then by the first again',
     async (first, second) => {
       const [{ locks: a }, { locks: b }] = [await start(first), await start(second)];
@@ -59,7 +59,7 @@ export function describeLeases(start: (version: Version) => Promise<Member>, wit
     withTickets,
   );
 
-  itWorks(
+  testVersionPairs(
     'what one version has done once is not done again by the other',
     async (first, second) => {
       const [{ locks: a }, { locks: b }] = [await start(first), await start(second)];
@@ -70,7 +70,7 @@ export function describeLeases(start: (version: Version) => Promise<Member>, wit
     withTickets,
   );
 
-  itWorks('a shared waiter gets its turn between writers', async (first, second) => {
+  testVersionPairs('a shared waiter gets its turn between writers', async (first, second) => {
     const reader = await start(first);
     const writers = [await start(second), await start(second)];
     const key = randomUUID();

@@ -2,14 +2,14 @@ import { once } from 'node:events';
 import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
-import { placeAt } from '../conformance/zookeeper-harness';
-import { startMariaDb } from '../servers/mariadb';
-import { startPostgres } from '../servers/postgres';
-import { startRedis } from '../servers/redis';
-import type { Server } from '../servers/server';
-import { startZooKeeper } from '../servers/zookeeper';
+import { placeAt } from '../backends/zookeeper/harness';
+import { startMariaDb } from '../support/servers/mariadb';
+import { startPostgres } from '../support/servers/postgres';
+import { startRedis } from '../support/servers/redis';
+import type { Server } from '../support/servers/server';
+import { startZooKeeper } from '../support/servers/zookeeper';
 import type { Answer, Answers } from './answers.fixture';
-import { expectKept } from './kept';
+import { expectCompatible } from './expect-compatible';
 import { spawnIn } from './spawn';
 import { present, releases, type Version } from './versions';
 
@@ -74,7 +74,7 @@ describe.each(readdirSync(join(__dirname, 'programs')))('%s', (program) => {
       );
     };
     const lost = Object.keys(given(release)).filter((question) => !isKept(question) && !meant().includes(question));
-    expectKept(
+    expectCompatible(
       lost.map((question) => {
         const is = Object.values(given(present)[question] ?? { error: 'missing' }).join();
         return `${question}: was ${promise(release, question)}, is ${is}`;

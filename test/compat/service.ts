@@ -1,6 +1,6 @@
 import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import type { LockBackend, LockService, RunOptions } from 'nestlock';
-import { until } from '../servers/until';
+import { until } from '../support/servers/until';
 import { load } from './load';
 import type { Version } from './versions';
 

@@ -1,6 +1,6 @@
 import type { ChildProcess } from 'node:child_process';
 import { join } from 'node:path';
-import { spawnScript } from '../processes/spawn';
+import { spawnScript } from '../support/processes/spawn';
 import type { Version } from './versions';
 
 /** Runs a file of this folder in a process of its own, where `nestlock` is that version. */

@@ -1,5 +1,5 @@
 import { compile, programs, type Compiled } from './compiler';
-import { expectKept } from './kept';
+import { expectCompatible } from './expect-compatible';
 import type { Meant } from './program';
 import { present, releases } from './versions';
 
@@ -18,13 +18,13 @@ describe('with the strictest options of the compiler', () => {
   it.each(programs)('%s compiles as with a release', (program) => {
     const before = releases.map((release) => compiled.errors(release, program).filter((error) => !isMark(error)));
     expect(before).toContainEqual([]);
-    expectKept(compiled.errors(present, program), 'a comment "@ts-expect-error meant: …" before that line');
+    expectCompatible(compiled.errors(present, program), 'a comment "@ts-expect-error meant: …" before that line');
   });
 
   it.each(releases)('everything that $name exports still exists', (release) => {
     const now = compiled.members(present);
     const lost = [...compiled.members(release)].filter((member) => !now.has(member));
-    expectKept(
+    expectCompatible(
       lost.filter((member) => !(member in MEANT)),
       '"MEANT" in test/compat/types.test.ts',
     );

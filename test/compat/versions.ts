@@ -5,7 +5,7 @@ import { mkdir, readFile, symlink, writeFile } from 'node:fs/promises';
 import { join, relative } from 'node:path';
 import { promisify } from 'node:util';
 import packageJson from '../../package.json';
-import { madeOnce } from '../package/made-once';
+import { cachedFolder } from '../package/cached-folder';
 import { root } from '../package/npm';
 
 /** A nestlock that programs can use. */
@@ -69,7 +69,7 @@ export async function entriesOf(version: Version, kind: 'default' | 'types'): Pr
 }
 
 function makeProject(name: string, install: (folder: string) => Promise<unknown>): Promise<string> {
-  return madeOnce(`with-${name}`, async (project) => {
+  return cachedFolder(`with-${name}`, async (project) => {
     const folder = join(project, 'node_modules/nestlock');
     await mkdir(folder, { recursive: true });
     await install(folder);

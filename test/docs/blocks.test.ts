@@ -3,8 +3,8 @@ import { mkdtempSync, readFileSync, readdirSync, rmSync, writeFileSync } from 'n
 import { tmpdir } from 'node:os';
 import { basename, join } from 'node:path';
 import manifest from '../../package.json';
-import { anyRedis } from '../servers/redis';
-import { javaWithCurator } from '../zookeeper/interop/curator';
+import { anyRedis } from '../support/servers/redis';
+import { javaWithCurator } from '../backends/zookeeper/interop/curator';
 import { borrowed, typeErrors } from './compile';
 import { type Block, allPages, parsePage } from './pages';
 import { shellFaults } from './shell';
@@ -39,9 +39,9 @@ const RUN = {
   transaction: 'quick-starts.test.ts',
   versioned: 'quick-starts.test.ts',
   typeorm: 'quick-starts.test.ts',
-  'move the table': 'test/sql/own-schema.test.ts',
+  'move the table': 'test/backends/sql/postgres/own-schema.test.ts',
   'service without nest': 'quick-starts.test.ts',
-  rabbitmq: 'test/matrix/rabbitmq/recipe.test.ts',
+  rabbitmq: 'test/nest/rabbitmq/recipe.test.ts',
   'one machine': 'test/package/pm2.test.ts',
   'health check': 'health.test.ts, and test/package/nest-cases.ts',
   mongoose: 'mongodb.test.ts',

@@ -4,9 +4,9 @@ import { LockService } from 'nestlock';
 import { redisBackend } from 'nestlock/redis';
 import { attachLocks } from 'nestlock/testing';
 import { Pool } from 'pg';
-import { type PostgresServer, startPostgres } from '../servers/postgres';
-import { type RedisServer, startRedis } from '../servers/redis';
-import { until } from '../servers/until';
+import { type PostgresServer, startPostgres } from '../support/servers/postgres';
+import { type RedisServer, startRedis } from '../support/servers/redis';
+import { until } from '../support/servers/until';
 import { readPage } from './pages';
 import { runFile } from './run';
 

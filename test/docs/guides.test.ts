@@ -26,9 +26,9 @@ import { ClsModule } from 'nestjs-cls';
 import { io } from 'socket.io-client';
 import { DataSource, EntitySchema } from 'typeorm';
 import { boot, serve } from '../nest/support';
-import { type PostgresServer, startPostgres } from '../servers/postgres';
-import { type RedisServer, startRedis } from '../servers/redis';
-import { until } from '../servers/until';
+import { type PostgresServer, startPostgres } from '../support/servers/postgres';
+import { type RedisServer, startRedis } from '../support/servers/redis';
+import { until } from '../support/servers/until';
 import { LocksStorage } from './context/nestjs-locks';
 import { type Block, readPage } from './pages';
 import { codeOf, expectAllToHaveRun, run, runSync } from './run';
@@ -411,7 +411,7 @@ describe('transactions.md', () => {
   });
   const balance = async () => (await dataSource.manager.findOneByOrFail(Account, { id: '7' })).balance;
 
-  /** Has what these examples need of the real one, which test/sql/within.test.ts uses. */
+  /** Has what these examples need of the real one, which test/backends/sql/within.test.ts uses. */
   const prisma = {
     $transaction: (work: (tx: object) => Promise<unknown>) =>
       dataSource.transaction((manager) =>

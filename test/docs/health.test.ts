@@ -2,8 +2,8 @@ import { TerminusModule } from '@nestjs/terminus';
 import { LockModule } from 'nestlock';
 import { redisBackend } from 'nestlock/redis';
 import { serve } from '../nest/support';
-import { type RedisServer, startRedis } from '../servers/redis';
-import { until } from '../servers/until';
+import { type RedisServer, startRedis } from '../support/servers/redis';
+import { until } from '../support/servers/until';
 import { type Block, readPage } from './pages';
 import { expectAllToHaveRun, run } from './run';
 

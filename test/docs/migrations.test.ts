@@ -12,7 +12,7 @@ import { join } from 'node:path';
 import { Pool } from 'pg';
 import { DataSource, type QueryRunner } from 'typeorm';
 import { moduleOf } from '../nest/support';
-import { type PostgresServer, startPostgres } from '../servers/postgres';
+import { type PostgresServer, startPostgres } from '../support/servers/postgres';
 import { readPage } from './pages';
 import { expectAllToHaveRun, run } from './run';
 

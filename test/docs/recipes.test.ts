@@ -4,9 +4,9 @@ import { Queue, QueueEvents } from 'bullmq';
 import { LockModule, LockService } from 'nestlock';
 import { redisBackend } from 'nestlock/redis';
 import { boot, closeLater, contended, gate, serve } from '../nest/support';
-import { startProxy } from '../servers/proxy';
-import { type RedisServer, startRedis } from '../servers/redis';
-import { until } from '../servers/until';
+import { startProxy } from '../support/servers/proxy';
+import { type RedisServer, startRedis } from '../support/servers/redis';
+import { until } from '../support/servers/until';
 import { readPage } from './pages';
 import { expectAllToHaveRun, run } from './run';
 

@@ -11,7 +11,7 @@ import { InMemorySpanExporter, NodeTracerProvider, SimpleSpanProcessor } from '@
 import { DistributedLock, LockLostError, LockService, LockTimeoutError } from 'nestlock';
 import { TestLockBackend, attachLocks } from 'nestlock/testing';
 import diagnostics, { type TracingChannel } from 'node:diagnostics_channel';
-import { until } from '../servers/until';
+import { until } from '../support/servers/until';
 import { readPage } from './pages';
 import { expectAllToHaveRun, run } from './run';
 

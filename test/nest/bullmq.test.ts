@@ -4,7 +4,7 @@ import { type Job, Queue, QueueEvents } from 'bullmq';
 import { DistributedLock, LockModule, LockService } from 'nestlock';
 import { redisBackend } from 'nestlock/redis';
 import { randomUUID } from 'node:crypto';
-import { type RedisServer, startRedis } from '../servers/redis';
+import { type RedisServer, startRedis } from '../support/servers/redis';
 import { type Gate, boot, contended, errorOf, gate, until } from './support';
 
 interface Order {

@@ -4,7 +4,7 @@ import { mkdirSync, mkdtempSync, readdirSync, rmSync, symlinkSync, writeFileSync
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { promisify } from 'node:util';
-import { ownEnv } from '../processes/own-env';
+import { childEnv } from '../support/processes/child-env';
 
 const root = join(__dirname, '../..');
 const FIXTURE = 'test/nest/exit.fixture.ts';
@@ -47,7 +47,7 @@ it('a closed application keeps neither the process alive nor memory for the keys
   // Resolves only when the process has ended by itself; a time-out rejects.
   const { stdout, stderr } = await promisify(execFile)(process.execPath, ['--expose-gc', 'main.mjs'], {
     cwd: dir,
-    env: ownEnv(),
+    env: childEnv(),
     timeout: 60_000,
   });
   expect(stderr).toBe('');

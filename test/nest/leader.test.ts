@@ -4,7 +4,7 @@ import { Test } from '@nestjs/testing';
 import { Leader, LockModule, LockService, type Lock, memoryBackend } from 'nestlock';
 import { EMPTY } from 'rxjs';
 import { boot, errorOf, log, moduleOf, settle, withBackend } from './support';
-import { until } from '../servers/until';
+import { until } from '../support/servers/until';
 
 @Injectable()
 class Relay {

@@ -4,10 +4,10 @@ import { mysqlBackend } from 'nestlock/mysql';
 import { postgresBackend } from 'nestlock/postgres';
 import { redisBackend } from 'nestlock/redis';
 import { zookeeperBackend } from 'nestlock/zookeeper';
-import { startMariaDb } from '../servers/mariadb';
-import { startPostgres } from '../servers/postgres';
-import { startRedis } from '../servers/redis';
-import { startZooKeeper } from '../servers/zookeeper';
+import { startMariaDb } from '../support/servers/mariadb';
+import { startPostgres } from '../support/servers/postgres';
+import { startRedis } from '../support/servers/redis';
+import { startZooKeeper } from '../support/servers/zookeeper';
 import { SpyBackend, boot, log, until, withBackend } from './support';
 
 const bootLine = async (backend: LockBackend): Promise<string[]> => {

@@ -12,7 +12,7 @@ import { once } from 'node:events';
 import { defer, firstValueFrom, lastValueFrom, NEVER, Observable, of } from 'rxjs';
 import { io } from 'socket.io-client';
 import { WebSocket } from 'ws';
-import { freePort } from '../servers/ports';
+import { freePort } from '../support/servers/ports';
 import {
   boot,
   closeLater,
@@ -111,7 +111,7 @@ describe.each(['a microservice', 'a hybrid application'])('in %s', (kind) => {
   });
 });
 
-// test/matrix/rabbitmq uses a real broker.
+// test/nest/rabbitmq uses a real broker.
 it.each<[string, DistributedLockOptions]>([
   ['a busy lock', { waitTimeout: 0 }],
   ["onBusy: 'skip'", { onBusy: 'skip' }],

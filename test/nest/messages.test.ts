@@ -11,7 +11,7 @@ import {
 } from '@nestjs/microservices';
 import { DistributedLock, LockExceptionFilter, LockInterceptor, LockService } from 'nestlock';
 import { firstValueFrom } from 'rxjs';
-import { freePort } from '../servers/ports';
+import { freePort } from '../support/servers/ports';
 import type { Position } from './support';
 import { POSITIONS, arrange, closeLater, errorOf, log, moduleOf, serve, until, withBackend } from './support';
 

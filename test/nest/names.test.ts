@@ -2,7 +2,7 @@ import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import { hostname } from 'node:os';
 import { Injectable } from '@nestjs/common';
 import { DistributedLock, Leader, type LockEvent, LockModule, LockService } from 'nestlock';
-import { until } from '../servers/until';
+import { until } from '../support/servers/until';
 import { boot } from './support';
 
 @Injectable()

@@ -13,7 +13,7 @@ import { once } from 'node:events';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { concatMap, count, firstValueFrom, map, Observable } from 'rxjs';
 import { WebSocket } from 'ws';
-import { freePort } from '../servers/ports';
+import { freePort } from '../support/servers/ports';
 import { boot, closeLater, contended, log, moduleOf, serve, settle, withBackend } from './support';
 
 /** Replaces the result with whether the lock is still held, some time after the handler. */

@@ -55,11 +55,11 @@ const Wrapped: MethodDecorator = (_, __, descriptor: PropertyDescriptor) => {
   };
 };
 
-const PLACES = ['above', 'below', 'controller', 'APP_INTERCEPTOR', 'useGlobalInterceptors'] as const;
+const DEPLOYMENTS = ['above', 'below', 'controller', 'APP_INTERCEPTOR', 'useGlobalInterceptors'] as const;
 
 interface Route {
   around?: NestInterceptor[];
-  place?: (typeof PLACES)[number];
+  place?: (typeof DEPLOYMENTS)[number];
   options?: DistributedLockOptions;
   /** Decorators directly above the lock. */
   above?: MethodDecorator[];
@@ -113,7 +113,7 @@ describe.each(PLATFORMS)('on %s', (platform) => {
     return [...seen, await isHeld()];
   }
 
-  describe.each(PLACES)('with an interceptor %s', (place) => {
+  describe.each(DEPLOYMENTS)('with an interceptor %s', (place) => {
     it('a handler holds its lock until the interceptor has finished', async () => {
       expect(await heldWhen({ place })).toEqual([false, true, false]);
       expect(log.warnings).toEqual([]);

@@ -11,7 +11,7 @@ import { once } from 'node:events';
 import { type IncomingHttpHeaders, type IncomingMessage, request } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import type { Observable } from 'rxjs';
-import { until as waitUntil } from '../servers/until';
+import { until as waitUntil } from '../support/servers/until';
 
 /** What Nest's Logger was told, by everything that runs in the test file. */
 class Log implements LoggerService {

@@ -1,4 +1,4 @@
-import { freePort, HOST } from '../servers/ports';
+import { freePort, HOST } from '../support/servers/ports';
 import { entries } from './entries';
 import type { Project } from './project';
 

@@ -3,7 +3,7 @@ import { readPage } from '../docs/pages';
 import { compiled, fixture } from './compiled';
 import { describeEntries, describeTypes } from './entries';
 import { describeHandlers } from './handler-cases';
-import { NODES, thisNode } from './nodes';
+import { NODES, thisNode } from './node-versions';
 import { makeProject, type Project } from './project';
 import { describeRunner, RUNNERS, type Runner } from './runners';
 import { describeShop, shop } from './shop-cases';

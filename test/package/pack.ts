@@ -4,7 +4,7 @@ import { access, mkdir, mkdtemp, readFile, readdir, rename, rm } from 'node:fs/p
 import { basename, join } from 'node:path';
 import { promisify } from 'node:util';
 import manifest from '../../package.json';
-import { madeOnce } from './made-once';
+import { cachedFolder } from './cached-folder';
 import { cache, npm, root } from './npm';
 
 /** Whatever of the repository gets into the package. */
@@ -35,7 +35,7 @@ export async function pack(): Promise<string> {
 
 /** The folder of what is in the tarball. */
 export function unpack(tarball: string): Promise<string> {
-  return madeOnce(basename(tarball, '.tgz'), (folder) =>
+  return cachedFolder(basename(tarball, '.tgz'), (folder) =>
     promisify(execFile)('tar', ['-xzf', tarball, '-C', folder, '--strip-components=1']),
   );
 }

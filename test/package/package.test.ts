@@ -4,17 +4,17 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import ts from 'typescript';
 import manifest from '../../package.json';
-import { freePort, HOST } from '../servers/ports';
+import { freePort, HOST } from '../support/servers/ports';
 import { compiled } from './compiled';
 import { describeDrivers, DRIVERS } from './drivers';
 import { describeEachEntry, describeEntries, describeTypes, entries } from './entries';
-import { NODES } from './nodes';
+import { NODES } from './node-versions';
 import { npm } from './npm';
 import { describeHandlers } from './handler-cases';
 import { pack } from './pack';
 import { makeProject, run, type Project } from './project';
 import { describeShop, shop } from './shop-cases';
-import * as users from './users';
+import * as users from './consumer-sources';
 
 let project: Project;
 

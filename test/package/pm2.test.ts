@@ -4,11 +4,11 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import ts from 'typescript';
 import { readPage } from '../docs/pages';
-import { Server } from '../servers/server';
-import { until } from '../servers/until';
+import { Server } from '../support/servers/server';
+import { until } from '../support/servers/until';
 import { compiled, fixture } from './compiled';
-import { madeOnce } from './made-once';
-import { nodeOf } from './nodes';
+import { cachedFolder } from './cached-folder';
+import { nodeOf } from './node-versions';
 import { npm } from './npm';
 import { makeProject, type Project } from './project';
 
@@ -19,7 +19,7 @@ let bin: string;
 
 beforeAll(async () => {
   const making = makeProject({ nest: '12', packages: ['@nestjs/platform-express', '@nestjs/schedule'] });
-  const folder = await madeOnce(PM2, (made) => npm(['install', '--prefix', made, '--ignore-scripts', PM2], made));
+  const folder = await cachedFolder(PM2, (made) => npm(['install', '--prefix', made, '--ignore-scripts', PM2], made));
   bin = join(folder, 'node_modules/pm2/bin');
   project = await making;
 });

@@ -3,10 +3,10 @@ import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
-import { copyPackages, installed } from './copies';
+import { copyPackages, installed } from './package-copies';
 import { npm } from './npm';
 import { pack, unpack } from './pack';
-import { ownEnv } from '../processes/own-env';
+import { childEnv } from '../support/processes/child-env';
 
 const exec = promisify(execFile);
 
@@ -58,7 +58,7 @@ export async function makeProject({ nest, packages = [], byNpm }: ProjectOptions
 
 /** What a program prints. Only what is installed around it counts, not how jest runs us. */
 export async function run(args: readonly string[], cwd: string, node = process.execPath): Promise<string> {
-  const { JEST_WORKER_ID: _, NODE_ENV: __, ...env } = ownEnv();
+  const { JEST_WORKER_ID: _, NODE_ENV: __, ...env } = childEnv();
   const { stdout } = await exec(node, args, { cwd, env });
   return stdout;
 }

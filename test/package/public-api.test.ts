@@ -1,12 +1,12 @@
 import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
-import { ownEnv } from '../processes/own-env';
+import { childEnv } from '../support/processes/child-env';
 import { root } from './npm';
 
 let complaints: string[];
 
 beforeAll(async () => {
-  const checked = promisify(execFile)(process.execPath, ['scripts/api.mjs', '--check'], { cwd: root, env: ownEnv() });
+  const checked = promisify(execFile)(process.execPath, ['scripts/api.mjs', '--check'], { cwd: root, env: childEnv() });
   const { stdout } = await checked.catch((error: Error & { stdout: string; stderr: string }) => {
     throw new Error(error.stdout + error.stderr, { cause: error });
   });

@@ -7,10 +7,10 @@ import { delimiter, dirname, join } from 'node:path';
 import { promisify } from 'node:util';
 import { nameOf } from '../docs/compile';
 import { readPage } from '../docs/pages';
-import { Server } from '../servers/server';
-import { until } from '../servers/until';
-import { madeOnce } from './made-once';
-import { nodeOf } from './nodes';
+import { Server } from '../support/servers/server';
+import { until } from '../support/servers/until';
+import { cachedFolder } from './cached-folder';
+import { nodeOf } from './node-versions';
 import { npm } from './npm';
 import { pack, unpack } from './pack';
 
@@ -39,7 +39,7 @@ const collector = createServer((request, response) => request.resume().on('end',
 
 beforeAll(async () => {
   const node = await nodeOf('24');
-  const pnpm = await madeOnce(PNPM, (made) => npm(['install', '--prefix', made, PNPM], made));
+  const pnpm = await cachedFolder(PNPM, (made) => npm(['install', '--prefix', made, PNPM], made));
   await new Promise<void>((resolve) => collector.listen(0, '127.0.0.1', resolve));
   env = {
     PATH: [dirname(node), join(pnpm, 'node_modules/.bin'), process.env['PATH']].join(delimiter),

@@ -5,9 +5,9 @@ import { openDatabase } from '../../sample-app/database/databases';
 import { createTables, dropTables } from '../../sample-app/database/tables';
 import { SalesReportJob } from '../../sample-app/reports/sales-report.job';
 import { Stock } from '../../sample-app/stock/stock';
-import { anyMariaDb } from '../servers/mariadb';
-import { anyPostgres } from '../servers/postgres';
-import { until } from '../servers/until';
+import { anyMariaDb } from '../support/servers/mariadb';
+import { anyPostgres } from '../support/servers/postgres';
+import { until } from '../support/servers/until';
 import { type Shop, type ShopOptions, openShop } from './shop';
 
 const servers = { postgres: anyPostgres, mysql: anyMariaDb };

@@ -4,8 +4,8 @@ import { readFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { join, posix } from 'node:path';
 import { releases } from '../compat/versions';
-import type { Mutant } from '../mutants/mutant';
-import { mutated } from '../mutants/mutants';
+import type { Mutant } from '../tools/mutants/mutant';
+import { mutated } from '../tools/mutants/mutants';
 import type { Process } from './process';
 
 const LIB = join(__dirname, '../../lib');

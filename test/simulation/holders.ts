@@ -167,7 +167,7 @@ export class Holders {
   #detectionTime({ ttl }: Hold): number {
     const { system } = this;
     const isResponsive = system.program.faults.every(({ kind }) => /close|clock/.test(kind));
-    // An old primary confirms renewals for up to 8 s: see docs/decisions/0019-failovers-of-redis.md.
+    // An old primary confirms renewals for up to 8 s: see docs/decisions/0019-redis-failovers.md.
     const delays = system.durationOf('freeze') + (system.has('split') ? 8_000 : 0);
     return system.slack + (isResponsive ? ttl * 0.34 : ttl * 1.01 + delays);
   }

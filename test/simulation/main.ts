@@ -1,6 +1,6 @@
 import { createHash } from 'node:crypto';
 import { parseArgs } from 'node:util';
-import { MUTANTS } from '../mutants/mutants';
+import { MUTANTS } from '../tools/mutants/mutants';
 import { prepareCopies } from './copies';
 import { play, shrink } from './play';
 import { generate } from './program';
@@ -13,7 +13,7 @@ Runs lib/ in virtual time, with random calls and faults, and checks the guarante
   --seeds   how many seeds to play. Default: 1000
   --from    the first seed. Default: 1
   --seed    replays one seed and prints its trace. If the seed violates an invariant, shrinks its program first
-  --mutant  adds a fault of test/mutants/list to lib/, and stops at the first violation`;
+  --mutant  adds a fault of test/tools/mutants/list to lib/, and stops at the first violation`;
 
 async function replay(seed: number): Promise<boolean> {
   let program = generate(seed);

@@ -1,5 +1,5 @@
 import type { Clock, createClock } from '../../lib/core/runtime/clock';
-import { Random } from '../chaos/random';
+import { Random } from '../tools/chaos/random';
 import { type Copy, copyFor } from './copies';
 import { EPOCH, type Event, type World } from './world';
 

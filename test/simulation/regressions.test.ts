@@ -1,7 +1,7 @@
 // Each line of regressions.jsonl has a shrunk program, as `npm run simulate -- --seed` prints it, and the mutant that reverts its fix.
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { MUTANTS } from '../mutants/mutants';
+import { MUTANTS } from '../tools/mutants/mutants';
 import { prepareCopies } from './copies';
 import { play } from './play';
 import type { Program } from './program';

@@ -142,7 +142,7 @@ export class System {
     switch (kind) {
       case 'kill':
       case 'close':
-        // A new process cannot tell a wiped server from a new installation: see docs/decisions/0019-failovers-of-redis.md.
+        // A new process cannot tell a wiped server from a new installation: see docs/decisions/0019-redis-failovers.md.
         if (instances.length === MAX_PROCESSES || (hasGrace && this.has('wipe'))) return;
         if (kind === 'close') this.close(instance);
         else Object.assign(instance, { isDead: true }).disconnect();

@@ -2,7 +2,7 @@ import { LockService } from '../../lib/core/lock-service';
 import { FakeClock, TestLockBackend } from '../../lib/testing';
 import { track } from './support';
 
-/** The tests with real transactions are in test/sql. */
+/** The tests with real transactions are in test/backends/sql. */
 function withTransactions() {
   const clock = new FakeClock();
   const backend = new TestLockBackend({ clock });

@@ -1,4 +1,4 @@
-// The real `LeaseStrategy` on a simulated table. The statements restate the SQL of lib/backends/sql/lease in TypeScript.
+// The real `LeaseStrategy` on a simulated table. The statements restate the SQL of lib/backends/sql/*/lease.ts in TypeScript.
 import { EventEmitter } from 'node:events';
 import type { LockStore } from '../../../lib/backends/kit/connecting-backend';
 import type { LeaseGrant } from '../../../lib/backends/kit/lease/grant';
@@ -48,7 +48,10 @@ export class SqlStore extends Database<Row> {
         ? Promise.reject(new Error('closed'))
         : kit('requests', 'withTimeout')(context, this.request(owner, words, run));
     const retry: typeof send = (...args) => kit('requests', 'untilAvailable')(context, () => send(...args));
-    const Listener = owner.copy.get('backends/sql/lease/postgres-listener', 'PostgresListener');
+    const Listener = owner.copy.get(
+      owner.options.isOld ? 'backends/sql/lease/postgres-listener' : 'backends/sql/postgres/listener',
+      'PostgresListener',
+    );
     const wakeups = this.isPostgres
       ? new Listener(this.#notifier(owner, send), clock, timeouts, commandTimeout)
       : kit('lease/wakeups', 'noWakeups');

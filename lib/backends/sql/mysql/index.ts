@@ -8,9 +8,9 @@ export type {
   MysqlPool,
   MysqlPromiseConnectionOfPool,
   MysqlPromisePool,
-} from '../database/mysql/client';
+} from './client';
 export { mysqlBackend } from './mysql.backend';
 export type { MysqlBackendOptions } from './mysql.backend';
-export { mysqlTable } from '../database/mysql/table';
+export { mysqlTable } from './table';
 export { transactionOf } from './transaction-of';
 export { updateVersioned } from './update-versioned';

@@ -7,17 +7,17 @@ import { noWakeups } from '../../kit/lease/wakeups';
 import { isDataSource, type TypeOrmDataSource } from '../database/data-source';
 import type { Dialect } from '../database/dialect';
 import { resolveSqlOptions, type SqlBackendOptions, type SqlFamily } from '../database/options';
-import type { PostgresPool } from '../database/postgres/client';
-import { diagnosePostgres, isRefusal } from '../database/postgres/errors';
-import { PostgresPools } from '../database/postgres/pool';
-import { FenceSequence } from '../database/postgres/sequence';
-import { PostgresNames, PostgresTables } from '../database/postgres/table';
-import { PostgresLease } from '../lease/postgres';
-import { PostgresListener } from '../lease/postgres-listener';
-import { PostgresDone } from '../done/postgres';
+import type { PostgresPool } from './client';
+import { diagnosePostgres, isRefusal } from './errors';
+import { PostgresPools } from './pool';
+import { FenceSequence } from './sequence';
+import { PostgresNames, PostgresTables } from './table';
+import { PostgresLease } from './lease';
+import { PostgresListener } from './listener';
+import { PostgresDone } from './done';
 import { SqlBackend } from '../sql-backend';
-import { PostgresTransaction } from '../transaction/postgres';
-import { PostgresWithin } from '../within/postgres';
+import { PostgresTransaction } from './transaction';
+import { PostgresWithin } from './within';
 
 /** Options for `postgresBackend()`. */
 export interface PostgresBackendOptions extends SqlBackendOptions<PostgresPool | TypeOrmDataSource> {

@@ -1,0 +1,29 @@
+import { show } from '../../../core/input/checks';
+import { LockConfigError } from '../../../core/errors';
+import { adviceText } from '../../kit/advice';
+import { takeTls } from '../../kit/url-tls';
+
+/** The value of mysql2's `ssl` option for each TLS mode. */
+const SSL = {
+  off: undefined,
+  encrypted: { rejectUnauthorized: false },
+  verified: { rejectUnauthorized: true },
+  identified: { rejectUnauthorized: true, verifyIdentity: true },
+};
+
+/** Converts the URL's TLS parameters to mysql2's `ssl` option. @throws LockConfigError for an unknown TLS parameter */
+export function resolveTls(text: string): { readonly uri: string; readonly ssl?: object } {
+  const { url, mode } = takeTls(text);
+  for (const [name, value] of new URL(url).searchParams) {
+    if (!/ssl|tls/i.test(name) || name === 'ssl') continue; // mysql2 parses "ssl" itself, as JSON or a profile name
+    throw new LockConfigError(
+      `The URL asks for TLS with ${show(`${name}=${value}`)}, which ${adviceText({
+        inCode: "mysqlBackend() does not know. Pass mysql2's option: mysqlBackend({ url, options: { ssl: { … } } }).",
+        inCommand:
+          'nestlock does not know. Write "sslmode=require", or "sslmode=verify-full" to check the certificate.',
+      })}`,
+    );
+  }
+  const ssl = mode && SSL[mode];
+  return { uri: url, ...(ssl && { ssl }) };
+}

@@ -1,0 +1,114 @@
+import type { Database, Result } from '../database/database';
+import type { TableStatements } from '../database/dialect';
+import { Code, diagnoseMysql, hasCode } from './errors';
+import { inHex, NOW, textOf } from './sql';
+import { literal } from '../database/names';
+import type { Statements } from '../within/application-transaction';
+import type { WithinAnswer, WithinRow, WithinStatements, WithinWait } from '../within/statements';
+
+/** A savepoint that can be released only if a transaction is open. Without a transaction, each statement would unlock its row at once. */
+const SAVEPOINT = 'nestlock_within';
+const RELEASE = `RELEASE SAVEPOINT ${SAVEPOINT}`;
+
+/** Locks the rows one by one. If one fails, the earlier rows stay locked, since InnoDB releases locks only when the transaction ends. */
+export class MysqlWithin implements WithinStatements {
+  /** Becomes `false` if a client sends SAVEPOINT as a prepared statement, which MySQL rejects. Prisma prepares all statements. */
+  #canUseSavepoints = true;
+
+  constructor(
+    private readonly names: { readonly table: string },
+    private readonly tables: Pick<TableStatements, 'addRow'>,
+  ) {}
+
+  addRow(database: Database, row: string): Promise<string> {
+    return this.tables.addRow(database, row);
+  }
+
+  async lock(
+    run: Statements,
+    rows: readonly WithinRow[],
+    options: WithinWait,
+    runOutside: Statements,
+  ): Promise<WithinAnswer> {
+    const hasSavepoint = await this.#setSavepoint(run);
+    try {
+      const answer = await this.#lockRows(run, rows, options);
+      if (hasSavepoint) return (await hasEnded(run)) ? 'outside' : answer;
+      return typeof answer === 'bigint' && (await this.#isCommitted(runOutside, rows[0]!, answer)) ? 'outside' : answer;
+    } catch (error) {
+      const fault = diagnoseMysql(error);
+      if (fault === 'conflict') return fault;
+      if (fault !== 'locked' && fault !== 'cancelled') throw error;
+      return (await (hasSavepoint ? hasEnded(run) : hasRolledBack(run, error))) ? 'conflict' : 'held';
+    }
+  }
+
+  async cancel(database: Database, id: string): Promise<void> {
+    const [found] = await database.query(
+      `SELECT ID AS id FROM information_schema.PROCESSLIST WHERE INFO LIKE ${literal(`%${id}%`)} AND ID <> CONNECTION_ID()`,
+    );
+    for (const thread of found!.rows) await database.query(`KILL QUERY ${textOf(thread['id'])}`);
+  }
+
+  async #setSavepoint(run: Statements): Promise<boolean> {
+    try {
+      if (this.#canUseSavepoints) return Boolean(await run(`SAVEPOINT ${SAVEPOINT}`));
+    } catch (error) {
+      if (diagnoseMysql(error) !== 'unprepared') throw error;
+      this.#canUseSavepoints = false;
+    }
+    return false;
+  }
+
+  /** Checks whether another connection sees the fencing token. If so, the update was committed, and no transaction holds the lock. */
+  async #isCommitted(runOutside: Statements, { name }: WithinRow, fence: bigint): Promise<boolean> {
+    const sql = `SELECT 1 FROM ${this.names.table} WHERE \`key\` = ${literal(name)} AND fence >= ${fence}`;
+    return (await runOutside(sql)).length > 0;
+  }
+
+  async #lockRows(run: Statements, rows: readonly WithinRow[], { id, wait }: WithinWait): Promise<WithinAnswer> {
+    const { table } = this.names;
+    // SKIP LOCKED would lock the gap after the row, which blocks inserts there, so use NOWAIT.
+    const how = wait === 0 ? 'FOR UPDATE NOWAIT' : 'FOR UPDATE';
+    const locked: Result['rows'][number][] = [];
+    for (const { name, version } of rows) {
+      const columns = '`key` AS name, fence, version';
+      const [row] = await run(`SELECT '${id}' AS id, ${columns} FROM ${table} WHERE \`key\` = ${inHex(name)} ${how}`);
+      if (!row || textOf(row['version']) !== version) return 'missing';
+      locked.push(row);
+    }
+    // Without the index hint, the UPDATE could scan and lock other rows too.
+    const indexed = `${table} FORCE INDEX (PRIMARY)`;
+    const where = `WHERE \`key\` IN (${rows.map(({ name }) => inHex(name)).join(', ')})`;
+    // Detect a stale snapshot by comparing fencing tokens. FOR UPDATE has read the latest rows, but in REPEATABLE READ this plain SELECT
+    // reads the transaction's snapshot. If the snapshot lacks a row, compare with the row's initial token, which equals its `version`.
+    const answer = await run(`SELECT \`key\` AS name, fence FROM ${indexed} ${where} UNION ALL SELECT '', ${NOW}`);
+    const seen = new Map(answer.map((row) => [row['name'], textOf(row['fence'])]));
+    if (locked.some(({ name, fence, version }) => (seen.get(name) ?? textOf(version)) !== textOf(fence)))
+      return 'conflict';
+    // Fencing tokens are timestamps. The time was read under the lock, so it exceeds all earlier tokens, even those that were rolled back.
+    const least = [BigInt(seen.get('')!), ...locked.map(({ fence }) => BigInt(textOf(fence)) + 2n)];
+    const fence = least.reduce((a, b) => (a > b ? a : b));
+    await run(`UPDATE ${indexed} SET fence = ${fence}, used_at = ${NOW} ${where}`);
+    return fence;
+  }
+}
+
+/** Checks, without a savepoint, whether a lock wait timeout has rolled back the whole transaction. */
+async function hasRolledBack(run: Statements, error: unknown): Promise<boolean> {
+  return (
+    hasCode(error, Code.lockWaitTimeout) &&
+    (await run('SELECT 1 FROM DUAL WHERE @@innodb_rollback_on_timeout')).length > 0
+  );
+}
+
+/** Releases the savepoint. Resolves with `true` if no transaction is open, as after a timeout with `innodb_rollback_on_timeout`. */
+async function hasEnded(run: Statements): Promise<boolean> {
+  try {
+    await run(RELEASE);
+    return false;
+  } catch (error) {
+    if (hasCode(error, Code.noSuchSavepoint)) return true;
+    throw error;
+  }
+}

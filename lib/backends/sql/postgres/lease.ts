@@ -1,0 +1,193 @@
+import { type LeaseRow, limitOf, MARK_TTL, micros } from '../../kit/lease/row';
+import type { Mark, Renewal, Take } from '../../kit/lease/statements';
+import { NOTIFIED_WAITERS } from '../../kit/lease/wakeups';
+import type { RowClaim } from '../../kit/row-names';
+import type { Database, Result } from '../database/database';
+import { literal } from '../database/names';
+import type { RowRange } from '../database/batches';
+import { BY_INDEX, CHANNEL, NOW, textOf } from './sql';
+import { within } from './table';
+import { jsonOf, rowOf, type SqlLeaseStatements } from '../lease-statements';
+
+/** An always-true WHERE condition. As a side effect, it limits the statement's wait for a row lock to `$1` ms. */
+const LIMIT_WAIT = "set_config('lock_timeout', $1, true) <> ''";
+
+/** How long a batch waits for a row that another transaction has locked, in ms. After that, its requests are sent one by one. */
+const BATCH_WAIT = 50;
+
+/** Whether the holder may take the row `l`. In this and the following functions, `holder` and `row` are SQL expressions. */
+const isFree = (holder: string): string => `(l.expires_at <= ${NOW} OR l.holder = ${holder})`;
+
+/**
+ * Selects the unexpired marks (entries of waiters) in the row `l`, except the holder's own mark.
+ * A mark is a JSON array: `[0 or expiry, negated time at which the wait began, label, expiry]`, with times in µs.
+ */
+const marks = (holder: string): string =>
+  `jsonb_each(l.shared) AS m (id, entry) WHERE id <> ${holder} AND (entry->1) < '0' ` +
+  `AND greatest(entry->0, entry->3) > to_jsonb(${NOW})`;
+
+/** Whether a waiter has waited over 50 ms. A new lock request may overtake the other waiters, since waking them is slower. */
+const mustYield = (holder: string): string =>
+  `(l.holder IS DISTINCT FROM ${holder} AND EXISTS (SELECT FROM ${marks(holder)} AND entry->1 > to_jsonb(50000 - ${NOW})))`;
+
+const keepMarks = (holder: string): string =>
+  `(shared, awaited) = (SELECT jsonb_object_agg(id, entry), count(*) > 0 FROM ${marks(holder)})`;
+
+/** Sends a notification that lists the ids of the lock requests that have waited longest for the row `l`, and one with only its name. */
+const notify = (row: string, holder: string): string =>
+  `CASE WHEN awaited THEN (SELECT pg_notify('${CHANNEL}', 'next ' || string_agg(id, ',') || ' ' || ${row})::text ` +
+  `FROM (SELECT id FROM ${marks(holder)} ORDER BY entry->1 DESC LIMIT ${NOTIFIED_WAITERS}) AS first HAVING count(*) > 0) END AS called, ` +
+  `CASE WHEN awaited THEN pg_notify('${CHANNEL}', ${row})::text END AS notified`;
+
+const RELEASED = `holder = NULL, label = NULL, expires_at = 0, used_at = ${NOW}`;
+
+const COLUMNS = `key AS name, holder, label, fence::text, expires_at::text, shared::text, awaited::text, (${NOW})::text AS now`;
+
+export class PostgresLease implements SqlLeaseStatements {
+  constructor(private readonly names: { readonly table: string }) {}
+
+  /** Acquires the row. Checks first that it is free, because an upsert would lock even a held row, and write to the WAL. */
+  async take(
+    database: Database,
+    { row, holder, ttl, fences, label }: RowClaim,
+    yields = false,
+  ): Promise<bigint | undefined> {
+    const isTaken = `${isFree('$3')} IS NOT TRUE${yields ? ` OR ${mustYield('$3')}` : ''}`;
+    const [result] = await database.query(
+      `INSERT INTO ${this.names.table} AS l (key, holder, expires_at, fence, label, used_at) ` +
+        `SELECT $2, $3, ${NOW} + $4::bigint, ${NOW} + $5::bigint, $6, ${NOW} ` +
+        `WHERE NOT EXISTS (SELECT FROM ${this.names.table} AS l WHERE key = $2 AND (${isTaken})) AND ${LIMIT_WAIT} ` +
+        `ON CONFLICT (key) DO UPDATE SET holder = $3, expires_at = ${NOW} + $4::bigint, ` +
+        `fence = greatest(l.fence + 1, ${NOW}) + $5::bigint, label = $6, ${keepMarks('$3')} ` +
+        `WHERE ${isFree('$3')} RETURNING fence::text AS fence`,
+      { values: [row, holder, String(micros(ttl)), String(fences - 1), label] },
+    );
+    const [taken] = result!.rows;
+    return taken && BigInt(textOf(taken['fence'])) - BigInt(fences - 1);
+  }
+
+  /** Locks the rows in the order of their names, so that two batches cannot deadlock. */
+  async takeAll(database: Database, takes: readonly Take[]): Promise<ReadonlyMap<string, bigint | undefined>> {
+    const list = takes.map(
+      ({ claim: { row, holder, ttl, fences, label }, yields }) =>
+        `(${literal(row)}, ${literal(holder)}, ${micros(ttl)}, ${fences - 1}, ${literal(label)}, ${yields})`,
+    );
+    const isTaken = `${isFree('v.holder')} IS NOT TRUE OR (v.yields AND ${mustYield('v.holder')})`;
+    const results = await database.query(
+      `${BY_INDEX}SET LOCAL lock_timeout = ${BATCH_WAIT}; ` +
+        `INSERT INTO ${this.names.table} AS l (key, holder, expires_at, fence, label, used_at) ` +
+        `SELECT key, holder, now + ttl, now + extra, label, now ` +
+        `FROM (VALUES ${list.join(', ')}) AS v (key, holder, ttl, extra, label, yields), (SELECT ${NOW} AS now) AS clock ` +
+        `WHERE NOT EXISTS (SELECT FROM ${this.names.table} AS l WHERE l.key = v.key AND (${isTaken}) OFFSET 0) ORDER BY key COLLATE "C" ` +
+        'ON CONFLICT (key) DO UPDATE SET holder = excluded.holder, expires_at = excluded.expires_at, label = excluded.label, ' +
+        `fence = greatest(l.fence + 1 - excluded.used_at, 0) + excluded.fence, ${keepMarks('excluded.holder')} ` +
+        `WHERE ${isFree('excluded.holder')} RETURNING key, fence::text AS fence`,
+    );
+    const last = new Map(results.at(-1)!.rows.map(({ key, fence }) => [textOf(key), BigInt(textOf(fence))]));
+    return new Map(
+      takes.map(({ row, claim }) => [row, last.has(row) ? last.get(row)! - BigInt(claim.fences - 1) : undefined]),
+    );
+  }
+
+  /**
+   * Records a waiter in the row. Commits asynchronously, so that the row is not locked during the disk flush. If a crash loses the
+   * entry, the waiter writes it again.
+   */
+  async enqueue(database: Database, { row, id, label, waited, isLegacy }: Mark): Promise<LeaseRow | undefined> {
+    const end = `${NOW} + ${micros(MARK_TTL)}`;
+    const mark = `jsonb_build_array(${isLegacy ? end : 0}, $4::bigint - ${NOW}, $5::text, ${end})`;
+    const [result] = await database.query(
+      `UPDATE ${this.names.table} SET awaited = true, shared = coalesce(shared, '{}') || jsonb_build_object($3::text, ${mark}) ` +
+        `WHERE key = $2 AND holder IS DISTINCT FROM $3 AND ${LIMIT_WAIT} ` +
+        `RETURNING ${COLUMNS}, set_config('synchronous_commit', 'off', true)`,
+      { values: [row, id, String(micros(waited)), label] },
+    );
+    return result!.rows.map(rowOf)[0];
+  }
+
+  async release(database: Database, { row, holder }: RowClaim): Promise<boolean> {
+    const [result] = await database.query(
+      `UPDATE ${this.names.table} AS l SET ${RELEASED} WHERE key = $2 AND holder = $3 AND ${LIMIT_WAIT} RETURNING ${notify('$2', '$3')}`,
+      { values: [row, holder] },
+    );
+    return result!.rows.length > 0;
+  }
+
+  async releaseAll(database: Database, claims: readonly RowClaim[]): Promise<ReadonlyMap<string, boolean>> {
+    const list = claims.map(({ row, holder }) => `(${literal(row)}, ${literal(holder)})`);
+    const held = `SELECT FROM ${this.names.table} WHERE key = v.key AND holder = v.holder FOR NO KEY UPDATE SKIP LOCKED`;
+    const results = await database.query(
+      `${BY_INDEX}UPDATE ${this.names.table} AS l SET ${RELEASED} FROM (VALUES ${list.join(', ')}) AS v (key, holder), ` +
+        `LATERAL (${held}) AS held WHERE l.key = v.key AND l.holder = v.holder RETURNING v.key, ${notify('v.key', 'v.holder')}`,
+    );
+    return new Map(results.at(-1)!.rows.map(({ key }) => [textOf(key), true]));
+  }
+
+  async read(database: Database, name: string): Promise<LeaseRow> {
+    const [result] = await database.query(
+      `SELECT ${COLUMNS} FROM (VALUES (1)) AS one LEFT JOIN ${this.names.table} ON key = ${literal(name)}`,
+    );
+    return { ...rowOf(result!.rows[0]!), name };
+  }
+
+  async readHeld(database: Database, range: RowRange): Promise<readonly LeaseRow[]> {
+    const results = await database.query(
+      `${BY_INDEX}SELECT ${COLUMNS} FROM ${this.names.table} WHERE ${within(range)} AND expires_at > ${NOW}`,
+    );
+    return results.at(-1)!.rows.map(rowOf);
+  }
+
+  async replace(database: Database, before: LeaseRow, after: LeaseRow): Promise<boolean> {
+    const { holder, label, fence, expiresAt, shared, awaited, wakes = false } = after;
+    const columns = 'holder, label, fence, expires_at, shared, awaited, used_at';
+    const values = `${literal(holder)}, ${literal(label)}, ${fence}, ${expiresAt}, ${literal(jsonOf(shared))}, ${awaited}, ${NOW}`;
+    const [result] = await database.query(
+      before.isMissing
+        ? `INSERT INTO ${this.names.table} (key, ${columns}) VALUES (${literal(before.name)}, ${values}) ON CONFLICT (key) DO NOTHING`
+        : `UPDATE ${this.names.table} SET (${columns}) = (${values}) ` +
+            `WHERE key = ${literal(before.name)} AND fence = ${before.fence} AND expires_at = ${before.expiresAt} ` +
+            `AND awaited = ${before.awaited} AND shared::text IS NOT DISTINCT FROM ${literal(before.stamp)} ` +
+            `RETURNING CASE WHEN ${awaited && wakes} THEN pg_notify('${CHANNEL}', key)::text END AS notified`,
+    );
+    return result!.count > 0;
+  }
+
+  async share(database: Database, claim: RowClaim): Promise<bigint | undefined> {
+    const { row, holder, ttl, fences, label } = claim;
+    const end = `${NOW} + ${micros(ttl)}`;
+    const entry = `jsonb_build_array(${end}, ${limitOf(claim)}, ${literal(label)}::text)`;
+    const [result] = await database.query(
+      `UPDATE ${this.names.table} SET holder = NULL, label = ${literal(label)}, expires_at = ${end}, used_at = ${NOW}, ` +
+        `shared = jsonb_build_object(${literal(holder)}, ${entry}), fence = greatest(fence + 1, ${NOW}) + ${fences - 1} ` +
+        `WHERE key = ${literal(row)} AND expires_at <= ${NOW} RETURNING fence::text AS fence`,
+    );
+    const [taken] = result!.rows;
+    return taken && BigInt(textOf(taken['fence'])) - BigInt(fences - 1);
+  }
+
+  async renew(database: Database, claims: readonly RowClaim[]): Promise<Renewal> {
+    const list = claims.map(({ row, holder, ttl }) => `(${literal(row)}, ${literal(holder)}, ${micros(ttl)}::bigint)`);
+    const values = `(VALUES ${list.join(', ')}) AS v (key, holder, ttl)`;
+    // The second value of an entry in `shared` is positive for a shared holder, and negative for a waiter.
+    const isHeld = `l.key = v.key AND (l.holder = v.holder OR (l.shared->v.holder->1) > '0')`;
+    const keys = claims.map(({ row }) => literal(row)).join(', ');
+    const [result] = await database.query(
+      `WITH unlocked AS (SELECT key FROM ${this.names.table} WHERE key IN (${keys}) FOR NO KEY UPDATE SKIP LOCKED) ` +
+        `UPDATE ${this.names.table} AS l SET ` +
+        `expires_at = greatest(l.expires_at, ${NOW} + v.ttl), ` +
+        `shared = CASE WHEN l.holder = v.holder THEN l.shared ` +
+        `ELSE jsonb_set(l.shared, ARRAY[v.holder, '0'], to_jsonb(${NOW} + v.ttl)) END, used_at = ${NOW} ` +
+        `FROM ${values} WHERE ${isHeld} AND l.key IN (SELECT key FROM unlocked) RETURNING v.holder AS holder`,
+    );
+    const renewed = holdersOf(result!);
+    if (renewed.size === claims.length) return { renewed, unknown: new Set() };
+    const [remaining] = await database.query(
+      `SELECT v.holder AS holder FROM ${this.names.table} AS l JOIN ${values} ON ${isHeld}`,
+    );
+    return { renewed, unknown: holdersOf(remaining!) };
+  }
+}
+
+function holdersOf({ rows }: Result): ReadonlySet<string> {
+  return new Set(rows.map(({ holder }) => textOf(holder)));
+}

@@ -1,0 +1,269 @@
+import { warnOfExtraArguments } from '../../../core/input/checks';
+import { LockConfigError } from '../../../core/errors';
+import { adviceText } from '../../kit/advice';
+import type { Database } from '../database/database';
+import type { TableStatements } from '../database/dialect';
+import { literal, PURGE_ROW, TABLE_EXAMPLE } from '../database/names';
+import type { RowRange } from '../database/batches';
+import { tableName } from '../database/options';
+import { BY_INDEX, NOW, textOf } from './sql';
+
+/** The oldest supported `server_version_num`: PostgreSQL 10. */
+const MIN_SERVER_VERSION = 100_000;
+
+/** May hold the table if the `table` option names no schema. Migration tools drop unknown tables only in the application's schemas. */
+const OWN_SCHEMA = 'nestlock';
+
+/** The quoted names of the lock table and its sequence. */
+export class PostgresNames {
+  /** The quoted table name. Includes the schema once it is known, so that a session's search path cannot select another table. */
+  table!: string;
+  schema!: string | undefined;
+  sequence!: string;
+  /** The sequence's name as a string literal, for `nextval`. */
+  sequenceText!: string;
+  /** The unquoted value of the `table` option. Used in the keys of advisory locks. */
+  readonly given: string;
+
+  /** The name without the schema. */
+  readonly name: string;
+  readonly givenSchema: string | undefined;
+
+  constructor(parts: readonly string[]) {
+    this.given = parts.join('.');
+    this.name = parts.at(-1)!;
+    this.givenSchema = parts.length > 1 ? `"${parts[0]}"` : undefined;
+    this.locate(this.givenSchema);
+  }
+
+  locate(schema: string | undefined): void {
+    const path = `${schema === undefined ? '' : `${schema}.`}"${this.name}`;
+    this.schema = schema;
+    this.table = `${path}"`;
+    this.sequence = `${path}_fence"`;
+    this.sequenceText = `'${this.sequence}'`;
+  }
+}
+
+/**
+ * Returns the DDL that creates the lock table of `postgresBackend()`, for use in a migration. The DDL has no effect if the table
+ * exists. The table stores times as microseconds since the Unix epoch, on the server's clock.
+ *
+ * @param table - the value of the `table` option, optionally with a schema, such as `'app.locks'`. Default: `'nestlock'`
+ * @throws LockConfigError if the name is invalid
+ */
+export function postgresTable(table = 'nestlock'): string {
+  warnOfExtraArguments('postgresTable()', arguments, 1);
+  return ddlOf(new PostgresNames(tableName('table', table)));
+}
+
+/** Returns the DDL. Avoids `IF NOT EXISTS`, which requires the CREATE privilege even if the object exists. */
+function ddlOf({ schema, givenSchema, name, table, sequence }: PostgresNames): string {
+  const isElsewhere = givenSchema === undefined ? ` AND ${ownTable(name)} IS NULL` : '';
+  const createSchema = `IF to_regnamespace('${schema}') IS NULL THEN
+    CREATE SCHEMA ${schema};
+  END IF;
+  `;
+  return `DO $nestlock$ BEGIN
+  ${schema === undefined ? '' : createSchema}IF to_regclass('${table}') IS NULL${isElsewhere} THEN
+    CREATE TABLE ${table} (
+      key text COLLATE "C" PRIMARY KEY,
+      holder text,
+      shared jsonb,
+      expires_at bigint NOT NULL DEFAULT 0,
+      fence bigint NOT NULL DEFAULT 0,
+      version bigint NOT NULL DEFAULT 0,
+      awaited boolean NOT NULL DEFAULT false,
+      label text,
+      used_at bigint NOT NULL
+    );
+  END IF;
+  IF to_regclass('${table}') IS NOT NULL AND to_regclass('${sequence}') IS NULL THEN
+    EXECUTE 'CREATE SEQUENCE ${sequence} START ' || ${NOW};
+  END IF;
+END $nestlock$;
+`;
+}
+
+/**
+ * Returns DDL that creates the table in the schema `nestlock` if Prisma Migrate or Drizzle Kit manages the database, or if the user may not
+ * create tables in the default schema. Adds a view in the default schema, where older versions of nestlock look for the table.
+ */
+function ownSchemaDdl({ schema, name, table }: PostgresNames): string {
+  const own = new PostgresNames([OWN_SCHEMA, name]);
+  const mayCreate = (schemaName: string): string => `has_schema_privilege(to_regnamespace('${schemaName}'), 'CREATE')`;
+  // Do not create the schema if a role has the same name: by default, all new objects of that role would go into the schema.
+  const mayCreateSchema = `to_regrole('${OWN_SCHEMA}') IS NULL AND has_database_privilege(current_database(), 'CREATE')`;
+  return `DO $apart$ BEGIN
+  IF to_regclass('${table}') IS NULL AND ${ownTable(name)} IS NULL
+    AND coalesce(${mayCreate(OWN_SCHEMA)}, ${mayCreateSchema})
+    AND (NOT ${mayCreate(schema!)} OR to_regclass('"_prisma_migrations"') IS NOT NULL OR to_regnamespace('drizzle') IS NOT NULL)
+  THEN
+    EXECUTE $own$${ddlOf(own)}$own$;
+    IF ${mayCreate(schema!)} THEN
+      CREATE VIEW ${table} AS TABLE ${own.table};
+    END IF;
+  END IF;
+END $apart$;
+`;
+}
+
+/** Returns a subquery for the table's OID in the schema `nestlock`. Avoids `to_regclass`, which fails without access to that schema. */
+function ownTable(name: string): string {
+  return `(SELECT oid FROM pg_class WHERE relname = '${name}' AND relnamespace = to_regnamespace('${OWN_SCHEMA}'))`;
+}
+
+export class PostgresTables implements TableStatements {
+  /**
+   * @param mayCreate - the option `createTable`
+   * @param hasListeners - whether the application's pool has `connect` listeners, which may set a search path
+   */
+  constructor(
+    private readonly names: PostgresNames,
+    private readonly mayCreate: boolean,
+    private readonly hasListeners: () => boolean,
+  ) {}
+
+  async check(database: Database): Promise<void> {
+    const { names } = this;
+    if (names.givenSchema === undefined) {
+      const { schema: before } = names;
+      names.locate(await this.#findSchema(database));
+      const wasMoved = before !== undefined && names.schema === OWN_SCHEMA && before !== OWN_SCHEMA;
+      if (wasMoved && this.mayCreate) await this.#leaveView(database, before);
+    }
+    // The expressions fail for columns of another type.
+    await database.query(
+      `SELECT length(key) + length(holder) + length(label) FROM ${this.names.table} ` +
+        `WHERE awaited AND shared @> '{}'::jsonb AND expires_at + fence + version + used_at < 0::bigint LIMIT 0; ` +
+        `SELECT last_value FROM ${this.names.sequence} LIMIT 0; ` +
+        // These two statements change nothing, but fail without write privileges.
+        `UPDATE ${this.names.table} SET used_at = used_at WHERE false; ` +
+        `INSERT INTO ${this.names.table} (key, used_at) SELECT key, used_at FROM ${this.names.table} WHERE false`,
+    );
+  }
+
+  async create(database: Database): Promise<void> {
+    const lock = `SELECT pg_advisory_xact_lock(hashtext(${literal(`create ${this.names.given}`)}))`;
+    const inOwnSchema = this.names.givenSchema === undefined ? ownSchemaDdl(this.names) : '';
+    // Omit BEGIN: the statements of one request already form a transaction, and after BEGIN an error would leave that transaction open.
+    await database.query(`${lock}; ${inOwnSchema}${ddlOf(this.names)}`);
+  }
+
+  async addRow(database: Pick<Database, 'query'>, row: string): Promise<string> {
+    const results = await database.query(
+      `INSERT INTO ${this.names.table} (key, version, used_at) VALUES (${literal(row)}, ${NOW}, ${NOW}) ON CONFLICT (key) DO NOTHING; ` +
+        `SELECT version::text AS version FROM ${this.names.table} WHERE key = ${literal(row)}`,
+    );
+    return textOf(results.at(-1)!.rows[0]?.['version'] ?? 0);
+  }
+
+  async findNext(database: Database, range: RowRange, size: number): Promise<string | undefined> {
+    const results = await database.query(
+      `${BY_INDEX}SELECT key FROM ${this.names.table} WHERE ${within(range)} ORDER BY key LIMIT 1 OFFSET ${size}`,
+    );
+    const [row] = results.at(-1)!.rows;
+    return row && textOf(row['key']);
+  }
+
+  async purge(database: Database, range: RowRange, idle: number): Promise<void> {
+    const before = `${NOW} - ${idle * 1_000}`;
+    await database.query(
+      `${BY_INDEX}DELETE FROM ${this.names.table} WHERE key = ANY(ARRAY(SELECT key FROM ${this.names.table} ` +
+        `WHERE ${within(range)} AND used_at < ${before} AND expires_at < ${before} FOR UPDATE SKIP LOCKED))`,
+    );
+  }
+
+  async beginPurge(database: Database, ms: number): Promise<string | undefined> {
+    await this.addRow(database, PURGE_ROW);
+    const [result] = await database.query(
+      `UPDATE ${this.names.table} SET used_at = ${NOW} + ${ms * 1_000} ` +
+        `WHERE key = ${literal(PURGE_ROW)} AND used_at <= ${NOW} RETURNING coalesce(label, '') AS label`,
+    );
+    return result!.rows[0] && textOf(result!.rows[0]['label']);
+  }
+
+  async postponePurge(database: Database, ms: number, from: string): Promise<void> {
+    await database.query(
+      `UPDATE ${this.names.table} SET used_at = ${NOW} + ${ms * 1_000}, label = ${literal(from)} WHERE key = ${literal(PURGE_ROW)}`,
+    );
+  }
+
+  async unsupported(database: Database): Promise<string | undefined> {
+    const [result] = await database.query(
+      "SELECT pg_is_in_recovery()::text AS standby, current_setting('server_version_num') AS number, " +
+        "current_setting('server_version') AS version, version() AS product",
+    );
+    const { standby, number, version, product } = result!.rows[0]!;
+    if (/CockroachDB/.test(String(product))) return 'CockroachDB has no advisory locks and no LISTEN. Use PostgreSQL';
+    if (standby === 'true') return 'this server is a read-only standby. Connect to the primary';
+    if (Number(number) < MIN_SERVER_VERSION) return `nestlock needs PostgreSQL 10 or newer, got ${String(version)}`;
+    return undefined;
+  }
+
+  async checkUnique(database: Database): Promise<string | undefined> {
+    const { table, name, givenSchema } = this.names;
+    if (givenSchema !== undefined && givenSchema !== `"${OWN_SCHEMA}"`) return undefined;
+    const [result] = await database.query(
+      `SELECT relnamespace::regnamespace || '.${name}' AS name FROM pg_class WHERE relkind = 'r' ` +
+        `AND oid IN (to_regclass('"${name}"'), ${ownTable(name)})`,
+    );
+    const tables = result!.rows.map((row) => textOf(row['name']));
+    if (tables.length < 2) return undefined;
+    const used = table.replaceAll('"', '');
+    const other = tables.find((each) => each !== used)!;
+    return (
+      `There are two lock tables, and processes that use different ones do not exclude each other. This process uses ${used}. ` +
+      `Restart the processes that use ${other}, then run: DROP TABLE ${other}`
+    );
+  }
+
+  /**
+   * Creates a view of the moved table in its previous schema. Older versions of nestlock look only there, and would create a second table.
+   * A failure is harmless: a user who may not create the view may not create that table either.
+   */
+  async #leaveView(database: Database, schema: string): Promise<void> {
+    const { names } = this;
+    const moved = names.table;
+    names.locate(schema);
+    try {
+      await database.query(`CREATE VIEW ${names.table} AS TABLE ${moved}; ${ddlOf(names)}`);
+    } catch {
+      names.locate(await this.#findSchema(database)); // another process may have created the view first
+    }
+  }
+
+  /** Finds the table's schema or, if the table is missing, the schema in which to create it. */
+  async #findSchema(database: Database): Promise<string> {
+    const { name } = this.names;
+    // The fallback if no schema in the search path exists: the only schema that has the lock table, or `nestlock` if no schema has it.
+    const only = `SELECT CASE count(*) WHEN 0 THEN '${OWN_SCHEMA}' WHEN 1 THEN min(relnamespace::regnamespace::text) END
+      FROM pg_class WHERE relkind = 'r' AND relname = '${name}'`;
+    const schema =
+      `SELECT coalesce((SELECT relnamespace::regnamespace::text FROM pg_class WHERE oid = to_regclass('"${name}"')), ` +
+      `CASE WHEN ${ownTable(name)} IS NOT NULL THEN '${OWN_SCHEMA}' ELSE quote_ident(current_schema()) END, (${only})) AS schema`;
+    const results = await database.use(({ client, query }) => {
+      const { processID } = client as { processID?: unknown };
+      // Behind a pooler, another client may have changed the search path and the role, so reset both to their defaults.
+      const isPooled = typeof processID === 'number' ? `pg_backend_pid() <> ${processID}` : 'false';
+      const reset = `set_config('role', 'none', true), set_config('search_path', reset_val, true)`;
+      return query(`${schema}; SELECT ${reset} FROM pg_settings WHERE name = 'search_path' AND ${isPooled}; ${schema}`);
+    });
+    const [ofSession, found] = [results[0]!, results[2]!].map(({ rows }) => rows[0]!['schema']);
+    if (found === null) throw new LockConfigError(NO_SCHEMA + adviceText(TABLE_EXAMPLE));
+    if (found !== ofSession && this.hasListeners())
+      throw new LockConfigError(UNCLEAR_SCHEMA + adviceText(TABLE_EXAMPLE));
+    return textOf(found);
+  }
+}
+
+export function within({ from, to }: RowRange): string {
+  return `key >= ${literal(from)} AND key < ${literal(to)}`;
+}
+
+const NO_SCHEMA =
+  'No schema in the search path of this PostgreSQL user exists, and several others have a lock table. Name one of them: ';
+
+const UNCLEAR_SCHEMA =
+  'The schema of the lock table is ambiguous: behind a pooler, the search path of the session differs from that of the user. Set ' +
+  'the schema: ';

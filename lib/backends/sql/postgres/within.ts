@@ -1,0 +1,65 @@
+import { LockConfigError } from '../../../core/errors';
+import type { Database } from '../database/database';
+import type { TableStatements } from '../database/dialect';
+import { literal } from '../database/names';
+import type { FenceSequence } from './sequence';
+import { inHex, textOf } from './sql';
+import type { PostgresNames } from './table';
+import type { Statements } from '../within/application-transaction';
+import type { WithinAnswer, WithinRow, WithinStatements, WithinWait } from '../within/statements';
+
+/** A transaction-local setting in which the DO block stores its result, since a DO block cannot return a value. */
+const ANSWER = 'nestlock.answer';
+
+/** Locks all rows or none in one DO block. The block catches errors, since they would abort the application's whole transaction. */
+export class PostgresWithin implements WithinStatements {
+  constructor(
+    private readonly names: PostgresNames,
+    private readonly tables: Pick<TableStatements, 'addRow'>,
+    private readonly sequence: FenceSequence,
+  ) {}
+
+  addRow(database: Database, row: string): Promise<string> {
+    return database.use(async (connection) => {
+      await this.sequence.check(connection);
+      return this.tables.addRow(connection, row);
+    });
+  }
+
+  async lock(run: Statements, rows: readonly WithinRow[], { id, wait }: WithinWait): Promise<WithinAnswer> {
+    await run(this.#block(rows, id, wait));
+    const [found] = await run(`SELECT current_setting('${ANSWER}', true) AS answer`);
+    if (!found) return 'missing'; // the application passed a query function that does not return the rows
+    const [of, answer = ''] = textOf(found['answer']).split(' ');
+    if (of !== id) return 'outside';
+    if (answer === 'isolation') throw new LockConfigError(WRONG_ISOLATION_LEVEL);
+    return /^\d/.test(answer) ? BigInt(answer) : (answer as WithinAnswer);
+  }
+
+  async cancel(database: Database, id: string): Promise<void> {
+    await database.query(
+      `SELECT pg_cancel_backend(pid) FROM pg_stat_activity WHERE query LIKE ${literal(`%${id}%`)} AND wait_event_type = 'Lock'`,
+    );
+  }
+
+  #block(rows: readonly WithinRow[], id: string, wait: number): string {
+    const answer = (text: string): string => `PERFORM set_config('${ANSWER}', id || ' ' || ${text}, true);`;
+    const timeout = (text: string): string => `PERFORM set_config('lock_timeout', ${text}, true);`;
+    const lock = ({ name, version }: WithinRow): string =>
+      `PERFORM 1 FROM ${this.names.table} WHERE key = ${inHex(name)} AND version = ${literal(version)} ` +
+      `FOR UPDATE${wait === 0 ? ' NOWAIT' : ''}; IF NOT FOUND THEN RAISE no_data_found; END IF;`;
+    return (
+      `DO $nestlock$ DECLARE id text := '${id}'; before text := current_setting('lock_timeout'); BEGIN ` +
+      `IF current_setting('transaction_isolation') <> 'read committed' THEN ${answer(`'isolation'`)} RETURN; END IF; ` +
+      // Limit the wait with lock_timeout too: `cancel` may be unable to find the session if it belongs to another database user.
+      `${timeout(`'${wait === Infinity ? 0 : Math.ceil(wait)}'`)} ${rows.map(lock).join(' ')} ${timeout('before')} ` +
+      `${answer(`nextval(${this.names.sequenceText})::text`)} ` +
+      `EXCEPTION WHEN lock_not_available OR query_canceled THEN ${answer(`'held'`)} ` +
+      `WHEN no_data_found THEN ${answer(`'missing'`)} WHEN deadlock_detected THEN ${answer(`'conflict'`)} END $nestlock$`
+    );
+  }
+}
+
+const WRONG_ISOLATION_LEVEL =
+  'acquireWithin() needs the isolation level READ COMMITTED. With other levels, the transaction may read data from before it had ' +
+  'the lock.';

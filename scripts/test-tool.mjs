@@ -1,0 +1,9 @@
+// `npm run chaos`, `mutants`, `simulate`, `test:matrix` and `test:node24`: installs what is missing, and runs the `main.ts` of that folder of test/.
+import { join } from 'node:path';
+import { ensureInstalled } from './ensure-installed.mjs';
+import { node, root } from './run.mjs';
+
+const [folder, ...args] = process.argv.slice(2);
+const ready = await ensureInstalled();
+const loader = join(root, 'scripts/typescript.cjs');
+process.exitCode = ready ? await node('--require', loader, join(root, folder, 'main.ts'), ...args) : 1;

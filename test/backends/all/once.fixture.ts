@@ -1,0 +1,109 @@
+// Run by once.test.ts in a process of its own: does everything that has to be done once, and writes down what it saw.
+import { subscribe } from 'node:diagnostics_channel';
+import { openSync, writeSync } from 'node:fs';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { createConnection } from 'mysql2/promise';
+import { Client } from 'pg';
+import { LockService } from '../../../lib/core/lock-service';
+import { killAfterStatements } from '../../support/processes/kill-after-statements';
+import {
+  type BackendChoice,
+  makeBackend,
+  type Transaction,
+  transactionOf,
+} from '../../support/processes/backend-choice';
+
+export interface Duty {
+  readonly backend: BackendChoice;
+  /** `lease`: work that only says when it began. The others write a row, through the transaction of the lock or their own. */
+  readonly how: 'lease' | 'section' | 'within';
+  /** The first task to do. Default: 1. */
+  readonly first?: number;
+  /** The last one. */
+  readonly tasks: number;
+  readonly history: string;
+  /** The statement at which the process dies: see die-at.ts. */
+  readonly killAfterStatements?: number;
+}
+
+export type Seen =
+  | { readonly what: 'began' | 'ended'; readonly task: number; readonly at: number; readonly held: boolean }
+  | { readonly what: 'done'; readonly task: number; readonly at: number; readonly ran: boolean };
+
+const { backend, how, first = 1, tasks, history, killAfterStatements: death } = JSON.parse(process.argv[2]!) as Duty;
+if (death) killAfterStatements(death);
+const locks = new LockService({ backend: makeBackend(backend), ttl: '2s', waitTimeout: Infinity });
+const file = openSync(history, 'a');
+const once = '1h';
+
+/** At once, since the process may be killed right after. On the clock that all processes share. */
+function write(seen: { what: Seen['what']; task: number; ran?: boolean; held?: boolean }): void {
+  writeSync(file, `${JSON.stringify({ ...seen, at: Number(process.hrtime.bigint()) / 1e6 })}\n`);
+}
+
+/** At times, this process is stopped between the lock and the work, for longer than the lock lasts. */
+if (how === 'lease') {
+  subscribe('nestlock:acquire', () => {
+    if (Math.random() < 0.1) setImmediate(() => process.kill(process.pid, 'SIGSTOP'));
+  });
+}
+
+const insert = (task: number): string => `INSERT INTO work (task) VALUES (${task})`;
+const aWhile = (): Promise<void> => sleep(Math.random() * 100);
+
+async function connect(): Promise<Transaction & { end(): Promise<unknown> }> {
+  const url = (backend[1] as { url: string }).url;
+  if (backend[0] === 'mysql') return createConnection(url);
+  const client = new Client(url);
+  client.on('error', () => undefined);
+  await client.connect();
+  return client;
+}
+
+async function inOwnTransaction(task: number): Promise<boolean> {
+  const client = await connect();
+  try {
+    await client.query('START TRANSACTION');
+    const { done } = await locks.acquireWithin(client, `task:${task}`, { once });
+    if (!done) await client.query(insert(task));
+    await aWhile();
+    await client.query('COMMIT');
+    return !done;
+  } finally {
+    await client.end().catch(() => undefined);
+  }
+}
+
+async function perform(task: number): Promise<boolean> {
+  if (how === 'within') return inOwnTransaction(task);
+  const { ran } = await locks.once(
+    `task:${task}`,
+    async (lock) => {
+      write({ what: 'began', task, held: lock.held });
+      if (how === 'section') await transactionOf(backend, lock).query(insert(task));
+      await aWhile();
+      write({ what: 'ended', task, held: lock.held });
+    },
+    { remember: once },
+  );
+  return ran;
+}
+
+async function main(): Promise<void> {
+  for (let task = first; task <= tasks; task++) {
+    for (let isDone = false; !isDone;) {
+      try {
+        write({ what: 'done', task, ran: await perform(task) });
+        isDone = true;
+      } catch {
+        await sleep(20); // the connection or the lock was lost, while this process was stopped
+      }
+    }
+  }
+  await locks.close();
+}
+
+/** Who has started us is gone. */
+const abandoned = (): void => process.exit(1);
+process.on('disconnect', abandoned);
+void main().then(() => process.off('disconnect', abandoned).disconnect());

@@ -1,0 +1,22 @@
+// Run by replaced-promise.test.ts in a process of its own.
+import './bluebird';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { LockService } from '../../../lib/core/lock-service';
+import { type BackendChoice, makeBackend } from '../../support/processes/backend-choice';
+
+const choice = JSON.parse(process.argv[2]!) as BackendChoice;
+const ttl = 6_000;
+const [one, other] = [1, 2].map(() => new LockService({ backend: makeBackend(choice), ttl, waitTimeout: '60s' }));
+
+async function main(): Promise<void> {
+  let next: Promise<number> | undefined;
+  const [wasHeld, end] = await one!.run('k', async (lock) => {
+    next = other!.run('k', () => Date.now());
+    await sleep(ttl + 2_000); // without a renewal, the other has got it by then
+    return [lock.held, Date.now()] as const;
+  });
+  process.send!({ wasHeld, wasApart: (await next!) >= end });
+  await Promise.all([one!.close(), other!.close()]);
+  process.disconnect();
+}
+void main();

@@ -1,0 +1,227 @@
+// The waiting rule of `kit/lease`, in virtual time, for services that poll one row. `sql/lease-order` tests each database's statements.
+import { LeaseStrategy } from '../../../../lib/backends/kit/lease/lease.strategy';
+import {
+  acquiredBy,
+  firstToken,
+  type LeaseRow,
+  MARK_TTL,
+  micros,
+  withoutHolders,
+} from '../../../../lib/backends/kit/lease/row';
+import type { LeaseContext, LeaseStatements } from '../../../../lib/backends/kit/lease/statements';
+import { noWakeups } from '../../../../lib/backends/kit/lease/wakeups';
+import { Timeouts } from '../../../../lib/backends/kit/timeouts';
+import type { Grant } from '../../../../lib/core/backend';
+import { OwnClaim } from '../../../../lib/core/claim';
+import { resolveCall, resolveSettings } from '../../../../lib/core/input/options';
+import type { RunOptions } from '../../../../lib/core/options';
+import { sleep } from '../../../../lib/core/runtime/clock';
+import { FakeClock } from '../../../../lib/testing';
+
+const EMPTY = {
+  name: 'lease:k',
+  holder: null,
+  label: null,
+  fence: 0,
+  expiresAt: 0,
+  shared: {},
+  stamp: '0',
+  awaited: true,
+};
+
+/** One row, and a log of the requests that reach it. */
+class Store {
+  readonly clock = new FakeClock();
+  readonly log: { readonly kind: keyof LeaseStatements; readonly at: number }[] = [];
+  onContended = (): void => undefined;
+  #row: Omit<LeaseRow, 'now'> = EMPTY;
+
+  get row(): LeaseRow {
+    return { ...this.#row, now: micros(1e9 + this.clock.now()) };
+  }
+
+  set row(row: LeaseRow) {
+    this.#row = { ...row, stamp: String(Number(this.#row.stamp) + 1) };
+  }
+
+  /** Returns the `acquire` function of a process whose messages take `latency` ms in each direction. */
+  process(latency = 1): (options?: RunOptions, onClaim?: (claim: OwnClaim) => void) => Promise<Grant> {
+    const { clock } = this;
+    const statement =
+      <Args extends unknown[], T>(kind: keyof LeaseStatements, run: (...args: Args) => T) =>
+      async (_: unknown, ...args: Args): Promise<T> => {
+        await sleep(clock, latency);
+        this.log.push({ kind, at: clock.now() });
+        const result = run(...args);
+        await sleep(clock, latency);
+        return result;
+      };
+    const take = (claim: Parameters<typeof acquiredBy>[0]): bigint | undefined => {
+      if (this.row.expiresAt > 0 || Object.keys(this.row.shared).length > 0) return undefined;
+      this.row = acquiredBy(claim, this.row, 0)!;
+      return firstToken(claim, this.row);
+    };
+    const statements: Omit<LeaseStatements, 'renew'> = {
+      take: statement('take', take),
+      share: statement('share', take),
+      read: statement('read', () => this.row),
+      replace: statement('replace', (before, after) => before.stamp === this.row.stamp && Boolean((this.row = after))),
+      release: statement('release', ({ holder }) => Boolean((this.row = withoutHolders([holder], this.row)))),
+      enqueue: statement('enqueue', ({ id, waited }) => {
+        const { shared, now } = this.row;
+        this.row = {
+          ...this.row,
+          shared: { ...shared, [id]: [0, micros(waited) - now, null, now + micros(MARK_TTL)] },
+        };
+        return undefined;
+      }),
+    };
+    const dialect = { name: 'the store', isRefusal: () => false };
+    const context = {
+      clock,
+      timeouts: new Timeouts(clock),
+      commandTimeout: 5_000,
+      statements,
+      wakeups: noWakeups,
+      dialect,
+    };
+    const strategy = new LeaseStrategy(context as unknown as LeaseContext);
+    return async (options = {}, onClaim = () => undefined) => {
+      const resolved = resolveCall('acquire', { ttl: '1h', ...options }, resolveSettings({}));
+      const claim = new OwnClaim('k', resolved, { onContended: () => this.onContended() });
+      onClaim(claim);
+      return (await strategy.acquire(claim))!;
+    };
+  }
+
+  /** Advances the clock until the promise resolves, and returns the elapsed time. Returns `Infinity` after `limit` ms. */
+  async timeOf(promise: Promise<unknown>, limit = 20_000): Promise<number> {
+    const start = this.clock.now();
+    let elapsed = Infinity;
+    void promise.then(() => (elapsed = this.clock.now() - start));
+    while (elapsed === Infinity && this.clock.now() - start < limit) await this.clock.advance(10);
+    return elapsed;
+  }
+
+  async hold(options?: RunOptions): Promise<Grant> {
+    const acquiring = this.process()(options);
+    await this.timeOf(acquiring);
+    return acquiring;
+  }
+
+  /** Starts a process that acquires the lock again as soon as it has released it. */
+  keepBusy(section: number, options?: RunOptions): void {
+    const acquire = this.process(0);
+    void (async () => {
+      for (;;) {
+        const grant = await acquire(options);
+        await sleep(this.clock, section);
+        await grant.release({ ok: true });
+      }
+    })();
+  }
+}
+
+describe.each([20, 1_100])('beside a process with a backlog of %d ms critical sections', (section) => {
+  test.each<[string, RunOptions, RunOptions]>([
+    ['a writer gets its turn', {}, {}],
+    ['a reader gets its turn', {}, { mode: 'shared' }],
+    ['a waiter for a permit gets its turn', { permits: 1, mode: 'shared' }, { permits: 1, mode: 'shared' }],
+  ])('%s, also from 30 ms away', async (_, busy, waiter) => {
+    const store = new Store();
+    store.keepBusy(section, busy);
+    await store.clock.advance(10);
+    expect(await store.timeOf(store.process(30)(waiter))).toBeLessThan(1_500 + section);
+  });
+});
+
+test('waiters that have waited long are served in order', async () => {
+  const store = new Store();
+  const [lock, order] = [await store.hold(), [] as number[]];
+  const waiters = [];
+  for (let i = 0; i < 5; i++) {
+    waiters.push(
+      store
+        .process()()
+        .then((grant) => sleep(store.clock, 400).then(() => (order.push(i), grant.release({ ok: true })))),
+    );
+    await store.clock.advance(1_000);
+  }
+  await store.clock.advance(60_000);
+  void lock.release({ ok: true });
+  await store.timeOf(Promise.all(waiters));
+  expect(order).toEqual([0, 1, 2, 3, 4]);
+});
+
+test('a waiter gets the lock within a few ms of the end of a short critical section', async () => {
+  const store = new Store();
+  const lock = await store.hold();
+  const waiting = store.process(0)();
+  await store.clock.advance(5);
+  void lock.release({ ok: true });
+  expect(await store.timeOf(waiting)).toBeLessThan(15);
+});
+
+test.each<RunOptions>([{}, { mode: 'shared' }])(
+  '30 standbys %j poll rarely, and renew only one mark',
+  async (options) => {
+    const store = new Store();
+    await store.hold();
+    for (let i = 0; i < 30; i++) {
+      void store.process()(options);
+      await store.clock.advance(20);
+    }
+    await store.clock.advance(15_000);
+    store.log.length = 0;
+    await store.clock.advance(10_000);
+    const writes = store.log.filter(({ kind }) => kind !== 'read');
+    expect(writes.length).toBeLessThanOrEqual(4);
+    expect(store.log.length).toBeLessThan(30 * 45);
+    expect(Object.keys(store.row.shared)).toHaveLength(1);
+  },
+);
+
+test("a writer keeps its mark behind a reader's, which does not block later readers", async () => {
+  const store = new Store();
+  await store.hold();
+  void store.process()({ mode: 'shared' });
+  await store.clock.advance(1_000);
+  void store.process()();
+  await store.clock.advance(10_000);
+  expect(Object.keys(store.row.shared)).toHaveLength(2);
+});
+
+test('a writer reports that it waits only after its mark is in the row', async () => {
+  const store = new Store();
+  await store.hold();
+  const marks: number[] = [];
+  store.onContended = () => void marks.push(Object.keys(store.row.shared).length);
+  void store.process(10)();
+  await store.clock.advance(200);
+  expect(marks).toEqual([1]);
+});
+
+test('a dead waiter delays a free lock by one turn', async () => {
+  const store = new Store();
+  store.row = { ...store.row, shared: { dead: [0, -1, null, store.row.now + micros(MARK_TTL)] } };
+  const elapsed = await store.timeOf(store.process()());
+  expect(elapsed).toBeGreaterThanOrEqual(500);
+  expect(elapsed).toBeLessThan(700);
+});
+
+test.each<RunOptions>([{}, { mode: 'shared' }])(
+  'a waiter %j that is cancelled at any moment leaves no mark',
+  async (options) => {
+    const moments = [...Array(12).keys()].flatMap((i) => [i * 10, 500 + i * 10]);
+    for (const moment of moments) {
+      const store = new Store();
+      await store.hold();
+      const withdrawLater = (claim: OwnClaim): void => void store.clock.setTimeout(() => claim.withdraw(), moment);
+      store
+        .process(10)(options, withdrawLater)
+        .catch(() => undefined);
+      await store.clock.advance(1_000);
+      expect([moment, store.row.shared]).toEqual([moment, {}]);
+    }
+  },
+);

@@ -1,0 +1,66 @@
+import { once } from 'node:events';
+import { type AddressInfo, createServer, type Socket } from 'node:net';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { rowName } from '../../../lib/backends/kit/row-names';
+import { mongoBackend } from '../../../lib/backends/mongodb';
+import type { LockBackend } from '../../../lib/core/backend';
+import { type LockBackendCase, lockBackendCases } from '../../../lib/testing';
+import { type MongoServer, startMongo, startReplicaSet } from '../../support/servers/mongodb';
+import { whereMongoRuns } from '../../support/servers/mongodb-program';
+import { HOST } from '../../support/servers/ports';
+import { startProxy } from '../../support/servers/proxy';
+import { CUTTABLE, PATIENT, UNREACHABLE } from '../../support/conformance/command-timeouts';
+
+const CASES = lockBackendCases(['acquire', 'shared', 'permits', 'handoff', 'leases', 'fair', 'reacquire']);
+
+whereMongoRuns(describe).each([
+  ['a standalone server', () => startMongo()],
+  ['a replica set', async () => (await startReplicaSet({ size: 1 })).members[0]!],
+])('mongodb, %s', (_, start) => {
+  let server: MongoServer;
+
+  beforeAll(async () => {
+    server = await start();
+  });
+  afterAll(() => server?.stop());
+
+  for (const { name, run } of CASES) test.concurrent(name, () => runOn(server, run));
+});
+
+/** Checks only the keys of its own case, so that cases can run concurrently. */
+async function runOn(server: MongoServer, run: LockBackendCase['run']): Promise<void> {
+  const closers: (() => unknown)[] = [];
+  const rows = new Set<string>();
+  const backendAt = (port: number, commandTimeout: string): LockBackend => {
+    // With settings that an application may have chosen for its own data.
+    const url = `mongodb://${HOST}:${port}/app?directConnection=true&w=0&readPreference=secondary`;
+    const backend = mongoBackend({ url, commandTimeout });
+    const { acquire } = backend;
+    backend.acquire = (claim) => (rows.add(rowName('lease', claim.key)), acquire.call(backend, claim));
+    return backend;
+  };
+  const running = run({
+    ttl: 3_000,
+    renewedTtl: 9_000,
+    advance: (ms) => sleep(ms),
+    connect: async () => backendAt(server.port, PATIENT),
+    async connectCuttable() {
+      const proxy = await startProxy(server);
+      closers.push(() => proxy.close());
+      return { backend: backendAt(proxy.port, CUTTABLE), cut: () => proxy.cut() };
+    },
+    async unreachable() {
+      const sockets = new Set<Socket>();
+      const silent = createServer((socket) => sockets.add(socket.on('error', () => undefined)));
+      await once(silent.listen(0, HOST), 'listening');
+      closers.push(() => [silent.close(), sockets.forEach((socket) => socket.destroy())]);
+      return backendAt((silent.address() as AddressInfo).port, UNREACHABLE);
+    },
+    async residue() {
+      const held = { _id: { $in: [...rows] }, expiresAt: { $gt: Date.now() * 1_000 } };
+      const found = await server.client.db().collection<{ _id: string }>('nestlock').find(held).toArray();
+      return found.map((each) => JSON.stringify(each));
+    },
+  });
+  await running.finally(() => Promise.all(closers.map((close) => close())));
+}

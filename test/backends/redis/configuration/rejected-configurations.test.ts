@@ -1,0 +1,3 @@
+import { refusals } from './rejected-configurations';
+
+describe('ioredis 6', () => refusals());

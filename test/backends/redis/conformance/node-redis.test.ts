@@ -1,0 +1,16 @@
+import * as redis from 'redis';
+import * as redis5 from 'redis5';
+import { lockBackendCases } from '../../../../lib/testing';
+import { clusterBy, oneServerBy, sentinelBy } from './node-redis-targets';
+import { EVERYTHING } from './harness';
+import { describeCluster, describeStandalone, describeSentinel } from './suites';
+import { every } from '../../../support/conformance/case-samples';
+
+// Few behind sentinels: node-redis computes for 0.1 s each time that it asks them.
+const cases = lockBackendCases(EVERYTHING);
+
+describe('redis, with node-redis 6', () => describeStandalone(every(5, cases), oneServerBy(redis)));
+describe('redis, with node-redis 5', () => describeStandalone(every(20, cases), oneServerBy(redis5)));
+describe('redis cluster, with node-redis 6', () => describeCluster(every(15, cases), clusterBy(redis)));
+describe('redis cluster, with node-redis 5', () => describeCluster(every(30, cases), clusterBy(redis5)));
+describe('redis behind sentinels, with node-redis 6', () => describeSentinel(every(90, cases), sentinelBy(redis)));

@@ -1,0 +1,174 @@
+import { Redis, type RedisOptions as ClientOptions } from 'ioredis';
+import { redisBackend, type RedisBackendOptions } from '../../../lib/backends/redis';
+import type { Claim } from '../../../lib/core/backend';
+import { LockService, type LockServiceInit } from '../../../lib/core/lock-service';
+import { keysIn } from './conformance/harness';
+import { Worker } from '../../support/processes/worker';
+import type { RedisCluster } from '../../support/servers/cluster';
+import { type Connection, startProxy, subscribers, type TcpProxy, type Which } from '../../support/servers/proxy';
+import { type RedisOptions, type RedisServer, startRedis } from '../../support/servers/redis';
+import { until } from '../../support/servers/until';
+
+export { keysIn };
+
+/** For locks that must end by themselves, in ms. All others last, however busy the machine is. */
+export const SHORT = 6_000;
+
+const DEFAULTS = { ttl: 60_000, waitTimeout: '20s', maxLocalHandoffs: 0 } as const;
+
+type Init = Partial<LockServiceInit>;
+
+/** The connections that operations go over. */
+export const others = (connection: { readonly sent: string }): boolean => !subscribers(connection);
+
+/** Something that is closed after the test. */
+const toClose: (() => Promise<void>)[] = [];
+
+let holders = 0;
+
+/** A claim as the core makes it: exclusive, with a ttl of a minute, and waiting. */
+export function claimOf(details: Partial<Claim> = {}): Claim {
+  const holder = `holder-${holders++}`;
+  const { signal } = new AbortController();
+  const rest = { mode: 'exclusive', permits: 1, ttl: 60_000, fences: 1, wait: true } as const;
+  return { key: 'k', holder, ...rest, signal, contended: () => undefined, ...details };
+}
+
+/** A real server for the tests of a file; after each of them it must be as if nobody had ever been there. */
+export function useRedis(options: RedisOptions = {}): { readonly server: RedisServer } {
+  let server: RedisServer;
+  beforeAll(async () => {
+    server = await startRedis(options);
+  });
+  afterEach(async () => {
+    for (const close of toClose.splice(0).reverse()) await close();
+    await until('connections that are closed', async () => (await connectionsTo(server)).length === 0);
+    await until('keys that are gone', async () => (await keysIn(server)).length === 0, 20_000).catch(async (error) => {
+      const keys = await keysIn(server);
+      await server.command('flushall');
+      throw new Error(`${(error as Error).message}: ${keys.join(' ')}`);
+    });
+  });
+  afterAll(() => server?.stop());
+  return {
+    get server() {
+      return server;
+    },
+  };
+}
+
+/** A service on the backend with these options. */
+export async function serviceOn(backend: string | RedisBackendOptions | Redis, init: Init = {}): Promise<LockService> {
+  const options =
+    typeof backend === 'string' ? { url: backend } : backend instanceof Redis ? { client: backend } : backend;
+  const service = new LockService({
+    backend: redisBackend({ commandTimeout: '10s', ...options }),
+    ...DEFAULTS,
+    ...init,
+  });
+  toClose.push(() => service.close());
+  await service.open();
+  return service;
+}
+
+export async function proxyOf(server: RedisServer): Promise<TcpProxy> {
+  const proxy = await startProxy(server);
+  toClose.push(() => proxy.close());
+  return proxy;
+}
+
+/** Each node of a Cluster behind a proxy of its own, and how to reach them. */
+export async function proxiesOf({
+  nodes,
+}: RedisCluster): Promise<{ proxies: TcpProxy[]; options: RedisBackendOptions }> {
+  const proxies = await Promise.all(nodes.map((node) => proxyOf(node)));
+  const cluster = proxies.map(({ host, port }) => ({ host, port }));
+  const natMap = Object.fromEntries(nodes.map(({ host, port }, i) => [`${host}:${port}`, cluster[i]]));
+  return { proxies, options: { cluster, options: { natMap } } };
+}
+
+/** Lets the connections that there are die without a word, and the next ones, if any; all others work. */
+export function silence(proxy: TcpProxy, which: Which = () => true, andNext = 0): void {
+  const seen = new Set<Connection>();
+  const dead = new Set<Connection>();
+  const isDead: Which = (each) => {
+    if (!seen.has(each) && andNext-- > 0) dead.add(each);
+    seen.add(each);
+    return dead.has(each);
+  };
+  proxy.cut((each) => {
+    if (which(each)) dead.add(each);
+    seen.add(each);
+    return false; // cuts none
+  });
+  proxy.drop('both', isDead);
+}
+
+/** Makes the server a replica, and waits until it has the data of its primary. */
+export async function follow(server: RedisServer, primary: RedisServer): Promise<void> {
+  await server.command('replicaof', primary.host, primary.port);
+  await until('a replica', async () => `${await server.command('info', 'replication')}`.includes('link_status:up'));
+}
+
+/** A process with a service of its own. */
+export async function workerOn(backend: string | RedisBackendOptions, init: Init = {}): Promise<Worker> {
+  const options = typeof backend === 'string' ? { url: backend } : backend;
+  const worker = await Worker.start(['redis', options], { ...DEFAULTS, ...init });
+  toClose.push(async () => {
+    await worker.close();
+    expect(worker.uncaught).toEqual([]);
+  });
+  return worker;
+}
+
+/** A client of the user's own. */
+export function clientOf(url: string, options: ClientOptions = {}): Redis {
+  const client = new Redis(url, options);
+  client.on('error', () => undefined);
+  toClose.push(async () => {
+    if (client.status !== 'end') client.disconnect(); // a second time, it would keep the process alive for a while
+  });
+  return client;
+}
+
+/** Calls back with the connection that a service opens for its locks with the settings of this client. */
+export function onCopy(client: Redis, listener: (copy: Redis) => void): void {
+  const duplicate = client.duplicate.bind(client);
+  client.duplicate = (options) => {
+    const copy = duplicate(options);
+    listener(copy);
+    return copy;
+  };
+}
+
+/** Resolves when so many claims wait for the lock. */
+export async function queued(server: RedisServer, key: string, count = 1): Promise<void> {
+  await until(`${count} in the queue of ${key}`, async () => {
+    return (await server.command('zcard', `{nestlock:${key}}:queue`)) === count;
+  });
+}
+
+/** Resolves when so many claims that wait for the lock would be told of a grant. */
+export async function told(server: RedisServer, key: string, count = 1): Promise<void> {
+  await until('claims with a channel', async () => {
+    const claims = (await server.command('hvals', `{nestlock:${key}}:claims`)) as string[];
+    return claims.filter((claim) => claim.includes('nestlock:wake:')).length === count;
+  });
+}
+
+/** How long it takes, in ms. */
+export async function timed(action: () => Promise<unknown>): Promise<number> {
+  const start = performance.now();
+  await action();
+  return performance.now() - start;
+}
+
+/** What clients are connected, besides the one that asks. */
+export async function connectionsTo(server: RedisServer): Promise<string[]> {
+  const lines: string[] = [];
+  for (const type of ['normal', 'pubsub']) {
+    lines.push(...((await server.command('client', 'list', 'type', type)) as string).split('\n'));
+  }
+  // Redis 6.2 omits the subcommand, so the asking client is the one whose command still has arguments in memory.
+  return lines.filter((line) => line !== '' && !/ argv-mem=[1-9].* cmd=client\b/.test(line));
+}

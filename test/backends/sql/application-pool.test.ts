@@ -1,0 +1,343 @@
+import { AsyncLocalStorage } from 'node:async_hooks';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { createPool, type PoolOptions } from 'mysql2/promise';
+import { Client, Pool } from 'pg';
+import { mysqlBackend } from '../../../lib/backends/sql/mysql';
+import { LockService } from '../../../lib/core/lock-service';
+import { startMariaDb } from '../../support/servers/mariadb';
+import { until, untilRenewed } from '../../support/servers/until';
+import { DATABASES } from './databases';
+import { closeLater, EXCLUSIVE, STRATEGIES, useDatabase } from './support';
+
+/** Where the pools of `pg` and of `mysql2/promise` keep the password. */
+interface PoolWithPassword {
+  readonly options?: { connectionString: string };
+  readonly pool?: { readonly config: { readonly connectionConfig: { password: string } } };
+}
+
+describe.each(DATABASES)('$name: the pool of the application', (database) => {
+  const on = useDatabase(database);
+
+  it.each(EXCLUSIVE)('may be used up: locks are still acquired, waited for and renewed (%s)', async (strategy) => {
+    const pool = on().pool(1);
+    const locks = await on().service({ strategy, pool: pool.pool }, { ttl: 3_000 });
+    const other = await on().service({ strategy }, { ttl: 3_000 });
+    const busy = await pool.connect();
+    await other.run('k', () => undefined);
+    const lock = await locks.acquire('k');
+    const waiting = other.acquire('k');
+    await sleep(4_000);
+    expect(lock.held).toBe(true);
+    await lock.release();
+    await (await waiting).release();
+    busy.release();
+    expect(pool.total).toBe(1);
+  });
+
+  it.each(['transaction', 'optimistic'] as const)(
+    'serves all sections that query it, even with a single connection (%s)',
+    async (strategy) => {
+      const pool = on().pool(1);
+      const locks = await on().service({ strategy, pool: pool.pool });
+      const work = async (): Promise<void> => {
+        const connection = await pool.connect();
+        await connection.query('SELECT 1');
+        connection.release();
+      };
+      await Promise.all(Array.from({ length: 8 }, (_, i) => locks.run(`k${i}`, work)));
+    },
+  );
+
+  it.each(EXCLUSIVE)('may be closed before the lock is released (%s)', async (strategy) => {
+    const pool = on().database.pool(on().server.url, 2);
+    const locks = await on().service({ strategy, pool: pool.pool });
+    await locks.run('k', async (lock) => {
+      await pool.end();
+      if (strategy === 'transaction') await on().write(lock, 'committed');
+    });
+    const next = await (await on().service({ strategy })).tryAcquire('k');
+    expect(next).not.toBeNull();
+    await next!.release();
+    expect(await on().written()).toEqual(strategy === 'transaction' ? ['committed'] : []);
+  });
+
+  it.each(STRATEGIES)('may have options that suit only its own queries (%s)', async (strategy) => {
+    const [one, other] = [await on().service({ strategy, pool: odd() }), await on().service({ strategy, pool: odd() })];
+    let inside = 0;
+    const work = async (): Promise<void> => {
+      if (strategy !== 'optimistic') expect(++inside).toBe(1);
+      await sleep(300);
+      inside--;
+    };
+    await Promise.all([one, other, one, other].map((locks) => locks.run('k', work)));
+  });
+
+  /** A pool with every habit that the driver knows. */
+  function odd(): object {
+    if (database.name === 'PostgreSQL') {
+      const times = { query_timeout: 150, connectionTimeoutMillis: 1, idleTimeoutMillis: 1, maxLifetimeSeconds: 1 };
+      const pool = new Pool({
+        connectionString: on().server.url,
+        ...times,
+        max: 1,
+        maxUses: 1,
+        binary: true,
+      } as object);
+      closeLater(() => pool.end());
+      return pool;
+    }
+    const others = { resetOnRelease: true, rowsAsArray: true, dateStrings: true, typeCast: false, nestTables: '_' };
+    const limits = { waitForConnections: false, connectionLimit: 1, queueLimit: 1, connectTimeout: 1, idleTimeout: 1 };
+    const pool = createPool({ uri: on().server.url, ...others, ...limits, namedPlaceholders: true } as PoolOptions);
+    closeLater(() => pool.end());
+    return pool;
+  }
+
+  it('may be of a subclass with another constructor', async () => {
+    const { pool } = on().pool(1) as { pool: { pool?: object } };
+    const core = pool.pool ?? pool;
+    class Configured extends (core.constructor as new (options: unknown) => object) {
+      constructor(config: { get(name: string): unknown }) {
+        super(config.get('pool'));
+      }
+    }
+    Object.setPrototypeOf(core, Configured.prototype);
+    const locks = await on().service({ pool });
+    await locks.run('k', () => undefined);
+  });
+
+  it('may get another password', async () => {
+    await on().query(...database.newUser);
+    const url = Object.assign(new URL(on().server.url), { username: 'app', password: 'app' });
+    const { pool } = on().pool(1, url.href) as { pool: PoolWithPassword };
+    const locks = await on().service({ pool });
+    const word = database.name === 'PostgreSQL' ? 'PASSWORD' : 'IDENTIFIED BY';
+    await on().query(`ALTER USER app ${word} 'changed'`);
+    url.password = 'changed';
+    if (pool.options) pool.options.connectionString = url.href;
+    else pool.pool!.config.connectionConfig.password = 'changed';
+    await on().kill(...(await on().ids(database.sessions)));
+    await locks.run('k', () => undefined);
+  });
+
+  it('may read uncommitted data: a lock is still renewed', async () => {
+    const { pool } = on().pool(1) as { pool: NodeJS.EventEmitter };
+    const event = database.name === 'PostgreSQL' ? 'connect' : 'connection';
+    const set =
+      database.name === 'PostgreSQL'
+        ? "SET default_transaction_isolation = 'read uncommitted'"
+        : 'SET SESSION TRANSACTION ISOLATION LEVEL READ UNCOMMITTED';
+    pool.on(event, (client: { query(sql: string): unknown }) => void client.query(set));
+    const locks = await on().service({ strategy: 'transaction', pool }, { ttl: 12_000 });
+    const lock = await locks.acquire('k');
+    await untilRenewed(lock);
+    expect(lock.held).toBe(true);
+    await lock.release();
+  });
+
+  it.each(EXCLUSIVE)('may use all connections that the server allows (%s)', async (strategy) => {
+    await on().query(...database.limitedUser);
+    const pool = on().pool(2, Object.assign(new URL(on().server.url), { username: 'few', password: 'few' }).href);
+    const clients = [await pool.connect(), await pool.connect()];
+    for (const client of clients) client.release();
+    const locks = await on().service({ strategy, pool: pool.pool, table: `few_${strategy}` });
+    await locks.run('k', async (lock) => {
+      expect(await locks.tryAcquire('k')).toBeNull();
+      if (strategy === 'transaction') expect(await database.through(lock, 'SELECT 1 AS one')).toHaveLength(1);
+    });
+    await until('idle connections', () => pool.idle === 2);
+    const client = await pool.connect();
+    expect(client.listeners).toBe(clients[0]!.listeners);
+    client.release();
+  });
+
+  it('loses no slot to a borrowed connection that does not answer', async () => {
+    await on().query(...database.limitedUser);
+    const proxy = await on().proxy();
+    const pool = on().pool(2, Object.assign(new URL(proxy.url), { username: 'few', password: 'few' }).href);
+    const clients = [await pool.connect(), await pool.connect()];
+    const locks = on().unopened({ pool: pool.pool, table: 'few_silent', commandTimeout: '3s' });
+    for (const client of clients) {
+      await client.query(database.begin); // makes PostgreSQL send a statement too when the connection is borrowed
+      client.release();
+    }
+    const old = new Set<unknown>();
+    proxy.cut((connection) => !old.add(connection)); // cuts none
+    proxy.drop('replies', (connection) => old.has(connection));
+    await expect(locks.tryRun('k', () => undefined)).rejects.toMatchObject({ name: 'LockUnavailableError' });
+    await until('that the borrowed connection is closed', () => pool.total < 2 && pool.idle === pool.total);
+    await proxy.restore();
+    proxy.cut(); // ends the transaction of a connection that was not borrowed
+  });
+
+  it('calls its listeners for connections in use for each section, in its async context', async () => {
+    const { pool } = on().pool(1) as { pool: NodeJS.EventEmitter };
+    const emitter = (pool as { pool?: NodeJS.EventEmitter }).pool ?? pool;
+    const tenant = new AsyncLocalStorage<string>();
+    const [set, read] =
+      database.name === 'PostgreSQL'
+        ? ['SET application_name =', "SELECT current_setting('application_name') AS value"]
+        : ['SET @tenant =', 'SELECT @tenant AS value'];
+    const prepare = (client: { query(sql: string): unknown }): void => {
+      client.query(`${set} '${tenant.getStore()}'`);
+    };
+    let released = 0;
+    emitter.on('acquire', prepare).on('release', () => released++);
+    const locks = await on().service({ strategy: 'transaction', pool, maxConnections: 1 }, { maxLocalHandoffs: 32 });
+    const section = (name: string): Promise<unknown> =>
+      tenant.run(name, () => locks.run('k', async (lock) => (await database.through(lock, read))[0]!['value']));
+    const names = Array.from({ length: 9 }, (_, i) => `tenant${i}`);
+    expect(await Promise.all(names.map(section))).toEqual(names);
+    expect(released).toBe(names.length);
+  });
+
+  it('lets its listeners prepare the connections of locks as well', async () => {
+    const { pool } = on().pool(1) as { pool: NodeJS.EventEmitter };
+    const [event, set, read] =
+      database.name === 'PostgreSQL'
+        ? ['connect', "SET application_name = 'prepared'", "SELECT current_setting('application_name') AS value"]
+        : ['connection', "SET @tenant = 'prepared'", 'SELECT @tenant AS value'];
+    pool.on(event, (client: { query(sql: string): unknown }) => void client.query(set));
+    const locks = await on().service({ strategy: 'transaction', pool });
+    await locks.run('k', async (lock) => {
+      expect(await database.through(lock, read)).toEqual([{ value: 'prepared' }]);
+    });
+  });
+});
+
+describe('PostgreSQL: the pool of the application', () => {
+  const on = useDatabase(DATABASES[0]!);
+
+  it('may have clients without "unref", as before pg 8.7', async () => {
+    const { pool } = on().pool(1) as { pool: { Client: typeof Client } };
+    pool.Client = class extends Client {};
+    Object.defineProperty(pool.Client.prototype, 'unref', { value: undefined });
+    const locks = await on().service({ pool });
+    for (let i = 0; i < 2; i++) {
+      await locks.run('k', () => undefined);
+      await sleep(200); // until the connection is back in the pool
+    }
+  });
+
+  it('may have parsers of its own', async () => {
+    const types = { getTypeParser: () => () => ({ parsed: true }) };
+    const pool = new Pool({ connectionString: on().server.url, types });
+    const locks = await on().service({ pool });
+    const lock = await locks.acquire('k');
+    expect(await locks.tryAcquire('k')).toBeNull();
+    await lock.release();
+    await pool.end();
+  });
+});
+
+describe.each(DATABASES)('$name: connections that no longer work', (database) => {
+  const on = useDatabase(database);
+  beforeAll(() => on().query(...database.newUser));
+
+  it.each(STRATEGIES)('do not make the next call fail, be they closed or silent (%s)', async (strategy) => {
+    const proxy = await on().proxy();
+    const locks = await on().service({ url: proxy.url, strategy });
+    const several = (): Promise<unknown> => Promise.all(['a', 'b', 'c', 'd'].map((key) => locks.run(key, () => true)));
+    await several();
+    await sleep(200); // until they are back in the pool
+    proxy.cut(() => true);
+    await several();
+    await sleep(200);
+    const old = new Set<unknown>();
+    proxy.cut((connection) => !old.add(connection)); // cuts none
+    expect(old.size).toBeGreaterThan(2);
+    proxy.drop('both', (connection) => old.has(connection));
+    await locks.run('a', () => true); // nothing was heard of them, and there is no time to try each
+    await proxy.restore();
+  });
+
+  /** For connections to come only: as on an old primary, they can never write. */
+  const [readOnly, writable] =
+    database.name === 'PostgreSQL'
+      ? ['SET default_transaction_read_only = on', 'RESET ALL'].map((change) => `ALTER USER app ${change}`)
+      : ['ONLY', 'WRITE'].map((access) => `SET GLOBAL TRANSACTION READ ${access}`);
+
+  async function demote(): Promise<void> {
+    await on().query(readOnly!);
+    await on().kill(...(await on().ids(database.sessions)));
+  }
+
+  it('optimistic: the first call after a failover to another server succeeds', async () => {
+    const url = Object.assign(new URL(on().server.url), { username: 'app', password: 'app' }).href;
+    const locks = await on().service({ url, strategy: 'optimistic' });
+    const attempt = (): Promise<unknown> => locks.run('k', () => true).catch((error: Error) => error.message);
+    await demote();
+    await until('a refusal', async () => /read.only/i.test(String(await attempt())));
+    await on().query(writable!);
+    await sleep(200);
+    expect(await attempt()).toBe(true);
+  });
+
+  it.each(EXCLUSIVE)('%s: a call during a failover waits until the server can write', async (strategy) => {
+    const url = Object.assign(new URL(on().server.url), { username: 'app', password: 'app' }).href;
+    const locks = await on().service({ url, strategy, commandTimeout: '60s' });
+    await demote();
+    let hasRun = false;
+    const running = locks.run('k', () => (hasRun = true));
+    await sleep(500);
+    expect(hasRun).toBe(false);
+    await on().query(writable!);
+    await expect(running).resolves.toBe(true);
+  });
+
+  it('lease: a request that a failover has interrupted does not end the lock that its claim gets later', async () => {
+    const url = Object.assign(new URL(on().server.url), { username: 'app', password: 'app' }).href;
+    const locks = await on().service({ url, strategy: 'lease', commandTimeout: '60s' });
+    await locks.run('k', () => undefined);
+    const other = await on().pool(1).connect();
+    await other.query('START TRANSACTION');
+    await other.query('SELECT * FROM nestlock FOR UPDATE');
+    const running = locks.run('k', () => sleep(2_000, true));
+    running.catch(() => undefined);
+    const blocked =
+      database.name === 'PostgreSQL'
+        ? "SELECT pid AS id FROM pg_stat_activity WHERE wait_event_type = 'Lock'"
+        : "SELECT ID AS id FROM information_schema.PROCESSLIST WHERE USER = 'app' AND COMMAND <> 'Sleep'";
+    const [id] = await until('a request that waits', async () => {
+      const ids = await on().ids(blocked);
+      return ids.length > 0 && ids;
+    });
+    await on().query(readOnly!);
+    await on().kill(id);
+    await other.query('ROLLBACK');
+    other.release();
+    await sleep(500);
+    await on().query(writable!);
+    await expect(running).resolves.toBe(true);
+  });
+
+  it.each(STRATEGIES)('%s: a claim waits until a server that restarts is back', async (strategy) => {
+    const locks = await on().service({ strategy, commandTimeout: '60s' });
+    await locks.run('k', () => undefined);
+    await on().server.kill();
+    const running = locks.run('k', () => true);
+    running.catch(() => undefined);
+    await new Promise((resolve) => setTimeout(resolve, 500));
+    await on().server.start();
+    await expect(running).resolves.toBe(true);
+  });
+});
+
+it('a server with autocommit = 0, and a pool that resets its connections: nobody else gets a lock that is held', async () => {
+  const server = await startMariaDb({ conf: ['autocommit=0'] });
+  const pools = [1, 2, 3].map(() => createPool({ uri: server.url, resetOnRelease: true } as PoolOptions));
+  const own = mysqlBackend({ url: server.url, commandTimeout: '20s', options: { resetOnRelease: true } });
+  const backends = [...pools.map((pool) => mysqlBackend({ pool, commandTimeout: '20s' })), own];
+  const services = backends.map((backend) => new LockService({ backend, ttl: '30s' }));
+  try {
+    for (const holder of services) {
+      const lock = await holder.acquire('k');
+      for (const other of services) if (other !== holder) expect(await other.tryAcquire('k')).toBeNull();
+      await lock.release();
+    }
+  } finally {
+    await Promise.all(services.map((locks) => locks.close()));
+    await Promise.all(pools.map((pool) => pool.end()));
+    await server.stop();
+  }
+});

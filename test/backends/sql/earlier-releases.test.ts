@@ -1,0 +1,40 @@
+import { startMariaDb, type MariaDbServer } from '../../support/servers/mariadb';
+import { startPostgres, type PostgresServer } from '../../support/servers/postgres';
+import { load } from '../../compat/load';
+import { describeLeases } from '../../compat/leases';
+import { join } from '../../compat/service';
+import { describeTransactions } from '../../compat/transactions';
+
+const PATIENT = { commandTimeout: '20s' };
+
+describe('PostgreSQL', () => {
+  let server: PostgresServer;
+  beforeAll(async () => {
+    server = await startPostgres();
+  });
+  afterAll(() => server.stop());
+  describeLeases(async (version) => {
+    const { postgresBackend } = await load(version, 'nestlock/postgres');
+    return join(version, postgresBackend({ ...PATIENT, url: server.url }));
+  });
+  describeTransactions(async (version) => {
+    const { postgresBackend } = await load(version, 'nestlock/postgres');
+    return join(version, postgresBackend({ ...PATIENT, url: server.url, strategy: 'transaction' }));
+  });
+});
+
+describe('MariaDB', () => {
+  let server: MariaDbServer;
+  beforeAll(async () => {
+    server = await startMariaDb();
+  });
+  afterAll(() => server.stop());
+  describeLeases(async (version) => {
+    const { mysqlBackend } = await load(version, 'nestlock/mysql');
+    return join(version, mysqlBackend({ ...PATIENT, url: server.url }));
+  });
+  describeTransactions(async (version) => {
+    const { mysqlBackend } = await load(version, 'nestlock/mysql');
+    return join(version, mysqlBackend({ ...PATIENT, url: server.url, strategy: 'transaction' }));
+  });
+});

@@ -1,0 +1,18 @@
+import { lockBackendCases } from '../../../../lib/testing';
+import { MYSQL_PRODUCT } from '../../../support/servers/mariadb';
+import { expectNothingLeft, MARIADB, runCaseOn, type SqlServer } from '../harness';
+
+describe(`${MYSQL_PRODUCT}, strategy optimistic`, () => {
+  let server: SqlServer;
+
+  beforeAll(async () => {
+    server = await MARIADB.start();
+  });
+  afterAll(() => server?.stop());
+
+  for (const { name, run } of lockBackendCases(MARIADB.capabilities.optimistic)) {
+    test.concurrent(name, () => runCaseOn(MARIADB, server, 'optimistic', run));
+  }
+
+  test('no connection and no lease is left', () => expectNothingLeft(MARIADB, server));
+});

@@ -1,0 +1,98 @@
+import { until } from '../../support/servers/until';
+import { DATABASES } from './databases';
+import { useDatabase } from './support';
+
+describe.each(DATABASES)('$name, optimistic', (database) => {
+  const on = useDatabase(database);
+
+  beforeEach(() => on().query("INSERT INTO counters VALUES ('c', 0)"));
+
+  it('of 20 sections that have all read the same, one is committed, and the others write nothing', async () => {
+    const locks = await on().service({
+      strategy: 'optimistic',
+      attempts: 1,
+      maxConnections: 20,
+      pool: on().pool(25).pool,
+    });
+    let inside = 0;
+    const race = Array.from({ length: 20 }, (_, i) =>
+      locks.run('c', async (lock) => {
+        inside++;
+        await until('all to be there', () => inside === 20);
+        await on().write(lock, `racer ${i}`);
+      }),
+    );
+    const outcomes = await Promise.allSettled(race);
+    const failed = outcomes.flatMap((outcome) => (outcome.status === 'rejected' ? [outcome.reason as unknown] : []));
+    expect(failed).toHaveLength(19);
+    for (const error of failed) expect(error).toMatchObject({ code: 'LOCK_CONFLICT', attempts: 1, key: 'c' });
+    expect(await on().written()).toEqual([`racer ${outcomes.findIndex(({ status }) => status === 'fulfilled')}`]);
+  });
+
+  it('a section that runs into a deadlock is run again', async () => {
+    await on().query("INSERT INTO counters VALUES ('d', 0)");
+    const locks = await on().service({ strategy: 'optimistic' });
+    let runs = 0;
+    const both = gateFor(2);
+    const work = (own: string, other: string): Promise<void> =>
+      locks.run(`work ${own}`, async (lock) => {
+        runs++;
+        await database.through(lock, `UPDATE counters SET number = number + 1 WHERE name = '${own}'`);
+        await both();
+        await database.through(lock, `UPDATE counters SET number = number + 1 WHERE name = '${other}'`);
+      });
+    await Promise.all([work('c', 'd'), work('d', 'c')]);
+    expect(runs).toBeGreaterThanOrEqual(3); // the database has chosen one of them, and again if both met once more
+    expect((await on().query('SELECT number FROM counters')).map((row) => Number(row['number']))).toEqual([2, 2]);
+  });
+
+  it.each(
+    database.name === 'PostgreSQL'
+      ? [
+          ['code', '40001'],
+          ['code', '40P01'],
+        ]
+      : [
+          ['errno', 1213],
+          ['errno', 1205],
+          ['errno', 1305], // of the savepoint that a deadlock has ended
+        ],
+  )(
+    'an error with the %s %s, even as the cause of another, is a conflict, and the cause of LockConflictError',
+    async (property, value) => {
+      const locks = await on().service({ strategy: 'optimistic', attempts: 3 });
+      const error = new Error('of a mapper', {
+        cause: Object.assign(new Error('of the driver'), { [property]: value }),
+      });
+      let runs = 0;
+      const failing = locks.run('c', async (lock) => {
+        await on().write(lock, `run ${++runs}`);
+        throw error;
+      });
+      await expect(failing).rejects.toMatchObject({ code: 'LOCK_CONFLICT', attempts: 3, cause: error });
+      expect([runs, await on().written()]).toEqual([3, []]);
+    },
+  );
+
+  it('a section that fails with any other error is not run again, and run rejects with that error', async () => {
+    const locks = await on().service({ strategy: 'optimistic' });
+    const error = Object.assign(new Error('mine'), { code: '23505', errno: 1062 });
+    let runs = 0;
+    const failing = locks.run('c', async (lock) => {
+      await on().write(lock, `run ${++runs}`);
+      throw error;
+    });
+    await expect(failing).rejects.toBe(error);
+    expect([runs, await on().written()]).toEqual([1, []]);
+  });
+});
+
+/** Resolves to all who wait as soon as there are so many; from then on at once. */
+function gateFor(count: number): () => Promise<void> {
+  let open!: () => void;
+  const opened = new Promise<void>((resolve) => (open = resolve));
+  return () => {
+    if (--count === 0) open();
+    return opened;
+  };
+}

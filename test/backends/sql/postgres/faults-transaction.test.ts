@@ -1,0 +1,3 @@
+import { describeFaults } from '../../../support/faults/suite';
+
+describeFaults('postgres-transaction');

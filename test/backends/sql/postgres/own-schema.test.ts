@@ -1,0 +1,133 @@
+import { LockService } from '../../../../lib/core/lock-service';
+import { postgresBackend, postgresTable } from '../../../../lib/backends/sql/postgres';
+import { readPage } from '../../../docs/pages';
+import { DATABASES } from '../databases';
+import { closeLater, EXCLUSIVE, useDatabase } from '../support';
+
+/** Where the tables and views of this name are. */
+const DEPLOYMENTS =
+  "SELECT relnamespace::regnamespace || ' ' || relkind::text AS place FROM pg_class WHERE relname = 'nestlock' ORDER BY 1";
+
+const [TABLE, VIEW] = ['public r', 'public v'];
+const OWN = 'nestlock r';
+
+describe('the place of the lock table in PostgreSQL', () => {
+  const on = useDatabase(DATABASES.find(({ name }) => name === 'PostgreSQL')!);
+  const places = async (): Promise<unknown[]> => (await on().query(DEPLOYMENTS)).map(({ place }) => place);
+
+  afterEach(async () => {
+    for (const place of await places()) {
+      if (place !== OWN) await on().query(`DROP ${place === VIEW ? 'VIEW' : 'TABLE'} public.nestlock`);
+    }
+    await on().query('DROP SCHEMA IF EXISTS nestlock, drizzle CASCADE', 'DROP SEQUENCE IF EXISTS nestlock_fence');
+  });
+
+  /** Whether they exclude each other, in both directions, and their tokens grow. */
+  async function exclude(one: LockService, other: LockService): Promise<void> {
+    let last = 0n;
+    for (const [first, second] of [[one, other] as const, [other, one] as const]) {
+      const lock = await first.acquire('k');
+      expect(await second.tryAcquire('k')).toBeNull();
+      expect(lock.fencingToken).toBeGreaterThan(last);
+      last = lock.fencingToken;
+      await lock.release();
+    }
+  }
+
+  it('is the schema of the session', async () => {
+    await (await on().service()).run('k', () => undefined);
+    expect(await places()).toEqual([TABLE]);
+  });
+
+  it('is the schema "nestlock" for a user who cannot create a table in that of the session', async () => {
+    await on().query("CREATE ROLE app LOGIN PASSWORD 'app'", 'GRANT CREATE ON DATABASE postgres TO app');
+    const url = Object.assign(new URL(on().server.url), { username: 'app', password: 'app' }).href;
+    await (await on().service({ url })).run('k', () => undefined);
+    expect(await places()).toEqual([OWN]);
+    const fresh = new LockService({ backend: postgresBackend({ url, commandTimeout: '20s' }) });
+    closeLater(() => fresh.close());
+    await expect(fresh.once('job', () => 1, { remember: '1h' })).resolves.toEqual({ ran: true, result: 1 });
+  });
+
+  const nowhere = (): string => `${on().server.url}?options=-c%20search_path%3Dnowhere`;
+
+  it('is the schema "nestlock" if none in the search path exists', async () => {
+    const one = await on().service({ url: nowhere() });
+    await exclude(one, await on().service());
+    expect(await places()).toEqual([OWN]);
+  });
+
+  it('is that of the only table there is if no schema in the search path exists', async () => {
+    const one = await on().service();
+    await one.run('k', () => undefined);
+    await exclude(one, await on().service({ url: nowhere() }));
+    expect(await places()).toEqual([TABLE]);
+    await on().query('CREATE SCHEMA other', 'CREATE TABLE other.nestlock ()');
+    try {
+      await expect(on().service({ url: nowhere() })).rejects.toThrow('several others have a lock table');
+    } finally {
+      await on().query('DROP SCHEMA other CASCADE');
+    }
+  });
+
+  it('is the schema "nestlock" if the table is there already, and the DDL creates no second one', async () => {
+    await on().query(postgresTable('nestlock.nestlock'), postgresTable());
+    await (await on().service()).run('k', () => undefined);
+    expect(await places()).toEqual([OWN]);
+  });
+
+  it.each(EXCLUSIVE)(
+    'is the schema "nestlock", with a view in the old place, if a schema tool manages the database (%s)',
+    async (strategy) => {
+      await on().query('CREATE SCHEMA drizzle');
+      const [one, other] = [await on().service({ strategy }), await on().service({ strategy })];
+      expect(await places()).toEqual([OWN, VIEW]);
+      await exclude(one, other);
+      const lock = strategy === 'lease' ? await one.acquire('held') : undefined; // "DROP" waits for transactions
+      await on().query('DROP VIEW public.nestlock', 'DROP SEQUENCE public.nestlock_fence'); // as "drizzle-kit push" does
+      if (lock) expect(await other.tryAcquire('held')).toBeNull();
+      await lock?.release();
+      await exclude(one, other);
+      expect(await places()).toEqual([OWN, VIEW]);
+    },
+  );
+
+  it('is the schema "nestlock" even if that exists, but not if a user has that name', async () => {
+    await on().query('CREATE SCHEMA drizzle', 'CREATE SCHEMA nestlock');
+    await (await on().service()).run('k', () => undefined);
+    expect(await places()).toEqual([OWN, VIEW]);
+    await on().query('DROP SCHEMA nestlock CASCADE', 'CREATE ROLE nestlock');
+    await (await on().service()).run('k', () => undefined);
+    expect(await places()).toEqual([TABLE]);
+    await on().query('DROP ROLE nestlock');
+  });
+
+  it.each(EXCLUSIVE)('can change while a lock is held, and a view stays in the old place (%s)', async (strategy) => {
+    const [one, other] = [await on().service({ strategy }), await on().service({ strategy })];
+    const lock = await one.acquire('held');
+    const { blocks } = readPage('docs/guide/lock-table.md');
+    const moving = on().query(blocks.find(({ notes }) => notes.get('run') === 'move the table')!.text);
+    if (strategy === 'transaction') await lock.release(); // the move waits for its transaction
+    await moving;
+    if (strategy === 'lease') expect(await other.tryAcquire('held')).toBeNull();
+    await lock.release();
+    expect(await other.run('held', ({ fencingToken }) => fencingToken > lock.fencingToken)).toBe(true);
+    expect(await places()).toEqual([OWN, VIEW]);
+    await exclude(one, other);
+  });
+
+  it.each([
+    ['nestlock', 'public.nestlock', 'nestlock.nestlock'],
+    ['nestlock.nestlock', 'nestlock.nestlock', 'public.nestlock'],
+  ])('is ambiguous with two tables, of which the boot warns; "table": %s', async (table, used, other) => {
+    await on().query(postgresTable('nestlock.nestlock'), postgresTable('public.nestlock'));
+    const warn = jest.fn<void, [string]>();
+    await on().service({ table }, { warn });
+    expect(warn.mock.calls).toEqual([[expect.stringContaining(`This process uses ${used}.`)]]);
+    const [cure] = /DROP TABLE .*/.exec(warn.mock.calls[0]![0])!;
+    expect(cure).toBe(`DROP TABLE ${other}`);
+    await on().query(cure);
+    await on().service({ table }, { warn });
+    expect(warn).toHaveBeenCalledTimes(1);
+  });
+});

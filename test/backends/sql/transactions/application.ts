@@ -1,0 +1,39 @@
+import { AsyncLocalStorage } from 'node:async_hooks';
+import type { LockService } from '../../../../lib/core/lock-service';
+import type { Transactions } from '../../../../lib/core/options';
+import type { Database, Row, UserConnection, UserPool } from '../databases';
+import { type Fixture, transactionOn } from '../support';
+
+/** An application that keeps its transaction in an `AsyncLocalStorage` of its own. */
+export interface Application {
+  readonly pool: UserPool;
+  readonly transactions: Transactions;
+  readonly locks: LockService;
+  /** Always begins a transaction. */
+  requiresNew<T>(work: () => Promise<T>): Promise<T>;
+  /** In the current transaction. */
+  query(sql: string): Promise<Row[]>;
+}
+
+/** @param size - of the pool for its transactions */
+export async function startApplication(
+  at: Fixture,
+  database: Database,
+  size: number,
+  reentry: 'explicit' | 'infer' = 'infer',
+): Promise<Application> {
+  const pool = at.pool(size);
+  const current = new AsyncLocalStorage<UserConnection>();
+  const requiresNew: Application['requiresNew'] = async (work) => {
+    const connection = await pool.connect();
+    return transactionOn(connection, database.begin, () => current.run(connection, work));
+  };
+  const transactions: Transactions = {
+    get tx() {
+      return current.getStore();
+    },
+    withTransaction: async (work) => (current.getStore() ? work() : requiresNew(work)),
+  };
+  const locks = await at.service({ strategy: 'transaction' }, { transactions, reentry });
+  return { pool, transactions, locks, requiresNew, query: (sql) => current.getStore()!.query(sql) };
+}

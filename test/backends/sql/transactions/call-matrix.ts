@@ -1,0 +1,131 @@
+import { EventEmitter } from 'node:events';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { LockReentryError } from '../../../../lib/core/errors';
+import type { LockService } from '../../../../lib/core/lock-service';
+import { DATABASES } from '../databases';
+import { useDatabase } from '../support';
+import { LIBRARIES, type Library } from './libraries';
+
+type Body = () => Promise<void>;
+
+/** How the locked method and `@Transactional()` are combined. */
+const ARRANGEMENTS = {
+  plain: (locks: LockService, _: Library, body: Body) => locks.run('k', body),
+  'locked below': (locks: LockService, { transactional }: Library, body: Body) =>
+    transactional(() => locks.run('k', body)),
+  'locked above': (locks: LockService, { transactional }: Library, body: Body) =>
+    locks.run('k', () => transactional(body)),
+};
+
+/** Leases, or `transactions` with this value of `reentry`. */
+type Rule = 'leases' | 'infer' | 'explicit';
+
+const emitter = new EventEmitter();
+
+/** Awaits the call, so a stack trace shows that some function does. */
+async function helper(call: Body): Promise<void> {
+  await call();
+}
+
+/** How the method calls a method with the same key. `later` receives the promises that the method does not await. */
+const CALLS = {
+  awaited: (call) => call(),
+  'Promise.all': (call) => Promise.all([call(), call()]),
+  'not awaited': async (call, later) => later(call()),
+  'helper that is not awaited': async (call, later) => later(helper(call)),
+  event: async (call, later) => {
+    emitter.once('event', () => later(call()));
+    emitter.emit('event');
+  },
+  timer: async (call, later) => void setTimeout(() => later(call())),
+} satisfies Record<string, (call: Body, later: (unawaited: Promise<void>) => void) => Promise<unknown>>;
+
+type Call = keyof typeof CALLS;
+
+const isAwaited = (call: Call): boolean => call === 'awaited' || call === 'Promise.all';
+
+function outcomeOf(call: Call, rule: Rule): string {
+  if (isAwaited(call)) return rule === 'leases' ? 'is refused' : 'joins';
+  return rule === 'infer' && call === 'helper that is not awaited' ? 'waits or warns' : 'waits';
+}
+
+/** How long the critical section keeps running after the call, in ms. `SLOW` is longer than the timer of `reentry: 'infer'`. */
+const [FAST, SLOW] = [30, 1_300];
+
+function cellsOf(rule: Rule, hasSlowCells: boolean) {
+  return (Object.keys(CALLS) as Call[]).flatMap((call) => {
+    const cell = { call, outcome: outcomeOf(call, rule) };
+    const fast = Object.keys(ARRANGEMENTS).map((arrangement) => ({ ...cell, arrangement, ms: FAST }));
+    return hasSlowCells && !isAwaited(call) ? [...fast, { ...cell, arrangement: 'locked above', ms: SLOW }] : fast;
+  });
+}
+
+/**
+ * Tests each way to call a method with the key of the current critical section: the call joins, waits, or is refused.
+ *
+ * @param isComplete - adds the cells that do not depend on the ORM: slow critical sections, and MySQL
+ */
+export function describeCalls(
+  libraries: readonly (keyof typeof LIBRARIES)[],
+  rules: readonly Rule[],
+  { isComplete = false } = {},
+): void {
+  const databases = DATABASES.filter(({ name }) => isComplete || name === 'PostgreSQL');
+  const setups = libraries.flatMap((library) => rules.map((rule) => ({ library, rule })));
+
+  describe.each(databases)('in $name, a call with the key of the critical section that makes it', (database) => {
+    const at = useDatabase(database);
+    const type = database.name === 'PostgreSQL' ? 'postgres' : 'mysql';
+
+    describe.each(setups)('$library, $rule', ({ library: name, rule }) => {
+      let library: Library;
+      beforeEach(async () => {
+        library = await LIBRARIES[name]({ type, url: at().server.url });
+      });
+      afterEach(() => library?.close());
+
+      const cells = cellsOf(rule, isComplete && type === 'postgres');
+      test.each(cells)('$call, $arrangement, $ms ms: $outcome', async ({ call, arrangement, ms, outcome }) => {
+        const warn = jest.fn();
+        const locks = await (rule === 'leases'
+          ? at().service({ strategy: 'lease' })
+          : at().service({ strategy: 'transaction' }, { transactions: library.transactions, reentry: rule, warn }));
+        await at().query("INSERT INTO counters VALUES ('n', 0)");
+        const order: string[] = [];
+        const work = (section: string) => async (): Promise<void> => {
+          order.push(section);
+          // With leases, the application decides what is in which transaction.
+          const query = rule === 'leases' ? (sql: string) => at().query(sql) : library.query;
+          const [row] = await query('SELECT number FROM counters');
+          await sleep(5);
+          await query(`UPDATE counters SET number = ${Number(row!['number']) + 1}`);
+          order.push(`/${section}`);
+        };
+        const unawaited: Promise<void>[] = [];
+        const method = ARRANGEMENTS[arrangement as keyof typeof ARRANGEMENTS](locks, library, async () => {
+          order.push('method');
+          const reentrant = rule === 'explicit' && isAwaited(call);
+          const inner = (): Promise<void> => locks.run('k', work('call'), { reentrant });
+          await CALLS[call](inner, (promise) => unawaited.push(promise));
+          await sleep(ms);
+          await work('rest')();
+          order.push('/method');
+        });
+        if (outcome === 'is refused') {
+          await expect(method).rejects.toThrow(LockReentryError);
+          return;
+        }
+        await method;
+        await Promise.all(unawaited);
+        if (outcome === 'waits or warns' && warn.mock.calls.length > 0) {
+          expect(warn).toHaveBeenCalledWith(expect.stringContaining('can lose updates'));
+          return;
+        }
+        const calls = Array.from({ length: call === 'Promise.all' ? 2 : 1 }, () => ['call', '/call']).flat();
+        const rest = ['rest', '/rest', '/method'];
+        expect(order).toEqual(['method', ...(outcome === 'joins' ? [...calls, ...rest] : [...rest, ...calls])]);
+        expect(await at().query('SELECT number FROM counters')).toEqual([{ number: 1 + calls.length / 2 }]);
+      });
+    });
+  });
+}

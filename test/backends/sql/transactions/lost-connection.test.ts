@@ -1,0 +1,54 @@
+import { load } from '../../../support/orms/install';
+import { until } from '../../../support/servers/until';
+import { DATABASES } from '../databases';
+import { useDatabase } from '../support';
+import { LIBRARIES, type Library } from './libraries';
+
+beforeAll(() => {
+  const { StorageDriver, initializeTransactionalContext } = load('typeorm-transactional');
+  initializeTransactionalContext({ storageDriver: StorageDriver.ASYNC_LOCAL_STORAGE });
+});
+
+describe.each(DATABASES)('after $name has ended the connection of a critical section', (database) => {
+  let library: Library;
+  afterEach(() => library.close());
+  const at = useDatabase(database);
+
+  describe.each([
+    ['typeorm-transactional', 'explicit'],
+    ['@nestjs-cls/transactional', 'infer'],
+  ] as const)('with %s and reentry: %p', (name, reentry) => {
+    it.each([
+      ['a reentrant call', 'account', { reentrant: true }, false],
+      ['a call for another key', 'ledger', {}, false],
+      ['a reentrant call in a new transaction', 'account', { reentrant: true }, true],
+    ])('%s does not run', async (_, key, options, isNew) => {
+      library = await LIBRARIES[name]({
+        type: database.name === 'PostgreSQL' ? 'postgres' : 'mysql',
+        url: at().server.url,
+      });
+      const { transactions, transactional, requiresNew, query } = library;
+      const locks = await at().service({ strategy: 'transaction' }, { transactions, reentry });
+      const credit = jest.fn(() => query("INSERT INTO writes VALUES ('credit')"));
+      let failure: unknown;
+      const transfer = async (): Promise<void> => {
+        await query("INSERT INTO writes VALUES ('debit')");
+        const [connection] = await query(database.whoAmI);
+        await at().kill(connection!['id']);
+        const { queryRunner } = transactions.tx as { queryRunner: { isReleased: boolean } };
+        // TypeORM's MySQL driver does not release a query runner by itself. Wait until the pool has dropped the connection first.
+        if (database.name !== 'PostgreSQL') {
+          const isClosed = (error: Error): boolean => error.message.includes('closed state');
+          await until('mysql2 to notice', () => query('SELECT 1').then(() => false, isClosed));
+          await (queryRunner as any).release();
+        }
+        await until('TypeORM to notice', () => queryRunner.isReleased);
+        const call = () => locks.run(key, credit, options);
+        failure = await (isNew ? requiresNew(call) : call()).catch((error: unknown) => error);
+      };
+      await expect(transactional(() => locks.run('account', transfer))).rejects.toThrow();
+      expect(failure).toMatchObject({ code: 'LOCK_TRANSACTION', outcome: 'rolledBack', key: 'account' });
+      expect([credit.mock.calls, await at().written()]).toEqual([[], []]);
+    });
+  });
+});

@@ -1,0 +1,30 @@
+// Run by support.ts in a process of its own, which may have fewer rights than the test, or see other file systems.
+import { sqliteBackend } from '../../../lib/backends/sqlite';
+import { LockService } from '../../../lib/core/lock-service';
+
+/** The errors, as `name: message`; `undefined` if there was none. */
+export interface Attempt {
+  readonly atBoot: string | undefined;
+  readonly ofLock: string | undefined;
+  /** At boot. */
+  readonly warnings: readonly string[];
+}
+
+async function main(): Promise<void> {
+  const warnings: string[] = [];
+  const [, , file = '', option] = process.argv;
+  const backend = sqliteBackend({ file, commandTimeout: '1s', locationWarning: option === '--location-warning' });
+  const locks = new LockService({ backend, warn: (message) => warnings.push(message) });
+  const errorOf = (work: Promise<unknown>): Promise<string | undefined> => {
+    return work.then(
+      () => undefined,
+      ({ name, message }: Error) => `${name}: ${message}`,
+    );
+  };
+  const atBoot = await errorOf(locks.open());
+  const ofLock = await errorOf(locks.run('k', () => undefined));
+  await locks.close();
+  process.send!({ atBoot, ofLock, warnings } satisfies Attempt, () => process.disconnect());
+}
+
+void main();

@@ -1,0 +1,70 @@
+import { existsSync } from 'node:fs';
+import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { redisBackend } from '../../../lib/backends/redis';
+import { LockService } from '../../../lib/core/lock-service';
+import { Command } from '../../cli/command';
+import { Job } from '../../cli/job';
+import { startRedis } from '../../support/servers/redis';
+import { bun, nodeOf } from '../../package/node-versions';
+import { makeProject, type Project } from '../../package/project';
+import { SQLITE_CONFORMANCE } from './packed-conformance';
+
+let project: Project;
+beforeAll(async () => {
+  project = await makeProject({ nest: '12', packages: ['ioredis'] });
+});
+afterAll(() => project?.remove());
+
+it.each(['22', '26'] as const)('the SQLite of Node.js %s keeps locks as every store does', async (major) => {
+  const { played, failed } = JSON.parse(await project.run('cases.cjs', SQLITE_CONFORMANCE, await nodeOf(major))) as {
+    played: number;
+    failed: string[];
+  };
+  expect(failed).toEqual([]);
+  expect(played).toBeGreaterThan(100);
+});
+
+const cliOn = (runtime: string, url: string, ...args: string[]): Command =>
+  new Command(args, { NESTLOCK_URL: url, DO_NOT_TRACK: '1' }, [
+    runtime,
+    join(project.dir, 'node_modules/nestlock/dist/cli/main.js'),
+  ]);
+
+it('the CLI does not print the ExperimentalWarning of Node.js 22', async () => {
+  const [node, file] = [await nodeOf('22'), join(project.dir, 'quiet.db')];
+  await cliOn(node, file, 'run', 'k', '--', 'true').ended; // creates the file, with a warning if the tests run in a container
+  expect(await cliOn(node, file, 'run', 'k', '--quiet', '--', 'true').ended).toEqual({ code: 0, out: '', told: '' });
+  const { told } = await cliOn(node, file, 'run', 'k', '--json', '--', 'true').ended;
+  expect(JSON.parse(told)).toEqual({ event: 'acquired', key: 'k' });
+});
+
+describe('on Bun', () => {
+  it('the SQLite backend is refused before it opens the file', async () => {
+    const file = join(project.dir, 'bun.db');
+    const { code, out, told } = await cliOn(await bun(), file, 'run', 'k', '--', 'echo', 'ran').ended;
+    expect({ code, out, told }).toEqual({ code: 2, out: '', told: expect.stringContaining('does not support Bun') });
+    expect(existsSync(file)).toBe(false);
+  });
+
+  it('a guard that starts long after the CLI still terminates the command before the lock expires', async () => {
+    const redis = await startRedis();
+    const locks = new LockService({ backend: redisBackend({ url: redis.url, commandTimeout: '15s' }) });
+    const job = new Job(project.dir, 'job');
+    const lock = await locks.acquire('k');
+    const run = cliOn(await bun(), redis.url, 'run', 'k', '--ttl', '3s', '--', ...job.words('never'));
+    try {
+      await run.says('waiting for the lock');
+      await sleep(3_000);
+      await lock.release();
+      await job.begins();
+      run.signal('SIGSTOP');
+      expect(await job.linesBeside(locks, 'k')).toBe(0);
+    } finally {
+      run.signal('SIGCONT');
+      await run.ended;
+      await locks.close();
+      await redis.stop();
+    }
+  });
+});

@@ -1,0 +1,97 @@
+import { setTimeout as sleep } from 'node:timers/promises';
+import { systemClock } from '../../../lib/core/runtime/clock';
+import { zookeeperBackend } from '../../../lib/backends/zookeeper';
+import { LockService } from '../../../lib/core/lock-service';
+import { until } from '../../support/servers/until';
+import { lined, nodesOn, proxyOf, serviceOn, SESSION, sessionsOn, timed, useZooKeeper, workerOn } from './support';
+
+const zookeeper = useZooKeeper();
+
+async function clientsOf(): Promise<number> {
+  const lines = (await zookeeper.server.fourLetter('cons')).split('\n');
+  return lines.filter((line) => line.includes('sid=0x')).length;
+}
+
+describe('close()', () => {
+  it('leaves no session, no node and no connection', async () => {
+    const { server } = zookeeper;
+    const locks = await serviceOn({ connect: server.connectString, sessionTimeout: 60_000 });
+    const operatorsView = async () => [await sessionsOn(server), await nodesOn(server), await clientsOf()];
+    await locks.run('k', async () => expect(await clientsOf()).toBe(1));
+    const lock = await locks.acquire('j');
+    await lock.release();
+    expect(await timed(() => locks.close())).toBeLessThan(10_000); // of its session of a minute
+    await until('nobody', async () => String(await operatorsView()) === String([[], [], 0]), 10_000);
+  });
+
+  it('frees the lock of a section that goes on, but not before its deadline', async () => {
+    const { server } = zookeeper;
+    const sessionTimeout = 8_000;
+    const locks = await serviceOn({ connect: server.connectString, sessionTimeout }, { shutdownTimeout: 100 });
+    const next = await serviceOn(server.connectString);
+    let end = (): void => undefined;
+    let validUntil = 0;
+    const body = locks.run('k', async (lock) => {
+      await sleep(SESSION); // it has been renewed
+      validUntil = systemClock.now() + lock.remainingTime();
+      await new Promise<void>((resolve) => (end = resolve));
+    });
+    body.catch(() => undefined);
+    await lined(server, 'k', 1);
+    const waiting = next.acquire('k');
+    await until('a body that runs', () => validUntil > 0);
+    await locks.close();
+    await lined(server, 'k', 2);
+    const lock = await waiting;
+    expect(systemClock.now()).toBeGreaterThan(validUntil - 5);
+    expect(systemClock.now()).toBeLessThan(validUntil + sessionTimeout + 10_000);
+    end();
+    await expect(body).rejects.toThrow();
+    expect(lock.held).toBe(true);
+    await lock.release();
+  });
+
+  it('lets the process end by itself, even if it holds a lock and waits for another', async () => {
+    const { server } = zookeeper;
+    const options = { connect: server.connectString, commandTimeout: '60s' }; // no timer of that length is left
+    const worker = await workerOn(options, { shutdownTimeout: 100 });
+    const holder = await serviceOn(server.connectString);
+    const lock = await holder.acquire('j');
+    await worker.ask('acquire', 'k', {});
+    void worker.ask('acquire', 'j', {});
+    await lined(server, 'j', 2);
+    expect(await timed(() => worker.close())).toBeLessThan(20_000);
+    expect(worker.uncaught).toEqual([]);
+    await (await holder.acquire('k', { waitTimeout: '20s' })).release();
+    await lined(server, 'j', 1);
+    expect(lock.held).toBe(true);
+    await lock.release();
+  });
+
+  it.each(['cut', 'drop'] as const)('ends soon while ZooKeeper cannot be reached: %s', async (fault) => {
+    const proxy = await proxyOf(zookeeper.server);
+    const options = { connect: proxy.connectString, commandTimeout: '4s' };
+    const worker = await workerOn(options, { shutdownTimeout: 100 });
+    await worker.ask('acquire', 'k', {});
+    if (fault === 'cut') proxy.cut();
+    else proxy.drop('both');
+    await worker.ask('release', 'k');
+    expect(await timed(() => worker.close())).toBeLessThan(20_000);
+    expect(worker.uncaught).toEqual([]);
+  });
+
+  it('allows the backend to be used again, in a new session', async () => {
+    const { server } = zookeeper;
+    const backend = zookeeperBackend({ connect: server.connectString, sessionTimeout: 30_000 });
+    const tokens: bigint[] = [];
+    for (let i = 0; i < 3; i++) {
+      const locks = new LockService({ backend, ttl: SESSION });
+      await locks.open();
+      tokens.push(await locks.run('k', async ({ fencingToken }) => fencingToken));
+      await locks.close();
+      await until('no session', async () => (await sessionsOn(server)).length === 0, 10_000);
+    }
+    expect(tokens[1]).toBeGreaterThan(tokens[0]!);
+    expect(tokens[2]).toBeGreaterThan(tokens[1]!);
+  });
+});

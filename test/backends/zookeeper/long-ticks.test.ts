@@ -1,0 +1,74 @@
+import { setTimeout as sleep } from 'node:timers/promises';
+import { systemClock } from '../../../lib/core/runtime/clock';
+import type { Lock } from '../../../lib/core/lock';
+import type { LockService } from '../../../lib/core/lock-service';
+import { until } from '../../support/servers/until';
+import { lined, serviceOn, useEnsemble } from './support';
+
+// A follower tells the leader every half tick whom it has heard from: what was heard last may never be told.
+const zookeeper = useEnsemble({ tickTime: 2_000, syncLimit: 10 });
+const KEYS = Array.from({ length: 40 }, (_, i) => `k${i}`);
+const commandTimeout = '20s';
+
+/** The latest end that each lock has promised; kept up to date until it is lost. */
+function promisesOf(locks: readonly Lock[]): number[] {
+  const promises = locks.map(() => 0);
+  const timer = setInterval(() => {
+    locks.forEach((lock, i) => {
+      if (lock.held) promises[i] = Math.max(promises[i]!, systemClock.now() + lock.remainingTime());
+    });
+    if (!locks.some(({ held }) => held)) clearInterval(timer);
+  }, 5);
+  return promises;
+}
+
+/** All hold a lock, `next` waits for each, and the holders have heard from their server for `ms`. */
+async function holdAll(holders: readonly LockService[], next: LockService, ms: number) {
+  const locks: Lock[] = [];
+  for (const [i, holder] of holders.entries()) {
+    locks.push(await holder.acquire(KEYS[i]!));
+    await sleep(15); // so that they are renewed at different times
+  }
+  const promises = promisesOf(locks);
+  const waiting = KEYS.map(async (key, i) => {
+    const lock = await next.acquire(key);
+    return { lock, late: promises[i]! - systemClock.now(), held: locks[i]!.held };
+  });
+  await lined(await zookeeper.ensemble.leader(), KEYS.at(-1)!, 2);
+  await sleep(ms);
+  return { locks, waiting };
+}
+
+async function releaseAll({ locks, waiting }: Awaited<ReturnType<typeof holdAll>>): Promise<void> {
+  for (const lock of locks) await lock.release();
+  for (const { lock } of await Promise.all(waiting)) await lock.release();
+}
+
+it('holders whose server is cut off while ticks are long lose their locks before others get them', async () => {
+  const { ensemble } = zookeeper;
+  const [follower] = await ensemble.followers();
+  const others = ensemble.servers.filter((server) => server !== follower).map((server) => server.connectString);
+  const holders: LockService[] = [];
+  for (const i of KEYS.keys()) {
+    const sessionTimeout = 4_000 + i * 25; // which the leader rounds up to whole ticks
+    holders.push(await serviceOn({ connect: follower!.connectString, sessionTimeout, commandTimeout }));
+  }
+  const next = await serviceOn({ connect: others.join(), commandTimeout });
+  let all = await holdAll(holders, next, 4_300);
+  while (all.locks.filter(({ held }) => held).length <= KEYS.length / 2) {
+    await releaseAll(all); // a busy machine has kept most of them from renewing
+    all = await holdAll(holders, next, 4_300);
+  }
+
+  ensemble.isolate(follower!);
+  const served = await Promise.all(all.waiting);
+  for (const { late, held } of served) {
+    expect(late).toBeLessThan(0);
+    expect(held).toBe(false);
+  }
+  served.forEach(({ lock }, i) => expect(lock.fencingToken).toBeGreaterThan(all.locks[i]!.fencingToken));
+  await ensemble.heal(follower!);
+  await until('a follower that is back', () => follower!.serves());
+  await releaseAll(all);
+  await until('locks again', () => holders[0]!.run('k', () => true));
+});

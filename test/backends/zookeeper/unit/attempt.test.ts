@@ -1,0 +1,65 @@
+import { Attempt, type AttemptContext } from '../../../../lib/backends/zookeeper/attempt';
+import { resolveZooKeeperOptions } from '../../../../lib/backends/zookeeper/options';
+import { Timeouts } from '../../../../lib/backends/kit/timeouts';
+import type { Claim } from '../../../../lib/core/backend';
+import { FakeClock } from '../../../../lib/testing';
+import { track } from '../../../unit/support';
+
+const SESSION = 10_000;
+
+/** A claim that finds the lock free, in a session that so many heartbeats prove to be alive. */
+function scene(heartbeats: number) {
+  const clock = new FakeClock();
+  const created: string[] = [];
+  const requests = {
+    async create(path: string) {
+      created.push(`${path.split('/').at(-1)}0000000001`);
+      return `/nestlock/k/${created[0]}`;
+    },
+    children: async () => ({ names: created, zxid: 7 }),
+  };
+  let renewals = 0;
+  const session = {
+    isUsable: true,
+    isOver: false,
+    timeout: SESSION,
+    grants: new Set(),
+    requests,
+    validUntil: -1,
+    async renew() {
+      if (++renewals >= heartbeats) session.validUntil = clock.now() + SESSION;
+      return session.validUntil;
+    },
+  };
+  const context = {
+    clock,
+    timeouts: new Timeouts(clock),
+    settings: resolveZooKeeperOptions({ connect: 'localhost:2181', commandTimeout: '2s' }),
+    sessions: { current: session, isClosed: false, onChange() {}, offChange() {} },
+    cancel: jest.fn(),
+  } as unknown as AttemptContext;
+  const claim: Claim = {
+    ...{ key: 'k', holder: 'f3c4b1f0-0000-4000-8000-000000000000', mode: 'exclusive', permits: 1, ttl: SESSION },
+    ...{ fences: 1, wait: true, signal: new AbortController().signal, contended() {} },
+  };
+  return { clock, result: track(new Attempt(context, claim).result) };
+}
+
+test('a claim is granted only when heartbeats have proven that its session is alive', async () => {
+  const { clock, result } = scene(3);
+  await clock.advance(0);
+  expect(result.state).toBe('pending');
+  await clock.advance(SESSION / 10);
+  expect(result.value).toMatchObject({ validUntil: clock.now() + SESSION });
+});
+
+test('a claim rejects if its session cannot be renewed in time, and the error says so', async () => {
+  const { clock, result } = scene(Infinity);
+  await clock.advance(2_000);
+  expect(result.error).toMatchObject({
+    name: 'LockUnavailableError',
+    message: 'The session with ZooKeeper could not be renewed within 2000 ms.',
+  });
+  await clock.advance(SESSION);
+  expect(clock.pending).toBe(0);
+});

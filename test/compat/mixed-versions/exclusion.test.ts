@@ -1,0 +1,111 @@
+import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { Client } from 'pg';
+import { startMariaDb, type MariaDbServer } from '../../support/servers/mariadb';
+import { startPostgres, type PostgresServer } from '../../support/servers/postgres';
+import { startRedis, type RedisServer } from '../../support/servers/redis';
+import { startZooKeeper, type ZooKeeperServer } from '../../support/servers/zookeeper';
+import { present, releases, type Version } from '../versions';
+import { Member } from './member';
+import type { Places, HeldInterval } from './member.fixture';
+import { SECTIONS } from './section-count';
+import { violationsOf } from './violations';
+
+let redis: RedisServer;
+let zookeeper: ZooKeeperServer;
+let postgres: PostgresServer;
+let mariadb: MariaDbServer;
+const members: Member[] = [];
+const folders: string[] = [];
+
+beforeAll(async () => {
+  [redis, zookeeper, postgres, mariadb] = await Promise.all([
+    startRedis(),
+    startZooKeeper({ conf: ['extendedTypesEnabled=true'] }),
+    startPostgres({ conf: ['max_connections = 400'] }),
+    startMariaDb({ conf: ['max_connections=400'] }),
+  ]);
+});
+afterEach(async () => {
+  await Promise.all(members.splice(0).map((member) => member.kill()));
+  await Promise.all(folders.splice(0).map((folder) => rm(folder, { recursive: true })));
+});
+afterAll(() => Promise.all([redis, zookeeper, postgres, mariadb].map((server) => server?.stop())));
+
+const STORES = ['redis', 'zookeeper', 'postgres lease', 'postgres transaction', 'mysql lease', 'mysql transaction'];
+let fleets = 0;
+
+/** New databases for a fleet: the version that starts first makes the tables. */
+async function newPlaces(): Promise<Places> {
+  const name = `fleet${++fleets}`;
+  const files = await mkdtemp(join(tmpdir(), 'nestlock-fleet-'));
+  folders.push(files);
+  await Promise.all(STORES.map((store) => writeFile(join(files, store), '0')));
+  await postgres.query(`CREATE DATABASE ${name}`);
+  await mariadb.query(`CREATE DATABASE ${name}`);
+  const ofPostgres = Object.assign(new URL(postgres.url), { pathname: name }).href;
+  await mariadb.query(`CREATE TABLE ${name}.counter SELECT 0 AS n`);
+  await onPostgres(ofPostgres, 'CREATE TABLE counter AS SELECT 0 AS n');
+  return {
+    redis: `${redis.url}/${fleets}`,
+    zookeeper: zookeeper.connectString,
+    root: `/${name}`,
+    postgres: ofPostgres,
+    mysql: Object.assign(new URL(mariadb.url), { pathname: name }).href,
+    files,
+  };
+}
+
+async function onPostgres(url: string, sql: string): Promise<unknown[]> {
+  const client = new Client(url);
+  await client.connect();
+  return (await client.query<object>(sql).finally(() => client.end())).rows;
+}
+
+/** If it is the first one, the present version uses `grace` of Redis, which the others do not know. */
+async function start(versions: readonly Version[], places: Places): Promise<Member[]> {
+  const grace = versions[0] === present ? '30s' : undefined;
+  for (const version of versions) {
+    const own = version === present && grace !== undefined ? { ...places, grace } : places;
+    members.push(await Member.start(version, `process ${members.length + 1}`, own));
+  }
+  return members;
+}
+
+/** Each release once: before the present version, as in a deployment, and the last one after it, as on the way back. */
+const orders = releases.map((release) =>
+  release === releases.at(-1) ? ([present, release] as const) : ([release, present] as const),
+);
+
+describe('a fleet of two versions on all stores', () => {
+  it.each(orders.map(([a, b]) => [a.name, b.name, [a, b, b, a]] as const))(
+    '%s, then %s: no holders overlap, tokens increase, and no update is lost',
+    async (_first, _second, versions) => {
+      const places = await newPlaces();
+      const all = await start(versions, places);
+      const stays = (await Promise.all(all.map((member) => member.ask('load')))) as Record<string, HeldInterval[]>[];
+      for (const store of STORES) {
+        const ofStore = stays.flatMap((byStore) => byStore[store]!);
+        const updates = ofStore.filter(({ mode }) => mode === 'exclusive').length;
+        expect([store, ...violationsOf(ofStore)].join('\n')).toBe(store);
+        expect([store, await readFile(join(places.files, store), 'utf8')]).toEqual([store, String(updates)]);
+      }
+      const counted = await Promise.all([
+        onPostgres(places.postgres, 'SELECT n FROM counter'),
+        mariadb.query(`SELECT n FROM ${places.root.slice(1)}.counter`),
+      ]);
+      expect(counted).toEqual([[{ n: all.length * SECTIONS }], [{ n: all.length * SECTIONS }]]);
+    },
+  );
+
+  it.each(releases.slice(0, 1))(
+    '$name and the present version take over each other’s locks when a process is killed',
+    async (release) => {
+      const [old, young, nextYoung, nextOld] = await start([release, present, present, release], await newPlaces());
+      await Promise.all([old!.ask('hold', 'a'), young!.ask('hold', 'b')]);
+      await Promise.all([old!.kill(), young!.kill()]);
+      await Promise.all([nextYoung!.ask('take', 'a'), nextOld!.ask('take', 'b')]);
+    },
+  );
+});

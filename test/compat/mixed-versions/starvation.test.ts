@@ -1,0 +1,50 @@
+import { setTimeout as sleep } from 'node:timers/promises';
+import { startMariaDb } from '../../support/servers/mariadb';
+import { startPostgres } from '../../support/servers/postgres';
+import { load } from '../load';
+import { PATIENT } from '../program';
+import { closeAll, join } from '../service';
+import { present, releases, type Version } from '../versions';
+
+const stores = [
+  {
+    store: 'PostgreSQL',
+    startServer: startPostgres,
+    connect: async (version: Version, url: string) =>
+      (await load(version, 'nestlock/postgres')).postgresBackend({ url, ...PATIENT }),
+  },
+  {
+    store: 'MariaDB',
+    startServer: startMariaDb,
+    connect: async (version: Version, url: string) =>
+      (await load(version, 'nestlock/mysql')).mysqlBackend({ url, ...PATIENT }),
+  },
+];
+
+describe.each(stores)('leases in $store', ({ startServer, connect }) => {
+  let server: Awaited<ReturnType<typeof startServer>>;
+  beforeAll(async () => {
+    server = await startServer();
+  });
+  afterEach(closeAll);
+  afterAll(() => server.stop());
+
+  const start = async (version: Version) => join(version, await connect(version, server.url));
+
+  it.each(releases)('a writer gets the lock although readers of $name always overlap', async (release) => {
+    const readers = [await start(release), await start(release)];
+    const writer = await start(present);
+    const read = (i: number) => readers[i % 2]!.hold('k', { mode: 'shared' });
+    let isOver = false;
+    let holding = await read(0);
+    const writing = writer.locks.run('k', () => 'written').finally(() => (isOver = true));
+    for (let i = 1; !isOver; i++) {
+      const next = read(i);
+      await Promise.race([next, sleep(200)]); // the next one comes before this one goes, unless it has to wait
+      await holding!();
+      holding = await next;
+    }
+    await holding!();
+    expect(await writing).toBe('written');
+  });
+});

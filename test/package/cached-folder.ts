@@ -1,0 +1,21 @@
+import { existsSync } from 'node:fs';
+import { mkdir, mkdtemp, rename, rm } from 'node:fs/promises';
+import { join } from 'node:path';
+import { cache } from './npm';
+
+/** A folder that is filled once, and kept between runs of the tests. Several test files may ask for it at the same time. */
+export async function cachedFolder(name: string, fill: (folder: string) => Promise<unknown>): Promise<string> {
+  const folder = join(cache, name);
+  if (existsSync(folder)) return folder;
+  await mkdir(cache, { recursive: true });
+  const made = await mkdtemp(`${folder}-`);
+  try {
+    await fill(made);
+    await rename(made, folder).catch((error: unknown) => {
+      if (!existsSync(folder)) throw error; // another test file was first
+    });
+    return folder;
+  } finally {
+    await rm(made, { recursive: true, force: true });
+  }
+}

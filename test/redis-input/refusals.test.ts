@@ -1,3 +1,0 @@
-import { refusals } from './refusals';
-
-describe('ioredis 6', () => refusals());

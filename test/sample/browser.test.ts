@@ -1,0 +1,171 @@
+import { once } from 'node:events';
+import { createServer } from 'node:http';
+import type { AddressInfo } from 'node:net';
+import { type Browser, chromium, type Page } from 'playwright-core';
+import { EXCERPTS } from '../../sample-app/live/page/code';
+import { freePort } from '../support/servers/ports';
+import { program } from '../support/servers/program';
+import { until } from '../support/servers/until';
+import { Started } from './start';
+
+/** Without them, the browser looks for hosts on the internet. */
+const ALONE = ['--disable-background-networking', '--disable-component-update', '--disable-sync', '--no-first-run'];
+
+/** For what a busy machine may take long for, in ms. */
+const timeout = 120_000;
+
+describe('the page of npm start, in a browser', () => {
+  let server: Started;
+  let browser: Browser;
+  let page: Page;
+  const problems: string[] = [];
+
+  beforeAll(async () => {
+    server = await new Started(await freePort()).ready();
+    browser = await chromium.launch({ executablePath: await program('chromium', 'chromium'), args: ALONE });
+    page = await browser.newPage({ viewport: { width: 1280, height: 800 } });
+    page.on('pageerror', (error) => problems.push(String(error)));
+    page.on('console', (message) => message.type() === 'error' && problems.push(message.text()));
+    await page.goto(server.url);
+  });
+
+  afterAll(async () => {
+    await browser?.close();
+    await server?.end('SIGKILL');
+  });
+
+  const button = (name: RegExp, on = page) => on.getByRole('button', { name });
+  const again = /Send 300 buyers again/;
+  const kill = /Kill the instance/;
+  const canUse = (name: RegExp) => page.locator('button[aria-disabled=false]', { hasText: name }).waitFor({ timeout });
+  const isSelling = () => page.getByText('The sale is in progress').waitFor({ timeout });
+  const says = (text: RegExp, selector = '#status') => page.locator(selector, { hasText: text }).waitFor({ timeout });
+  const ticketsOf = async (shop: string) => Number(await page.locator(`${shop} .count strong`).textContent());
+  const seatsOf = async (shop: string) => ({
+    once: await page.locator(`${shop} .sold`).count(),
+    more: (await page.locator(`${shop} .twice`).allTextContents()).map(Number),
+  });
+
+  /** Where everything is. */
+  const layout = () =>
+    page.evaluate(`[...document.querySelectorAll('main *:not(.count, .count *, .reports *, .instances span, #status)')].map((element) => {
+      const { x, y, width, height } = element.getBoundingClientRect();
+      return [element.id || element.tagName, x, y, width, height].join(' ');
+    })`);
+
+  async function expectFairSale(): Promise<void> {
+    expect(await ticketsOf('#with')).toBe(100);
+    expect(await seatsOf('#with')).toEqual({ once: 100, more: [] });
+  }
+
+  test('the first visitor sees how seats are sold more than once, but not with the lock, and nothing moves meanwhile', async () => {
+    const before = await layout();
+    await canUse(again);
+    expect(await layout()).toEqual(before);
+    await expectFairSale();
+    const { once, more } = await seatsOf('#without');
+    const tickets = more.reduce((sum, count) => sum + count, once);
+    expect(tickets).toBeGreaterThan(100);
+    expect(Math.min(...more)).toBeGreaterThan(1);
+    expect(await ticketsOf('#without')).toBe(tickets);
+    await says(
+      new RegExp(`^Without a lock, ${tickets - once - more.length} buyers paid for a seat that was already sold.$`),
+    );
+    expect(await page.locator('#with h2').textContent()).toBe('With nestlock (store: SQLite)');
+  });
+
+  test('by keyboard, the buyers come again, and the focus stays', async () => {
+    await page.keyboard.press('Tab');
+    await page.keyboard.press('Enter');
+    await isSelling();
+    await canUse(again);
+    expect(await button(again).evaluate((element) => element.matches(':focus-visible'))).toBe(true);
+    await expectFairSale();
+  });
+
+  test('the holder of the lock is killed, another one goes on, and a new process takes its place', async () => {
+    await canUse(kill);
+    const before = server.instances();
+    await button(kill).click();
+    await page.locator('#with .down', { hasText: 'is down' }).waitFor({ timeout });
+    await says(
+      /^Instance (\d) was killed while it held the lock. Instance (?!\1)\d continued the sale after [\d.]+ m?s.$/,
+    );
+    await canUse(again);
+    await expectFairSale();
+    await says(/1 buyer received no response/, '#with .failures');
+    await canUse(kill);
+    const after = server.instances();
+    expect(after).toHaveLength(before.length);
+    expect(after.filter((pid) => before.includes(pid))).toHaveLength(before.length - 1);
+  });
+
+  test('with the lock, one instance sends each report; without it, all of them do', async () => {
+    await says(/^The job was scheduled (\d) times and ran \1 times.$/, '#with .reports');
+    await says(/^The job was scheduled 8 times and ran [1-3]\d times.$/, '#without .reports');
+  });
+
+  test('the code on the page is that of the shop', async () => {
+    expect(await page.locator('pre span').allTextContents()).toEqual(EXCERPTS.flatMap(({ lines }) => lines));
+  });
+
+  test('a form on a page of another origin cannot kill an instance', async () => {
+    const form = `<form method="post" action="${server.url}/live/crash"><button>Submit</button></form>`;
+    const site = createServer((_, response) => response.setHeader('content-type', 'text/html').end(form));
+    await once(site.listen(0, '127.0.0.1'), 'listening');
+    const other = await browser.newPage();
+    other.setDefaultTimeout(timeout);
+    try {
+      await other.goto(`http://127.0.0.1:${(site.address() as AddressInfo).port}`);
+      const [response] = await Promise.all([other.waitForResponse('**/live/crash'), button(/Submit/, other).click()]);
+      expect(response.status()).toBe(403);
+    } finally {
+      await other.close();
+      site.close().closeAllConnections();
+    }
+  });
+
+  test.each([320, 390, 1280])('at a width of %d px, all fits and can be read', async (width) => {
+    const other = await browser.newPage({ viewport: { width, height: 800 } });
+    await other.goto(server.url);
+    await other.locator('#without .twice').first().waitFor({ timeout });
+    expect(await other.evaluate('document.documentElement.scrollWidth')).toBe(width);
+    const sizes = `[...document.querySelectorAll('body *')].map((element) => parseFloat(getComputedStyle(element).fontSize))`;
+    expect(Math.min(...(await other.evaluate<number[]>(sizes)))).toBeGreaterThanOrEqual(10);
+    await other.close();
+  });
+
+  test('a second one says that the port is taken', async () => {
+    const second = new Started(server.port);
+    expect(await second.ended()).toBe(1);
+    expect(second.output).toContain(`Port ${server.port} is taken. Choose another one: PORT=3001 npm start\n`);
+  });
+
+  test('Ctrl+C during a rush ends it while two pages are open; they say so, and go on when it is back', async () => {
+    const other = await browser.newPage();
+    await other.goto(server.url);
+    await other.locator('#without .twice').first().waitFor({ timeout });
+    expect(problems).toEqual([]); // from here on, the browser reports that nobody answers
+    await button(again).click();
+    await isSelling();
+    await server.end('SIGINT');
+    await says(/^The server is unavailable/);
+    expect(await page.locator('button[aria-disabled=true]').count()).toBe(2);
+    server = await new Started(server.port).ready();
+    await isSelling();
+    await canUse(again);
+    await expectFairSale();
+  });
+
+  test('no process is left when it is killed during a rush', async () => {
+    await button(again).click();
+    await isSelling();
+    await server.end('SIGKILL');
+  });
+
+  test('no process is left after a SIGTERM while they start', async () => {
+    const starting = await new Started(await freePort()).ready();
+    await until('all instances', () => starting.instances().length === 8);
+    await starting.end('SIGTERM');
+  });
+});

@@ -1,0 +1,232 @@
+import { spawn, spawnSync } from 'node:child_process';
+import { once } from 'node:events';
+import { existsSync, mkdtempSync, readdirSync, rmdirSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { parseFlags } from '../../sample-app/demo/flags';
+import { childEnv } from '../support/processes/child-env';
+import { whereMongoRuns } from '../support/servers/mongodb-program';
+
+const root = join(__dirname, '../..');
+const demo = join(root, 'dist-sample/sample-app/demo');
+
+/** What the scheduler warns of on a busy machine. */
+const LATE = /^\[Cron\] Missed execution deadline.*\n/gm;
+
+/** Node.js 22 warns that SQLite is experimental. */
+const QUIET = '--disable-warning=ExperimentalWarning';
+
+interface NodeOptions {
+  readonly stopAt?: string;
+  readonly signal?: NodeJS.Signals;
+  /** For its temporary files. */
+  readonly folder?: string;
+}
+
+/** Runs Node until it ends, or until `stopAt` is seen in its output. */
+async function node(args: readonly string[], { stopAt, signal, folder = tmpdir() }: NodeOptions = {}) {
+  const env = childEnv({ TMPDIR: folder });
+  const child = spawn(process.execPath, [QUIET, ...args], { cwd: root, env, stdio: ['ignore', 'pipe', 'pipe'] });
+  let stdout = '';
+  let stderr = '';
+  child.stdout.on('data', (chunk: Buffer) => {
+    stdout += chunk.toString();
+    if (!stopAt || !stdout.includes(stopAt)) return;
+    child.kill(signal); // once: a second one would not be waited for
+    stopAt = undefined;
+  });
+  child.stderr.on('data', (chunk: Buffer) => (stderr += chunk.toString()));
+  const [code, endedBy] = (await once(child, 'close')) as [number | null, NodeJS.Signals | null];
+  return { code, endedBy, stdout, stderr: stderr.replace(LATE, '') };
+}
+
+/** `problems` is all that went wrong. */
+async function runDemo(...args: string[]) {
+  return runDemoIn(tmpdir(), ...args);
+}
+
+async function runDemoIn(folder: string, ...args: string[]) {
+  const { code, stdout, stderr } = await node([join(demo, 'main.js'), ...args], { folder });
+  return { code, stdout, problems: stderr + (stdout.match(/^ {2}FAILED.*$/gm) ?? []).join('\n') };
+}
+
+/** The two numbers of a row of the table. */
+function row(output: string, label: string): { off: number; on: number } {
+  const [, off, on] = new RegExp(`^${label} +([\\d.]+)(?: m?s)? +([\\d.]+)(?: m?s)?$`, 'm').exec(output) ?? [];
+  return { off: Number(off), on: Number(on) };
+}
+
+describe('the demo', () => {
+  beforeAll(() => {
+    if (!existsSync(demo)) throw new Error('The sample app is not built. Run: npm run build:sample');
+  });
+
+  it('sells seats twice without locks, but not with them', async () => {
+    const { code, stdout, problems } = await runDemo('--backend', 'memory', '--buyers', '60', '--seats', '20');
+    expect({ code, problems }).toEqual({ code: 0, problems: '' });
+    expect(row(stdout, 'seats for sale')).toEqual({ off: 20, on: 20 });
+    expect(row(stdout, 'seats oversold').off).toBeGreaterThan(0);
+    expect(row(stdout, 'seats oversold').on).toBe(0);
+    expect(row(stdout, 'seats sold').on).toBe(20);
+    const buyers = ['who got seats', 'refused: sold out', 'refused: busy', 'with an error'];
+    const counts = buyers.map((label) => row(stdout, `buyers ${label}`));
+    expect(counts.reduce((sum, { off }) => sum + off, 0)).toBe(60);
+    expect(counts.reduce((sum, { on }) => sum + on, 0)).toBe(60);
+    for (const label of [
+      'duration',
+      'sales per second, until the last',
+      'wait for an answer, p50',
+      'wait for an answer, p99',
+    ]) {
+      expect(row(stdout, label)).toEqual({ off: expect.any(Number), on: expect.any(Number) });
+      expect(row(stdout, label).on).toBeGreaterThan(0);
+    }
+    expect(stdout).toMatch(/^Locking on: \d+ of 60 buyers answered/m);
+    expect(stdout.match(/^ {2}ok /gm)).toHaveLength(7);
+    expect(stdout).not.toContain('FAILED');
+  });
+
+  it('locks two processes, on a server that it starts', async () => {
+    const fleet = ['--backend', 'mysql', '--strategy', 'optimistic', '--processes', '2'];
+    const { code, stdout, problems } = await runDemo(...fleet, '--buyers', '60', '--seats', '20');
+    expect({ code, problems }).toEqual({ code: 0, problems: '' });
+    expect(row(stdout, 'seats oversold').off).toBeGreaterThan(0);
+    expect(row(stdout, 'seats sold').on).toBe(20);
+    const ticks = row(stdout, 'cron ticks');
+    const runs = row(stdout, 'cron runs in all processes');
+    expect(ticks.on).toBeGreaterThan(1);
+    expect(runs.on).toBe(ticks.on);
+    expect(runs.off).toBeGreaterThan(ticks.off);
+  });
+
+  whereMongoRuns(describe)('with MongoDB', () => {
+    it('locks two processes on a replica set that it starts', async () => {
+      const fleet = ['--backend', 'mongodb', '--processes', '2'];
+      const { code, stdout, problems } = await runDemo(...fleet, '--buyers', '60', '--seats', '20');
+      expect({ code, problems }).toEqual({ code: 0, problems: '' });
+      expect(stdout).toContain('2 app processes, locks in mongodb.');
+      expect(row(stdout, 'seats oversold').off).toBeGreaterThan(0);
+      expect(row(stdout, 'seats sold').on).toBe(20);
+    });
+  });
+
+  it('says what to do if neither mongod nor micromamba is installed', () => {
+    const env = childEnv({ PATH: '', CI: undefined, NESTLOCK_TEST_PROGRAMS: undefined });
+    const args = [join(demo, 'main.js'), '--backend', 'mongodb'];
+    // Outside the repository's root, the demo does not find a server that it has installed earlier.
+    const { status, stderr } = spawnSync(process.execPath, args, { cwd: demo, env, encoding: 'utf8' });
+    expect(status).toBe(1);
+    expect(stderr).toMatch(/neither mongod nor micromamba is in PATH.*--url mongodb:/);
+  });
+
+  it('by default, locks three processes without a server, and leaves no file behind', async () => {
+    const folder = mkdtempSync(join(tmpdir(), 'nestlock-'));
+    const { code, stdout, problems } = await runDemoIn(folder, '--buyers', '60', '--seats', '20');
+    expect({ code, problems }).toEqual({ code: 0, problems: '' });
+    expect(stdout).toContain('3 app processes, locks in sqlite.');
+    expect(row(stdout, 'cron runs in all processes').off).toBeGreaterThan(row(stdout, 'cron ticks').off);
+    expect(row(stdout, 'seats oversold').off).toBeGreaterThan(0);
+    expect(row(stdout, 'seats sold').on).toBe(20);
+    expect(row(stdout, 'cron runs in all processes').on).toBe(row(stdout, 'cron ticks').on);
+    expect(readdirSync(folder)).toEqual([]);
+    rmdirSync(folder);
+  });
+
+  it('starts a Redis for them where SQLite is missing', async () => {
+    const script = `
+      const { getBuiltinModule } = process;
+      process.getBuiltinModule = (name) => (name === 'node:sqlite' ? undefined : getBuiltinModule(name));
+      const Module = require('node:module');
+      const load = Module._load;
+      Module._load = function (name, ...rest) {
+        if (name === 'better-sqlite3') throw new Error('It is not installed');
+        return load.call(this, name, ...rest);
+      };
+      require('./dist-sample/sample-app/demo/main.js');`;
+    const interrupted = { stopAt: 'app processes, locks in redis.', signal: 'SIGINT' } as const;
+    const { code, stdout } = await node(['-e', script, 'demo', '--processes', '2'], interrupted);
+    expect(code).toBe(130);
+    expect(stdout).toContain('sqlite does not work here ("--backend sqlite" says why), so the demo starts a Redis.\n');
+    const chosen = await node(['-e', script, 'demo', '--processes', '2', '--backend', 'sqlite']);
+    expect({ ...chosen, stdout: '' }).toMatchObject({ code: 1, stderr: expect.stringContaining('better-sqlite3@12') });
+  });
+
+  it('loses no sale to a killed process, and refuses no buyer while processes are replaced', async () => {
+    const fleet = [
+      '--backend',
+      'redis',
+      '--processes',
+      '2',
+      '--crash',
+      '--rolling',
+      '--buyers',
+      '400',
+      '--seats',
+      '300',
+    ];
+    const { code, stdout, problems } = await runDemo(...fleet);
+    expect({ code, problems }).toEqual({ code: 0, problems: '' });
+    expect(stdout).toContain('ok      crash: a process was killed while it held the lock of the event');
+    expect(row(stdout, 'buyers without an answer').on).toBeGreaterThan(0);
+    expect(stdout).toContain('ok      deployment: 2 processes were replaced, and no buyer was refused because of that');
+  });
+
+  it('explains its options', async () => {
+    const { code, stdout } = await runDemo('--help');
+    expect(code).toBe(0);
+    for (const flag of ['--backend', '--strategy', '--url', '--processes', '--buyers', '--seats'])
+      expect(stdout).toContain(flag);
+  });
+
+  it.each([
+    [
+      ['--backend', 'memory', '--processes', '2'],
+      "The memory backend cannot lock 2 processes: it keeps locks in the process's own memory",
+    ],
+    [['--backend', 'etcd'], 'There is no backend "etcd". Use one of: memory'],
+    [['--backend', 'memory', '--url', 'redis://localhost'], 'The memory backend has no server: omit --url.'],
+    [['--processes', '2', '--url', 'redis://localhost'], '--url needs --backend: the kind of store that is there.'],
+    [
+      ['--backend', 'memory', '--strategy', 'lease'],
+      'The memory backend has no strategies: omit --strategy, or use the backend postgres',
+    ],
+    [['--processes', '2', '--strategy', 'lease'], 'The sqlite backend has no strategies: omit --strategy, or'],
+    [['--backend', 'redis', '--strategy', 'lease'], 'The redis backend has no strategies: omit --strategy, or'],
+    [
+      ['--backend', 'postgres', '--strategy', 'hope'],
+      'Expected --strategy to be one of lease, transaction, optimistic, got "hope"',
+    ],
+    [['--processes', '1', '--rolling'], '--rolling needs several processes'],
+    [['--processes', '1', '--crash'], '--crash needs several processes'],
+    [['--seats', '0'], 'Expected --seats to be an integer from 1 to 100000, got "0"'],
+    [['--buyers', 'many'], 'Expected --buyers to be an integer from 1 to 10000, got "many"'],
+    [['--fast'], "Unknown option '--fast'"],
+    [['fast'], "Unexpected argument 'fast'"],
+  ])('refuses %j', (args, message) => expect(() => parseFlags(args)).toThrow(message));
+
+  it('refers to --help when it refuses an option', async () => {
+    const { code, stdout, problems } = await runDemo('--fast');
+    expect({ code, stdout }).toEqual({ code: 2, stdout: '' });
+    expect(problems).toMatch(/Unknown option '--fast'[^]*--help/);
+  });
+
+  it('ends its processes when it is interrupted', async () => {
+    const script = `
+      const { ChildProcess } = require('node:child_process');
+      const spawn = ChildProcess.prototype.spawn;
+      ChildProcess.prototype.spawn = function (...args) {
+        const result = spawn.apply(this, args);
+        console.log('child ' + this.pid);
+        return result;
+      };
+      require('./dist-sample/sample-app/demo/main.js');`;
+    const { code, stdout, stderr } = await node(['-e', script, 'demo', '--backend', 'redis', '--processes', '2'], {
+      stopAt: 'buyers answered',
+      signal: 'SIGINT',
+    });
+    expect({ code, stderr }).toEqual({ code: 130, stderr: '\nInterrupted.\n' });
+    const pids = [...stdout.matchAll(/^child (\d+)$/gm)].map(([, pid]) => Number(pid));
+    expect(pids).toHaveLength(5); // with Redis, and what cleans up behind it
+    for (const pid of pids) expect(() => process.kill(pid, 0)).toThrow('ESRCH');
+  });
+});

@@ -1,0 +1,22 @@
+import { CALLER_FAULTS, SERVER_FAULTS } from './cases';
+import { type Case, Scenario } from './scenario';
+import { type Place, type Store, STORES } from './stores';
+
+/** Plays all faults on a real server of this kind, or on a file those that can happen to it. */
+export function describeFaults(name: keyof typeof STORES): void {
+  const store: Store = STORES[name];
+  let place: Place;
+
+  beforeAll(async () => {
+    place = await store.start();
+  });
+  afterAll(() => place?.stop());
+
+  const canHappen = ({ needsServer = false }: Case): boolean => !needsServer || store.isFile !== true;
+
+  (store.isLeftOut ? describe.skip : describe)(name, () => {
+    for (const fault of CALLER_FAULTS.filter(canHappen))
+      test.concurrent(fault.name, () => Scenario.play(store, place, fault));
+    for (const fault of SERVER_FAULTS.filter(canHappen)) test(fault.name, () => Scenario.play(store, place, fault));
+  });
+}

@@ -1,0 +1,155 @@
+import { MYSQL_PRODUCT } from '../servers/mariadb';
+import { load } from './install';
+
+/** Something that the application writes with. */
+export interface Orm {
+  /** Commits when the work has ended, and rolls back when it has failed. */
+  transaction<T>(work: (tx: unknown) => Promise<T>): Promise<T>;
+  close(): Promise<unknown>;
+}
+
+type Open = (url: string) => Orm | Promise<Orm>;
+
+/** For clients that leave it to their users to begin and end transactions. */
+function byHand<Client>(
+  connect: () => Promise<Client>,
+  query: (client: Client, sql: string) => Promise<unknown>,
+  release: (client: Client) => void,
+): Orm['transaction'] {
+  return async (work) => {
+    const client = await connect();
+    try {
+      await query(client, 'START TRANSACTION');
+      const result = await work(client);
+      await query(client, 'COMMIT');
+      return result;
+    } catch (error) {
+      await query(client, 'ROLLBACK');
+      throw error;
+    } finally {
+      release(client);
+    }
+  };
+}
+
+const pg: Open = (url) => {
+  const pool = new (load('pg').Pool)({ connectionString: url });
+  const transaction = byHand<any>(
+    () => pool.connect(),
+    (client, sql) => client.query(sql),
+    (client) => client.release(),
+  );
+  return { transaction, close: () => pool.end() };
+};
+
+const postgresJs: Open = (url) => {
+  const sql = load('postgres')(url);
+  return { transaction: (work) => sql.begin(work), close: () => sql.end() };
+};
+
+const mysql2: Open = (url) => {
+  const pool = load('mysql2/promise').createPool(url);
+  const transaction = byHand<any>(
+    () => pool.getConnection(),
+    (connection, sql) => connection.query(sql),
+    (connection) => connection.release(),
+  );
+  return { transaction, close: () => pool.end() };
+};
+
+const mysql2WithCallbacks: Open = (url) => {
+  const pool = load('mysql2').createPool(url);
+  const transaction = byHand<any>(
+    () =>
+      new Promise((resolve, reject) =>
+        pool.getConnection((error: unknown, c: unknown) => (error ? reject(error) : resolve(c))),
+      ),
+    (connection, sql) => connection.promise().query(sql),
+    (connection) => connection.release(),
+  );
+  return { transaction, close: () => pool.promise().end() };
+};
+
+const typeOrm =
+  (type: string): Open =>
+  async (url) => {
+    const source = await new (load('typeorm').DataSource)({ type, url }).initialize();
+    return { transaction: (work) => source.transaction(work), close: () => source.destroy() };
+  };
+
+const prisma =
+  (provider: string, adapterFor: (url: string) => unknown): Open =>
+  (url) => {
+    const client = new (load(`.prisma/${provider}`).PrismaClient)({ adapter: adapterFor(url) });
+    const patient = { maxWait: 120_000, timeout: 120_000 };
+    return { transaction: (work) => client.$transaction(work, patient), close: () => client.$disconnect() };
+  };
+
+const drizzle =
+  (driver: string): Open =>
+  (url) => {
+    const db = load(`drizzle-orm/${driver}`).drizzle(url);
+    return { transaction: (work) => db.transaction(work), close: () => (db.$client.promise?.() ?? db.$client).end() };
+  };
+
+const kysely =
+  (dialect: string, pool: (url: string) => unknown): Open =>
+  (url) => {
+    const packageOf = load('kysely');
+    const db = new packageOf.Kysely({ dialect: new packageOf[dialect]({ pool: pool(url) }) });
+    return { transaction: (work) => db.transaction().execute(work), close: () => db.destroy() };
+  };
+
+const knex =
+  (client: string): Open =>
+  (url) => {
+    const db = load('knex')({ client, connection: url });
+    return { transaction: (work) => db.transaction(work), close: () => db.destroy() };
+  };
+
+const sequelize: Open = (url) => {
+  const db = new (load('sequelize').Sequelize)(url, { logging: false });
+  return { transaction: (work) => db.transaction(work), close: () => db.close() };
+};
+
+const mikroOrm =
+  (packageName: string): Open =>
+  async (url) => {
+    const dbName = new URL(url).pathname.slice(1);
+    const options = { clientUrl: url, dbName, entities: [], discovery: { warnWhenNoEntities: false } };
+    const orm = await load(`@mikro-orm/${packageName}`).MikroORM.init(options);
+    return { transaction: (work) => orm.em.fork().transactional(work), close: () => orm.close() };
+  };
+
+/** By the name of the database. */
+export const ORMS: Readonly<Record<string, Readonly<Record<string, Open>>>> = {
+  PostgreSQL: {
+    pg,
+    'postgres.js': postgresJs,
+    TypeORM: typeOrm('postgres'),
+    Prisma: prisma('postgresql', (url) => new (load('@prisma/adapter-pg').PrismaPg)({ connectionString: url })),
+    Drizzle: drizzle('node-postgres'),
+    'Drizzle on postgres.js': drizzle('postgres-js'),
+    Kysely: kysely('PostgresDialect', (url) => new (load('pg').Pool)({ connectionString: url })),
+    Knex: knex('pg'),
+    Sequelize: sequelize,
+    MikroORM: mikroOrm('postgresql'),
+  },
+  [MYSQL_PRODUCT]: {
+    'mysql2/promise': mysql2,
+    mysql2: mysql2WithCallbacks,
+    TypeORM: typeOrm('mysql'),
+    Prisma: prisma(
+      'mysql',
+      (url) =>
+        new (load('@prisma/adapter-mariadb').PrismaMariaDb)(
+          `${url.replace('mysql:', 'mariadb:')}${url.includes('?') ? '&' : '?'}acquireTimeout=120000`,
+        ),
+    ),
+    Drizzle: drizzle('mysql2'),
+    Kysely: kysely('MysqlDialect', (url) => load('mysql2').createPool(url)),
+    Knex: knex('mysql2'),
+    Sequelize: sequelize,
+    MikroORM: mikroOrm('mysql'),
+  },
+};

@@ -1,0 +1,48 @@
+import { mongoBackend, type MongoBackendOptions } from '../../../lib/backends/mongodb';
+import { redisBackend, type RedisBackendOptions } from '../../../lib/backends/redis';
+import type { MysqlBackendOptions } from '../../../lib/backends/sql/mysql';
+import * as mysql from '../../../lib/backends/sql/mysql';
+import type { PostgresBackendOptions } from '../../../lib/backends/sql/postgres';
+import * as postgres from '../../../lib/backends/sql/postgres';
+import { sqliteBackend, type SqliteBackendOptions } from '../../../lib/backends/sqlite';
+import { zookeeperBackend, type ZooKeeperBackendOptions } from '../../../lib/backends/zookeeper';
+import type { LockBackend } from '../../../lib/core/backend';
+import type { Lock } from '../../../lib/core/lock';
+
+/** A backend, as it can be told to another process. */
+export type BackendChoice =
+  | ['redis', RedisBackendOptions]
+  | ['zookeeper', ZooKeeperBackendOptions]
+  | ['postgres', PostgresBackendOptions]
+  | ['mysql', MysqlBackendOptions]
+  | ['mongodb', MongoBackendOptions]
+  | ['sqlite', SqliteBackendOptions];
+
+/** Servers may need longer than by default, since tests share the machine. */
+export const PATIENT = { commandTimeout: '10s' } as const;
+
+export function makeBackend([kind, options]: BackendChoice): LockBackend {
+  switch (kind) {
+    case 'redis':
+      return redisBackend({ ...PATIENT, ...options });
+    case 'zookeeper':
+      return zookeeperBackend({ ...PATIENT, ...options });
+    case 'postgres':
+      return postgres.postgresBackend({ ...PATIENT, ...options });
+    case 'mysql':
+      return mysql.mysqlBackend({ ...PATIENT, ...options });
+    case 'mongodb':
+      return mongoBackend(options); // the default commandTimeout is longer than PATIENT's
+    case 'sqlite':
+      return sqliteBackend({ ...PATIENT, ...options });
+  }
+}
+
+/** What the clients of both drivers have in common. */
+export interface Transaction {
+  query(sql: string): Promise<unknown>;
+}
+
+export function transactionOf([kind]: BackendChoice, lock: Lock): Transaction {
+  return kind === 'mysql' ? mysql.transactionOf(lock) : postgres.transactionOf(lock);
+}

@@ -1,0 +1,92 @@
+// Run by alone.test.ts in a process of its own, which has nothing else to do.
+import { subscribe } from 'node:diagnostics_channel';
+import { createRequire } from 'node:module';
+import type * as IoRedis from 'ioredis';
+import type * as NodeRedis from 'redis';
+import { redisBackend, type RedisBackendOptions } from '../../../lib/backends/redis';
+import type { LockBackend } from '../../../lib/core/backend';
+import { LockService } from '../../../lib/core/lock-service';
+import { type BackendChoice, makeBackend, PATIENT } from './backend-choice';
+
+type ClientWay = 'node-redis' | 'node-redis-cluster' | 'client' | 'cluster client';
+export type Way = BackendChoice | [ClientWay, url: string, options?: RedisBackendOptions];
+
+// Only when they are needed: to load them takes longer than all else.
+const load = createRequire(__filename);
+const ioredis = () => load('ioredis') as typeof IoRedis;
+const nodeRedis = () => load('redis') as typeof NodeRedis;
+
+function backendOf(way: Way): LockBackend {
+  switch (way[0]) {
+    case 'node-redis':
+      return redisBackend({ client: nodeRedis().createClient({ url: way[1] }), ...PATIENT, ...way[2] });
+    case 'node-redis-cluster':
+      return redisBackend({ client: nodeRedis().createCluster({ rootNodes: [{ url: way[1] }] }), ...PATIENT });
+    case 'client':
+      return redisBackend({ client: new (ioredis().Redis)(way[1], { lazyConnect: true }), ...PATIENT });
+    case 'cluster client':
+      return redisBackend({ client: new (ioredis().Cluster)([way[1]], { lazyConnect: true }), ...PATIENT });
+    default:
+      return makeBackend(way);
+  }
+}
+
+const KEY = String(process.pid);
+
+/** What the process does before it ends. Its exit code is 0 if that was done. */
+const WORK = {
+  async nothing(locks: LockService) {
+    const lock = await locks.acquire(KEY);
+    const waiting = locks.run(KEY, () => undefined);
+    setTimeout(() => void lock.release(), 100);
+    await waiting;
+  },
+  async 'a call, and process.exit()'(locks: LockService) {
+    await locks.run(KEY, () => undefined);
+    process.exit();
+  },
+  async 'a call, and close()'(locks: LockService) {
+    await locks.run(KEY, () => undefined);
+    await locks.close();
+  },
+  /** A second service waits in the store, and not in the first service's queue. */
+  async 'a wait, and close()'(locks: LockService) {
+    const other = new LockService({ backend: backendOf(way), waitTimeout: Infinity });
+    const lock = await locks.acquire(KEY);
+    subscribe('nestlock:contended', () => setTimeout(() => void lock.release(), 500));
+    await other.run(KEY, () => undefined);
+    await Promise.all([locks.close(), other.close()]);
+  },
+  async 'a section that waits for its signal'(locks: LockService) {
+    const wait = ({ signal }: { signal: AbortSignal }): Promise<unknown> => {
+      return new Promise((resolve) => signal.addEventListener('abort', resolve));
+    };
+    process.exitCode = 1;
+    await locks.run(KEY, wait, { maxHold: 1_500 }).catch(() => undefined);
+    process.exitCode = 0;
+  },
+  /** `close` waits for the claim of a call that has not ended. */
+  async 'the end'(locks: LockService) {
+    process.exitCode = 1;
+    locks.run(KEY, () => undefined).catch(() => undefined);
+    setTimeout(() => {
+      void locks.close().then(() => (process.exitCode = 0));
+    }, 50);
+    await Promise.resolve();
+  },
+  async 'a handle'(locks: LockService) {
+    const lock = await locks.acquire(KEY);
+    process.exitCode = 1;
+    const release = (): void => {
+      process.exitCode = 0;
+      void lock.release();
+    };
+    setTimeout(release, 1_500).unref(); // which alone would not keep the process alive
+  },
+};
+
+export type Work = keyof typeof WORK;
+
+const [way, work] = JSON.parse(process.argv[2]!) as [Way, Work];
+process.disconnect(); // from the test, which only looks at the end
+void WORK[work](new LockService({ backend: backendOf(way), ttl: 60_000 }));

@@ -1,0 +1,30 @@
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { type Database, openDatabase } from '../../../lib/backends/sqlite/database';
+
+/** A file for `sqliteBackend`, which can be blocked as by a process that was stopped while it wrote. */
+export class LockDatabase {
+  readonly folder = mkdtempSync(join(tmpdir(), 'nestlock-sqlite-'));
+  readonly url = join(this.folder, 'locks.db');
+  readonly #database: Database = openDatabase(this.url);
+
+  pause(): void {
+    this.#database.exec('PRAGMA busy_timeout = 10000; BEGIN IMMEDIATE');
+  }
+
+  resume(): void {
+    this.#database.exec('ROLLBACK');
+  }
+
+  /** The keys of the locks that are held or waited for, as the file has them. */
+  keys(): string[] {
+    const rows = this.#database.prepare("SELECT key FROM lock WHERE key <> ''").all() as { key: string }[];
+    return Array.from(rows, ({ key }) => key);
+  }
+
+  async stop(): Promise<void> {
+    this.#database.close();
+    rmSync(this.folder, { recursive: true, force: true });
+  }
+}

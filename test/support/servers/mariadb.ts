@@ -1,0 +1,161 @@
+import { execFileSync } from 'node:child_process';
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { type Connection, createConnection } from 'mysql2/promise';
+import { movableClock } from './clock';
+import { newDatabase } from './new-database';
+import { packageVersion } from './package-version';
+import { chosenProgram, program } from './program';
+import { startOnFreePort } from './server';
+import { ServerWithClock } from './server-with-clock';
+import { unprivilegedUser } from './unprivileged-user';
+
+export interface MariaDbOptions {
+  /** Further options, as in its my.cnf: `'innodb_lock_wait_timeout=5'`, `'skip-log-bin'`. */
+  readonly conf?: readonly string[];
+  /** Has it wait for the disk at each commit. Default: no; what is committed outlives its process all the same. */
+  readonly durable?: boolean;
+  /** Lets `setClock` move its clock. */
+  readonly movableClock?: boolean;
+}
+
+const OTHERWISE = 'Or use a server of your own: set MYSQL_URL for tests that need no faults, pass --url to the demo.';
+
+const MYSQLD = chosenProgram('mysqld');
+/** Whether NESTLOCK_TEST_PROGRAMS contains a MySQL server, which `startMariaDb` then starts instead of MariaDB. */
+export const IS_MYSQL = MYSQLD !== undefined;
+/** The product that `startMariaDb` starts, for test names. */
+export const MYSQL_PRODUCT = IS_MYSQL ? 'MySQL' : 'MariaDB';
+
+/**
+ * Without TLS, each account's first login after MySQL starts needs the server's public key. mysql2 3.26 and later request that key
+ * only with this option, and earlier versions warn that the option is unknown.
+ */
+const URL_QUERY =
+  IS_MYSQL && packageVersion('mysql2').localeCompare('3.26', 'en', { numeric: true }) >= 0
+    ? '?allowPublicKeyRetrieval=true'
+    : '';
+
+/** Arguments for every server, for example to imitate a managed service: `NESTLOCK_TEST_MYSQL='--sql-require-primary-key'`. */
+const EXTRA_ARGUMENTS = (process.env['NESTLOCK_TEST_MYSQL'] ?? '').split(' ').filter(Boolean);
+
+const USER = 'nestlock';
+const PASSWORD = 'secret';
+
+/** Creating a table would still wait for the disk, for seconds if that is busy. */
+const WITHOUT_DISK = [
+  ...['--innodb-flush-log-at-trx-commit=2', '--innodb-doublewrite=OFF'],
+  ...['--loose-innodb-flush-method=nosync', IS_MYSQL ? '--sync-binlog=0' : '--loose-debug-no-sync'],
+];
+
+/** MySQL knows this option from 8.0.30. */
+const SMALL_REDO_LOG = '--loose-innodb-redo-log-capacity=16M';
+
+const SETUP = `
+  CREATE DATABASE IF NOT EXISTS test;
+  CREATE USER IF NOT EXISTS ${USER}@'%' IDENTIFIED BY '${PASSWORD}';
+  GRANT ALL ON *.* TO ${USER}@'%' WITH GRANT OPTION;
+`;
+
+/** Without the package "mariadb-server", which would start a server of its own. */
+export async function mariaDbPrograms(): Promise<{ readonly binary: string; readonly installer: string }> {
+  if (MYSQLD) return { binary: MYSQLD, installer: MYSQLD };
+  const binary = await program('mariadbd', 'mariadb-server-core', OTHERWISE);
+  const installer = await program('mariadb-install-db', 'mariadb-server-core', OTHERWISE);
+  await program('my_print_defaults', 'mariadb-client-core', OTHERWISE); // the installer runs it
+  return { binary, installer };
+}
+
+/** Starts MariaDB, or MySQL if `IS_MYSQL`, with an empty database. Committed data survives `kill()` and a restart. */
+export async function startMariaDb(options: MariaDbOptions = {}): Promise<MariaDbServer> {
+  const programs = await mariaDbPrograms();
+  const before = options.movableClock ? await movableClock() : () => [];
+  return startOnFreePort((port) => new MariaDbServer(port, options, { ...programs, before }));
+}
+
+/** For tests that need no faults: the server at MYSQL_URL, which may be a MySQL, or a new one. */
+export async function anyMariaDb(): Promise<{ readonly url: string; stop(): Promise<void> }> {
+  const url = process.env['MYSQL_URL'];
+  return url ? { url, stop: () => Promise.resolve() } : startMariaDb();
+}
+
+interface Programs {
+  readonly binary: string;
+  readonly installer: string;
+  /** What goes before the command. */
+  readonly before: (folder: string) => readonly string[];
+}
+
+export class MariaDbServer extends ServerWithClock {
+  /** The URL of an account with all privileges. On MySQL it can have a query string, which other accounts also need. */
+  readonly url: string;
+
+  constructor(
+    port: number,
+    { conf = [], durable, movableClock }: MariaDbOptions,
+    { binary, installer, before }: Programs,
+  ) {
+    // For root, the installer would change the owners of files of Debian's package.
+    const user = unprivilegedUser('nobody');
+    super(
+      {
+        name: MYSQL_PRODUCT.toLowerCase(),
+        user,
+        prepare({ folder }) {
+          const args = [
+            ...['--no-defaults', `--datadir=${join(folder, 'data')}`, `--tmpdir=${folder}`],
+            ...(IS_MYSQL ? ['--initialize-insecure', SMALL_REDO_LOG] : ['--skip-test-db', '--skip-name-resolve']),
+          ];
+          newDatabase(binary, join(folder, 'data'), () =>
+            execFileSync(installer, args, { cwd: folder, stdio: 'pipe', ...user }),
+          );
+          writeFileSync(join(folder, 'setup.sql'), SETUP);
+        },
+        command: ({ host, folder }) => [
+          ...[...before(folder), binary, '--no-defaults', `--datadir=${join(folder, 'data')}`],
+          ...[`--bind-address=${host}`, `--port=${port}`, '--skip-name-resolve', '--max-connections=300'],
+          ...[`--socket=${join(folder, 'socket')}`, `--pid-file=${join(folder, 'mariadb.pid')}`],
+          // When it starts it removes the temporary tables of all others there.
+          `--tmpdir=${folder}`,
+          ...[
+            '--innodb-buffer-pool-size=32M',
+            ...(IS_MYSQL ? [SMALL_REDO_LOG, '--mysqlx=OFF'] : ['--innodb-log-file-size=16M']),
+            `--init-file=${join(folder, 'setup.sql')}`,
+          ],
+          // Still written to the system's cache at each commit, so only a power cut could lose it.
+          ...(durable ? [] : WITHOUT_DISK),
+          ...EXTRA_ARGUMENTS,
+          ...conf.map((line) => `--${line}`),
+        ],
+        ready: /ready for connections/,
+      },
+      port,
+      movableClock ?? false,
+    );
+    this.url = `mysql://${USER}:${PASSWORD}@${this.host}:${port}/test${URL_QUERY}`;
+  }
+
+  /** Again if the server was so busy that the system gave the connection up. */
+  private async connect(): Promise<Connection> {
+    for (;;) {
+      try {
+        return await createConnection({ uri: this.url, connectTimeout: 60_000 });
+      } catch (error) {
+        if ((error as { code?: string }).code !== 'ECONNRESET' || !this.running) throw error;
+        await sleep(100);
+      }
+    }
+  }
+
+  /** Sends one statement on a connection of its own. Resolves to the rows. */
+  async query<Row = Record<string, unknown>>(sql: string, values: readonly unknown[] = []): Promise<Row[]> {
+    const connection = await this.connect();
+    try {
+      const [rows] = await connection.query(sql, [...values]);
+      return Array.isArray(rows) ? (rows as Row[]) : [];
+    } finally {
+      connection.destroy();
+    }
+  }
+}

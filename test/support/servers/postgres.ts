@@ -1,0 +1,127 @@
+import { execFileSync } from 'node:child_process';
+import { appendFileSync, writeFileSync } from 'node:fs';
+import { dirname, join } from 'node:path';
+import { Client, Pool, type QueryResultRow } from 'pg';
+import { movableClock } from './clock';
+import type { Host } from './network';
+import { newDatabase } from './new-database';
+import { program } from './program';
+import { startOnFreePort } from './server';
+import { ServerWithClock } from './server-with-clock';
+import { unprivilegedUser } from './unprivileged-user';
+
+export interface PostgresOptions {
+  /** Further lines of its postgresql.conf: `'max_connections = 20'`, `'log_statement = all'`. */
+  readonly conf?: readonly string[];
+  /** Has it wait for the disk at each commit. Default: no; what is committed outlives its processes all the same. */
+  readonly durable?: boolean;
+  /**
+   * Lets `setClock` move its clock. As long as it is ahead of ours, the timeouts of who waits are overdue, but do not come:
+   * libfaketime tells the real time to a handler of signals that interrupts a wait. To move it ahead, begin with it set back.
+   */
+  readonly movableClock?: boolean;
+  /** Where it runs. Default: this machine. */
+  readonly on?: Host;
+}
+
+const OTHERWISE =
+  'Or use a server of your own: set POSTGRES_URL for tests that need no faults, pass --url to the demo.';
+
+const USER = 'tester';
+const PASSWORD = 'secret';
+
+/**
+ * Removes the shared memory segment of a killed server, whose id is in line 7 of postmaster.pid. Also removes that file, because the
+ * server would not restart if another process had its pid.
+ */
+export const REMOVE_LEFTOVERS =
+  'if cd data && [ -e postmaster.pid ]; then ipcrm -m "$(sed -n "7s/.* //p" postmaster.pid)"; rm postmaster.pid; fi';
+
+export function postgresProgram(): Promise<string> {
+  return program('postgres', 'postgresql', OTHERWISE);
+}
+
+/** Starts a PostgreSQL with an empty database. What is committed is still there when it is started again after `kill()`. */
+export async function startPostgres(options: PostgresOptions = {}): Promise<PostgresServer> {
+  const binary = await postgresProgram();
+  const before = options.movableClock ? await movableClock() : () => [];
+  return startOnFreePort((port) => new PostgresServer(port, options, binary, before));
+}
+
+/** For tests that need no faults: the server at POSTGRES_URL, or a new one. */
+export async function anyPostgres(): Promise<{ readonly url: string; stop(): Promise<void> }> {
+  const url = process.env['POSTGRES_URL'];
+  return url ? { url, stop: () => Promise.resolve() } : startPostgres();
+}
+
+export class PostgresServer extends ServerWithClock {
+  /** Of a superuser. */
+  readonly url: string;
+  /** For `query`. A new connection costs the server 30 ms of CPU time, and many tests ask again and again. */
+  private readonly pool: Pool;
+
+  /** @param before - what goes before the command */
+  constructor(
+    port: number,
+    { conf = [], durable, movableClock, on }: PostgresOptions,
+    binary: string,
+    before: (folder: string) => readonly string[],
+  ) {
+    const user = unprivilegedUser('postgres');
+    super(
+      {
+        name: 'postgres',
+        user,
+        on,
+        prepare({ host, folder }) {
+          const password = join(folder, 'password');
+          writeFileSync(password, PASSWORD);
+          const args = [
+            ...['--pgdata', join(folder, 'data'), '--username', USER, '--pwfile', password, '--auth', 'scram-sha-256'],
+            ...['--locale', 'C.UTF-8', '--encoding', 'UTF8', '--no-sync'],
+          ];
+          const data = join(folder, 'data');
+          newDatabase(binary, data, () =>
+            execFileSync(join(dirname(binary), 'initdb'), args, { cwd: folder, stdio: 'pipe', ...user }),
+          );
+          const lines = [
+            ...[`listen_addresses = '${host}'`, `port = ${port}`, `unix_socket_directories = '${folder}'`],
+            // Files in its folder: nothing is left in /dev/shm when it is killed.
+            ...['max_connections = 200', 'dynamic_shared_memory_type = mmap'],
+            ...(durable ? [] : ['fsync = off', 'full_page_writes = off']),
+          ];
+          if (on) appendFileSync(join(data, 'pg_hba.conf'), 'host all all samenet scram-sha-256\n');
+          appendFileSync(join(folder, 'data/postgresql.conf'), ['', ...lines, ...conf, ''].join('\n'));
+        },
+        command: ({ folder }) => [...before(folder), binary, '-D', join(folder, 'data')],
+        ready: /database system is ready to accept connections/,
+        // SIGTERM would wait for the clients to leave.
+        stopSignal: 'SIGINT',
+        tidy: REMOVE_LEFTOVERS,
+      },
+      port,
+      movableClock ?? false,
+    );
+    this.url = `postgres://${USER}:${PASSWORD}@${this.host}:${port}/postgres`;
+    const connectionString = on ? `${this.url}?host=${this.folder}` : this.url; // its socket is there
+    const allowExitOnIdle = 'unref' in Client.prototype; // the option fails before pg 8.7
+    this.pool = new Pool({ connectionString, max: 50, idleTimeoutMillis: 200, allowExitOnIdle });
+    // The server may end at any moment, also while a client is in use.
+    this.pool.on('error', () => {});
+    this.pool.on('connect', (client) => client.on('error', () => {}));
+  }
+
+  /** Sends one statement on a connection that nobody else uses meanwhile, in a new session. Resolves to the rows. */
+  async query<Row extends QueryResultRow>(sql: string, values: readonly unknown[] = []): Promise<Row[]> {
+    const client = await this.pool.connect();
+    let isReusable = false;
+    try {
+      const { rows } = await client.query<Row>(sql, [...values]);
+      await client.query('DISCARD ALL');
+      isReusable = true;
+      return rows;
+    } finally {
+      client.release(!isReusable);
+    }
+  }
+}

@@ -1,0 +1,26 @@
+import { brokenPlace } from './redis-deployments';
+import { type Report, run } from './run';
+
+async function reportOn(mistake: Parameters<typeof brokenPlace>[0], seed = 1): Promise<Report> {
+  const place = await brokenPlace(mistake);
+  try {
+    return await run({ place, seed, duration: 22_000, members: 3, membersOnly: true });
+  } finally {
+    await place.stop();
+  }
+}
+
+test.concurrent('the check detects a backend that releases locks without checking their holder', async () => {
+  // It takes one who comes too late to give it back, while another has it, and a third who waits.
+  for (let seed = 1; seed <= 8; seed++) {
+    const { violations } = await reportOn('releases-unchecked', seed);
+    if (violations.some((violation) => violation.includes('held it at once'))) return;
+  }
+  throw new Error('It was not found out');
+});
+
+test.concurrent('the check detects a backend whose tokens begin again with each process', async () => {
+  const { violations } = await reportOn('restarts-tokens');
+  expect(violations).toContainEqual(expect.stringContaining('not greater than all before'));
+  expect(violations).not.toContainEqual(expect.stringContaining('held it at once'));
+});

@@ -1,0 +1,180 @@
+import { type ChildProcess, spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { existsSync, openSync, readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { hasStopped, isGone, send } from '../../../support/servers/process-tree';
+import { until } from '../../../support/servers/until';
+import { now } from '../history';
+import type { Wire } from '../deployment';
+import type { Random } from '../random';
+import type { Fault, Kind } from '../schedule';
+import { ENDING, SIGNALS, type Trouble } from './history';
+
+/** How long a run may take to end after a fault that ends it, or after its last turn, in ms. Programs work for less. */
+const LIMIT = 60_000;
+/** After these, a run ends. */
+const FATAL: readonly string[] = [...ENDING, 'kill', 'Ctrl+C', 'close terminal'];
+const KEYS = ['a', 'b'];
+
+const atOnce = (weight: number, ...kinds: readonly string[]): Kind[] =>
+  kinds.map((kind) => ({ kind, weight, from: 0, to: 0 }));
+const lasting = (weight: number, ...kinds: readonly string[]): Kind[] =>
+  kinds.map((kind) => ({ kind, weight, from: 0.2, to: 2.5 }));
+const ANYWHERE = [...atOnce(1, 'free', ...SIGNALS), ...atOnce(3, 'kill'), ...lasting(4, 'stop')];
+const IN_TERMINAL = [...atOnce(3, 'Ctrl+C', 'close terminal'), ...lasting(4, 'Ctrl+Z')];
+const ON_WIRES = lasting(2, 'cut', 'silence');
+
+export interface Setting {
+  readonly name: string;
+  readonly hasTerminal: boolean;
+  /** Where the command `nestlock` is, and the script `job` of npm. */
+  readonly folder: string;
+  readonly env: NodeJS.ProcessEnv;
+  readonly wires: readonly Wire[];
+  readonly ttl: number;
+  readonly random: Random;
+  /** What to run, with the arguments of `work.fixture.ts` behind it. */
+  readonly program: string;
+  readonly troubles: Trouble[];
+}
+
+interface Run {
+  readonly id: string;
+  readonly key: string;
+  readonly pid: number;
+}
+
+/** Has one `nestlock run` after the other. */
+export class Runner {
+  readonly complaints: string[] = [];
+  private run: Promise<Run> | undefined;
+  private count = 0;
+  private terminal: ChildProcess | undefined;
+  private hasToEnd = false;
+  private readonly log: number;
+
+  constructor(private readonly setting: Setting) {
+    this.log = openSync(join(setting.folder, `${setting.name}.log`), 'a');
+  }
+
+  /** What can happen to it. */
+  get kinds(): readonly Kind[] {
+    const { hasTerminal, wires } = this.setting;
+    return [...ANYWHERE, ...(hasTerminal ? IN_TERMINAL : []), ...(wires.length > 0 ? ON_WIRES : [])];
+  }
+
+  /** Resolves when it had to end, and its last run has ended. */
+  async work(): Promise<void> {
+    while (!this.hasToEnd) {
+      this.run = this.begin();
+      const { pid } = await this.run;
+      await until('the end of a run', () => isGone(pid), Infinity);
+    }
+  }
+
+  async injectFaults({ at, kind, ms }: Fault): Promise<void> {
+    const run = await this.run!;
+    const { id, key, pid } = run;
+    // Most faults are for those that have their lock, some for those that wait.
+    if (at % 4 >= 1) {
+      await until('its turn', () => isGone(pid) || existsSync(this.historyOf(id)), Infinity);
+      await sleep(at % 1_000);
+    }
+    if (isGone(pid)) return;
+    const from = now();
+    await (this.causes[kind] ? this.causes[kind](ms, run) : send(kind as NodeJS.Signals, [pid]));
+    this.setting.troubles.push({ kind, key, member: id, from, to: kind === 'kill' ? Infinity : now() });
+    if (FATAL.includes(kind)) await this.expectEnd(`after ${kind}`);
+  }
+
+  async end(): Promise<void> {
+    this.hasToEnd = true;
+    await this.expectEnd('though nothing happened to it any more');
+    this.terminal?.stdin!.end('exit\n');
+    await Promise.all(this.setting.wires.map((wire) => wire.close()));
+  }
+
+  private historyOf(id: string): string {
+    return join(this.setting.folder, `${id}.jsonl`);
+  }
+
+  private async expectEnd(when: string): Promise<void> {
+    const { id, pid } = await this.run!;
+    // A slow machine may stop it after "fg" was typed. A person sees that, and types it again.
+    const look = setInterval(() => this.terminal && !isGone(pid) && hasStopped(pid) && this.type('fg\n'), 2_000);
+    try {
+      await until('its end', () => isGone(pid), LIMIT);
+    } catch {
+      this.complaints.push(`${id} did not end within ${LIMIT / 1_000} s, ${when}`);
+      send('SIGKILL', [pid]);
+    } finally {
+      clearInterval(look);
+    }
+  }
+
+  private async begin(): Promise<Run> {
+    const { name, hasTerminal, folder, ttl, random, program } = this.setting;
+    const id = `${name}${++this.count}`;
+    const key = random.pick(KEYS);
+    const life = random.between(ttl / 10, random.pick([1, 4]) * ttl);
+    const patience = random.pick([0, 500, 2_000, 2_000, life]);
+    const work = [this.historyOf(id), id, key, life, patience].join(' ');
+    const words = `${program} ${work}`;
+    const command = random.pick([words, `sh -c '${words}; echo end'`, `npm run job -- ${work}`]);
+    const line = `./nestlock ${id} run ${key} --ttl ${ttl}ms -- ${command}`;
+    if (hasTerminal) this.type(`${random.chance(30) ? 'echo data | ' : ''}${line}\n`);
+    else this.spawn('bash', ['-c', line]);
+    const pid = await until(`the start of ${id}`, () => Number(readFileSync(join(folder, id), 'utf8')));
+    return { id, key, pid };
+  }
+
+  private type(text: string): void {
+    if (!this.terminal) {
+      this.terminal = this.spawn('script', ['-qfc', 'bash --norc --noprofile -i', '/dev/null']);
+      this.terminal.stdin!.on('error', () => undefined); // when it is closed
+    }
+    this.terminal.stdin!.write(text);
+  }
+
+  /** In a session of its own: Ctrl+C for us is not for them. */
+  private spawn(file: string, args: readonly string[]): ChildProcess {
+    const { folder, env, hasTerminal } = this.setting;
+    const stdio = [hasTerminal ? 'pipe' : 'ignore', this.log, this.log] as const;
+    return spawn(file, args, { cwd: folder, env, detached: true, stdio: [...stdio] });
+  }
+
+  private readonly causes: Readonly<Record<string, (ms: number, run: Run) => unknown>> = {
+    kill: (_, { pid }) => send('SIGKILL', [pid]),
+    stop: async (ms, { pid }) => {
+      send('SIGSTOP', [pid]);
+      await sleep(ms);
+      send('SIGCONT', [pid]);
+      if (this.setting.hasTerminal) this.type('fg\n'); // the shell has seen it, and is in front
+    },
+    free: (_, { id, key }) => {
+      const { folder, env } = this.setting;
+      const free = spawn('./nestlock', [`free-${id}`, 'free', key], { cwd: folder, env, stdio: 'ignore' });
+      return once(free, 'exit');
+    },
+    cut: (ms) => this.disturb(ms, (wire) => wire.cut()),
+    silence: (ms) => this.disturb(ms, (wire) => wire.hold('both')),
+    'Ctrl+C': () => this.type('\x03'),
+    'Ctrl+Z': async (ms) => {
+      this.type('\x1a');
+      await sleep(ms);
+      this.type('fg\n');
+    },
+    'close terminal': () => {
+      this.terminal!.kill('SIGKILL');
+      this.terminal = undefined;
+    },
+  };
+
+  private async disturb(ms: number, how: (wire: Wire) => void): Promise<void> {
+    const { wires } = this.setting;
+    wires.forEach(how);
+    await sleep(ms);
+    await Promise.all(wires.map((wire) => wire.restore()));
+  }
+}

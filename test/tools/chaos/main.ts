@@ -1,0 +1,105 @@
+// `npm run chaos -- --backend <name> --minutes <number> --seed <number>`
+import { randomInt } from 'node:crypto';
+import { parseArgs } from 'node:util';
+import { linesOf, runCommands } from './cli/run';
+import { DEPLOYMENTS } from './deployments';
+import { tableOf } from './report';
+import { run } from './run';
+
+/** What `--command` can run on, and how long a lock outlives its holder there by default, in s. With ZooKeeper, sessions say it. */
+const TTLS = { redis: 3, sqlite: 3, zookeeper: 10, 'postgres-lease': 3, 'mysql-lease': 3 };
+
+const USAGE = `npm run chaos -- --backend <name> [--minutes <number>] [--seed <number>] [--members <number>]
+                 [--ttl <number>] [--keep <folder>] [--command]
+
+Several processes take locks on a real backend, which is started for it, while they and its servers suffer faults. What
+they have seen is checked in the end, and the exit code says whether a promise was broken.
+
+  --backend   ${Object.keys(DEPLOYMENTS).join(', ')}.
+              Those with -parted cut the network, which takes Linux and root
+  --minutes   how long; default 1
+  --seed      of the faults; default: any
+  --members   how many processes; default 4
+  --ttl       only for Sentinel, MongoDB and --command: how long a lock outlives its holder, in s; default 2, and 3 with
+              --command. Processes are paused for up to 2.5 times as long
+  --keep      a folder for what each process has seen
+  --command   the processes are those of "nestlock run", and also suffer signals and what people do in a terminal. Only with
+              ${Object.keys(TTLS).join(', ')}`;
+
+const OPTIONS = {
+  backend: { type: 'string' },
+  minutes: { type: 'string', default: '1' },
+  seed: { type: 'string', default: String(randomInt(1_000_000)) },
+  members: { type: 'string', default: '4' },
+  ttl: { type: 'string' },
+  keep: { type: 'string' },
+  command: { type: 'boolean', default: false },
+  help: { type: 'boolean', default: false },
+} as const;
+
+/** @throws Error that says what is wrong */
+function read(): { values: ReturnType<typeof parseArgs<{ options: typeof OPTIONS }>>['values']; numbers: number[] } {
+  const { values } = parseArgs({ options: OPTIONS });
+  const [minutes, seed, members] = [values.minutes, values.seed, values.members].map(Number) as [
+    number,
+    number,
+    number,
+  ];
+  if (values.help) return { values, numbers: [] };
+  if (!Object.hasOwn(DEPLOYMENTS, values.backend ?? ''))
+    throw new Error(`Expected --backend to be one of those below, got ${JSON.stringify(values.backend)}.`);
+  if (values.command && !Object.hasOwn(TTLS, values.backend!))
+    throw new Error(`Expected --command with another --backend, got "${values.backend}".`);
+  if (!(minutes > 0 && Number.isFinite(minutes)))
+    throw new Error(`Expected --minutes to be more than 0, got "${values.minutes}".`);
+  if (
+    values.ttl !== undefined &&
+    !(Number(values.ttl) > 0 && (values.command || /sentinel|mongodb/.test(values.backend!)))
+  )
+    throw new Error(
+      `Expected --ttl to be more than 0, and --command or a --backend with Sentinel or MongoDB, got "${values.ttl}".`,
+    );
+  if (!Number.isInteger(seed)) throw new Error(`Expected --seed to be a whole number, got "${values.seed}".`);
+  if (!Number.isInteger(members) || members < 1 || members > 26)
+    throw new Error(`Expected --members to be a whole number from 1 to 26, got "${values.members}".`);
+  return { values, numbers: [minutes, seed, members] };
+}
+
+async function main(): Promise<number> {
+  let options: ReturnType<typeof read>;
+  try {
+    options = read();
+  } catch (error) {
+    say(`${(error as Error).message}\n\n${USAGE}`);
+    return 2;
+  }
+  const { help, backend, keep, ttl, command } = options.values;
+  if (help) {
+    say(USAGE);
+    return 0;
+  }
+  const [minutes, seed, members] = options.numbers as [number, number, number];
+  say(`${backend}, ${minutes} min, seed ${seed}, ${members} processes …`);
+  const servers = await DEPLOYMENTS[backend!]!(ttl === undefined ? undefined : Number(ttl) * 1_000);
+  try {
+    const options = { place: servers, seed, duration: minutes * 60_000, members, keep };
+    const seconds = Number(ttl ?? TTLS[backend as keyof typeof TTLS]);
+    const report = command ? await runCommands({ ...options, ttl: seconds * 1_000 }) : await run(options);
+    say('runs' in report ? linesOf(report) : tableOf(report));
+    return report.violations.length === 0 ? 0 : 1;
+  } finally {
+    await servers.stop();
+  }
+}
+
+function say(text: string): void {
+  process.stdout.write(`${text}\n`);
+}
+
+main().then(
+  (code) => (process.exitCode = code),
+  (error: unknown) => {
+    process.stderr.write(`${error instanceof Error ? error.stack : String(error)}\n`);
+    process.exitCode = 1;
+  },
+);

@@ -1,0 +1,130 @@
+import type { SqlStrategy } from '../../../lib/backends/sql/database/options';
+import type { BackendChoice } from '../../support/processes/backend-choice';
+import { type MariaDbServer, startMariaDb } from '../../support/servers/mariadb';
+import { type PostgresServer, startPostgres } from '../../support/servers/postgres';
+import { startProxy } from '../../support/servers/proxy';
+import type { Promises } from './checker';
+import { type Hosts, partedPlace } from './partitions';
+import type { Place, SharedTable } from './deployment';
+import { pause, restart } from './server-faults';
+
+const TTL = 2_000;
+const COMMAND_TIMEOUT = 1_000;
+const POOL = 20;
+const TABLE = 'chaos_register';
+
+const PROMISES: Readonly<Record<SqlStrategy, Promises>> = {
+  lease: { ttl: TTL, isFair: false },
+  transaction: { ttl: TTL, frees: 'at once' },
+  optimistic: { ttl: TTL, frees: 'at once', excludes: false, isFair: false },
+};
+
+interface Queried {
+  query(sql: string): Promise<Record<string, unknown>[]>;
+}
+
+/** What the two databases call the same things. */
+interface Names {
+  /** Options for a pool of this size. */
+  readonly pool: object;
+  /** Ends a connection of a member, whichever. */
+  endOne(): Promise<unknown>;
+  /** What of the locks is left in the table, and transactions that are open. */
+  left(): Promise<readonly string[]>;
+}
+
+/** @param hosts - one for the server. Default: this machine */
+export async function postgresPlace(strategy: SqlStrategy, hosts?: Hosts): Promise<Place> {
+  const server = await startPostgres(hosts && { on: hosts.servers[0]! });
+  const others = `FROM pg_stat_activity WHERE application_name = 'nestlock'`;
+  const names: Names = {
+    pool: { max: POOL },
+    endOne: () => server.query(`SELECT pg_terminate_backend(pid) ${others} ORDER BY random() LIMIT 1`),
+    left: async () => {
+      const clock = '(extract(epoch FROM clock_timestamp()) * 1000000)::bigint';
+      const rows = await server.query<{ key: string }>(`SELECT key FROM nestlock WHERE expires_at > ${clock}`);
+      const open = await server.query<{ state: string }>(`SELECT state || ': ' || query AS state ${others}`);
+      return [...rows.map(({ key }) => key), ...open.map(({ state }) => state)];
+    },
+  };
+  return placeOn(server, ['postgres', strategy], names, hosts);
+}
+
+/** The server has a host, and so has each member. */
+export function partedPostgresPlace(strategy: SqlStrategy): Promise<Place> {
+  return partedPlace(1, (hosts) => postgresPlace(strategy, hosts));
+}
+
+export async function mariadbPlace(strategy: SqlStrategy): Promise<Place> {
+  const server = await startMariaDb();
+  const others = `FROM information_schema.processlist WHERE user = 'nestlock' AND id <> connection_id()`;
+  return placeOn(server, ['mysql', strategy], {
+    pool: { connectionLimit: POOL },
+    endOne: async () => {
+      const [other] = await server.query<{ id: number }>(`SELECT id ${others} ORDER BY rand() LIMIT 1`);
+      if (other) await server.query(`KILL ${other.id}`).catch(() => undefined); // it may have ended by itself
+    },
+    left: async () => {
+      const clock = 'CAST(unix_timestamp(sysdate(6)) * 1000000 AS SIGNED)';
+      const rows = await server.query<{ name: string }>(
+        `SELECT \`key\` AS name FROM nestlock WHERE expires_at > ${clock}`,
+      );
+      const open = await server.query<{ name: string }>(
+        `SELECT concat(command, ': ', coalesce(info, '')) AS name ${others}`,
+      );
+      return [...rows, ...open].map(({ name }) => name);
+    },
+  });
+}
+
+function placeOn(
+  server: PostgresServer | MariaDbServer,
+  [kind, strategy]: ['postgres' | 'mysql', SqlStrategy],
+  { pool, endOne, left }: Names,
+  hosts?: Hosts,
+): Place {
+  const reach = (url: string): BackendChoice =>
+    [kind, { url, options: pool, strategy, commandTimeout: COMMAND_TIMEOUT }] as BackendChoice;
+  return {
+    // MariaDB says nothing of the order of those who wait.
+    promises: { ...PROMISES[strategy], ...(kind === 'mysql' && { isFair: false }) },
+    commandTimeout: COMMAND_TIMEOUT,
+    hasShared: strategy === 'lease',
+    hasHandles: strategy === 'lease',
+    faults: {
+      restart: (ms) => restart(server, ms),
+      pause: (ms) => pause(server, ms),
+      'end a connection': endOne,
+      'end another connection': endOne,
+      ...hosts?.faults(async () => server),
+    },
+    async link() {
+      if (hosts) return hosts.link(reach(server.url));
+      const proxy = await startProxy(server);
+      return { backend: reach(proxy.url), wires: [proxy] };
+    },
+    ...(strategy !== 'lease' && { table: tableOn(server) }),
+    ask: () => (server as Queried).query('SELECT 1').catch(() => undefined), // it is down only by a fault
+    leftovers: left,
+    stop: () => server.stop(),
+  };
+}
+
+function tableOn(server: Queried): SharedTable {
+  return {
+    name: TABLE,
+    async create(ids) {
+      await server.query(`CREATE TABLE ${TABLE} (id VARCHAR(40) PRIMARY KEY, value INT NOT NULL)`);
+      await server.query(`INSERT INTO ${TABLE} VALUES ${ids.map((id) => `('${id}', 0)`).join(', ')}`);
+      await server.query(`CREATE TABLE ${TABLE}_log (section VARCHAR(40), id VARCHAR(40), value INT)`);
+    },
+    async values() {
+      const rows = await server.query(`SELECT id, value FROM ${TABLE}`);
+      return new Map(rows.map(({ id, value }) => [String(id), Number(value)]));
+    },
+    async log() {
+      const rows = await server.query(`SELECT section, id, value FROM ${TABLE}_log`);
+      return rows.map(({ section, id, value }) => ({ section: String(section), id: String(id), value: Number(value) }));
+    },
+  };
+}

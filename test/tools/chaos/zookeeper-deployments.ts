@@ -1,0 +1,77 @@
+import { setTimeout as sleep } from 'node:timers/promises';
+import type { BackendChoice } from '../../support/processes/backend-choice';
+import { startProxy, type Target } from '../../support/servers/proxy';
+import { until } from '../../support/servers/until';
+import type { ZooKeeperServer } from '../../support/servers/zookeeper';
+import { startZooKeeperEnsemble } from '../../support/servers/zookeeper-ensemble';
+import { type Hosts, partedPlace } from './partitions';
+import type { Place } from './deployment';
+
+const SESSION = 3_000;
+const COMMAND_TIMEOUT = 2_000;
+
+/**
+ * Three servers, which can be parted from each other.
+ *
+ * @param hosts - for each of them. Default: this machine
+ */
+export async function zookeeperPlace(hosts?: Hosts): Promise<Place> {
+  const ensemble = await startZooKeeperEnsemble({
+    ...{ tickTime: 200, syncLimit: 10 },
+    ...(hosts && { hosts: hosts.servers }),
+  });
+  const writers = ensemble.servers.map((server) => server.writer());
+  const killed = async (server: ZooKeeperServer, ms: number): Promise<void> => {
+    await server.kill();
+    await sleep(ms);
+    await server.start();
+    await ensemble.leader();
+  };
+  const parted = async (server: ZooKeeperServer, ms: number): Promise<void> => {
+    ensemble.isolate(server);
+    await sleep(ms);
+    await ensemble.heal(server);
+    await ensemble.leader();
+  };
+  const follower = async (): Promise<ZooKeeperServer> => (await ensemble.followers())[0]!;
+  const connectTo = (servers: readonly Target[]): BackendChoice => {
+    const connect = servers.map(({ host, port }) => `${host}:${port}`).join();
+    return ['zookeeper', { connect, sessionTimeout: SESSION, commandTimeout: COMMAND_TIMEOUT }];
+  };
+  return {
+    promises: { ttl: SESSION },
+    commandTimeout: COMMAND_TIMEOUT,
+    faults: {
+      'kill leader': async (ms) => killed(await ensemble.leader(), ms),
+      'kill follower': async (ms) => killed(await follower(), ms),
+      ...(hosts?.faults(() => ensemble.leader()) ?? {
+        'isolate leader': async (ms) => parted(await ensemble.leader(), ms * 2),
+        'isolate follower': async (ms) => parted(await follower(), ms * 2),
+      }),
+    },
+    async link() {
+      if (hosts) return hosts.link(connectTo(ensemble.servers));
+      const proxies = await Promise.all(ensemble.servers.map((server) => startProxy(server)));
+      return { backend: connectTo(proxies), wires: proxies };
+    },
+    ask: () =>
+      until('writes through most servers', async () => {
+        const accepted = await Promise.all(writers.map((writer) => writer.write()));
+        return accepted.filter(Boolean).length > writers.length / 2;
+      }),
+    async leftovers() {
+      const leader = await ensemble.leader();
+      const dump = await leader.fourLetter('dump');
+      return dump.split('\n').filter((line) => line.includes('/nestlock/'));
+    },
+    stop() {
+      for (const writer of writers) writer.close();
+      return ensemble.stop();
+    },
+  };
+}
+
+/** Each server has a host, and so has each member. */
+export function partedZookeeperPlace(): Promise<Place> {
+  return partedPlace(3, zookeeperPlace);
+}

@@ -1,0 +1,210 @@
+import type { Component, Installable } from './components';
+
+/** Test files, relative to `test/` and without `.test.ts`, and the components that they need. */
+export interface Suite {
+  readonly uses: readonly Component[];
+  readonly files: readonly string[];
+}
+
+export interface Row {
+  readonly name: string;
+  /** Exact versions, or `latest`. Without an entry, the row uses the running Node.js and the locked drivers. */
+  readonly versions: Partial<Record<Installable, string>>;
+  readonly suites: readonly Suite[];
+}
+
+const sqlConformance = (backend: string): string[] =>
+  ['lease', 'transaction', 'optimistic'].map((strategy) => `backends/sql/${backend}/conformance-${strategy}`);
+const sqlFaults = (backend: string): string[] =>
+  ['lease', 'transaction'].map((strategy) => `backends/sql/${backend}/faults-${strategy}`);
+
+const redis = (server: 'Redis' | 'Valkey'): Suite => ({
+  uses: [server, 'ioredis', 'node-redis', 'iovalkey'],
+  files: [
+    ...['backends/redis/conformance/standalone', 'backends/redis/faults', 'backends/redis/conformance/cluster'],
+    ...['backends/redis/conformance/sentinel', 'backends/redis/sentinel-clients', 'backends/redis/sentinel-partition'],
+  ],
+});
+
+/** These tests copy an application's client. Rows with the locked driver versions omit them, because `test:all` runs them. */
+const redisClients = (server: 'Redis' | 'Valkey'): Suite => ({
+  uses: [server, 'ioredis', 'node-redis', 'node-redis 5', 'iovalkey'],
+  files: [
+    'backends/redis/clients',
+    'backends/redis/node-redis',
+    'backends/redis/iovalkey',
+    'backends/redis/conformance/node-redis',
+  ],
+});
+
+const POSTGRES: Suite = {
+  uses: ['PostgreSQL', 'pg'],
+  files: [...sqlConformance('postgres'), ...sqlFaults('postgres')],
+};
+const MYSQL_CONFORMANCE: Suite = {
+  uses: ['MySQL', 'mysql2'],
+  files: [...sqlConformance('mysql'), 'backends/sql/mysql/server-settings'],
+};
+const MYSQL_FAULTS: Suite = { uses: ['MySQL', 'mysql2'], files: sqlFaults('mysql') };
+const bothDatabases = (file: string): Suite => ({ uses: ['PostgreSQL', 'pg', 'MySQL', 'mysql2'], files: [file] });
+const SQL = [POSTGRES, MYSQL_CONFORMANCE, MYSQL_FAULTS];
+const SQL_POOLS = bothDatabases('backends/sql/application-pool');
+
+const MONGODB: Suite = {
+  uses: ['MongoDB', 'mongodb'],
+  files: [
+    ...['backends/mongodb/conformance', 'backends/mongodb/faults', 'backends/mongodb/earlier-releases'],
+    ...['access', 'change-stream', 'statements'].map((name) => `backends/mongodb/${name}`),
+  ],
+};
+/** Uses Mongoose, whose own driver needs MongoDB 4.4. */
+const MONGODB_CLIENTS: Suite = { uses: MONGODB.uses, files: ['backends/mongodb/connections'] };
+const MONGODB_FAILOVER: Suite = { uses: MONGODB.uses, files: ['backends/mongodb/failover'] };
+
+const ZOOKEEPER: Suite = {
+  uses: ['ZooKeeper', 'zookeeper'],
+  files: ['backends/zookeeper/conformance', 'backends/zookeeper/faults'],
+};
+
+/** nestlock loads better-sqlite3 only if Node.js has no `node:sqlite`. */
+const sqlite = (driver: 'better-sqlite3' | 'node:sqlite'): Suite => ({
+  uses: [driver],
+  files: ['backends/sqlite/conformance', 'backends/sqlite/faults'],
+});
+
+const LATEST_REDIS_DRIVERS = { ioredis: 'latest', 'node-redis': 'latest', iovalkey: 'latest' };
+
+/** Each row combines many components, because a cross product would take hours. docs/compatibility.md lists the exact versions. */
+export const ROWS: readonly Row[] = [
+  {
+    name: 'ci',
+    versions: { Valkey: '9.1.0', MySQL: '8.4.2' },
+    suites: [{ uses: ['Valkey', 'ioredis'], files: ['backends/redis/conformance/standalone'] }, MYSQL_CONFORMANCE],
+  },
+  {
+    name: 'oldest',
+    versions: {
+      'Node.js': '20.19.0',
+      Redis: '6.2.5',
+      PostgreSQL: '10.6',
+      MySQL: '8.0.19',
+      MongoDB: '4.2.10', // the first with the command `hello`
+      ioredis: '5.0.0',
+      'node-redis 5': '5.1.1', // nestlock cannot copy a Cluster client of an earlier version
+      iovalkey: '0.1.0',
+      pg: '8.0.3', // earlier versions cannot connect on Node.js 14 or later
+      mysql2: '3.0.0',
+      mongodb: '5.1.0', // 5.0 has an unhandled rejection when a change stream is closed
+      zookeeper: '7.0.0',
+      'better-sqlite3': '12.0.0',
+    },
+    suites: [
+      redis('Redis'),
+      redisClients('Redis'),
+      ...SQL,
+      SQL_POOLS,
+      MONGODB,
+      MONGODB_FAILOVER,
+      ZOOKEEPER,
+      sqlite('better-sqlite3'),
+    ],
+  },
+  {
+    name: 'oldest-valkey',
+    versions: { 'Node.js': '22.13.0', Valkey: '9.0.3' }, // also the first Node.js with `node:sqlite`
+    suites: [redis('Valkey'), sqlite('node:sqlite')],
+  },
+  {
+    name: 'mongodb-5',
+    versions: { MongoDB: '5.0.3', mongodb: '5.7.0' }, // the `Db` of driver 5.5 does not expose its client
+    suites: [MONGODB_CLIENTS],
+  },
+  {
+    name: 'mongodb-6',
+    versions: { MongoDB: '6.0.16', mongodb: '6.0.0' },
+    suites: [MONGODB, MONGODB_CLIENTS],
+  },
+  {
+    name: 'newest',
+    versions: {
+      'Node.js': '26.15.1',
+      Redis: '8.8.0',
+      PostgreSQL: '18.6',
+      MySQL: '9.6.0',
+      MongoDB: '8.3.7',
+      ioredis: '6.2.0',
+      'node-redis': '6.4.0',
+      iovalkey: '0.4.0',
+      pg: '8.23.1',
+      mysql2: '3.27.0',
+      mongodb: '8.0.0',
+    },
+    suites: [redis('Redis'), ...SQL, MONGODB, MONGODB_CLIENTS, MONGODB_FAILOVER, sqlite('node:sqlite')],
+  },
+  {
+    name: 'latest',
+    versions: {
+      'Node.js': 'latest',
+      Redis: 'latest',
+      PostgreSQL: 'latest',
+      MySQL: 'latest',
+      ...LATEST_REDIS_DRIVERS,
+      pg: 'latest',
+      mysql2: 'latest',
+    },
+    suites: [
+      redis('Redis'),
+      redisClients('Redis'),
+      ...SQL,
+      SQL_POOLS,
+      ...['backends/sql/write-stall', 'backends/sql/driver-members'].map(bothDatabases),
+      sqlite('node:sqlite'),
+    ],
+  },
+  {
+    name: 'latest-valkey',
+    // ZooKeeper is in this row because zookeeper 7.3 does not compile for Node.js 26.
+    versions: {
+      'Node.js': '24.24.0',
+      Valkey: 'latest',
+      MongoDB: 'latest',
+      ...LATEST_REDIS_DRIVERS,
+      mongodb: 'latest',
+      zookeeper: 'latest',
+    },
+    suites: [redis('Valkey'), redisClients('Valkey'), MONGODB, MONGODB_CLIENTS, ZOOKEEPER],
+  },
+  {
+    name: 'orms',
+    versions: { PostgreSQL: '18.6', MySQL: '8.4.2' },
+    suites: [
+      'backends/sql/orms',
+      'backends/sql/within',
+      'backends/sql/transactions/decorators',
+      'backends/sql/configuration/typeorm',
+    ].map(bothDatabases),
+  },
+  {
+    name: 'failover',
+    versions: { PostgreSQL: '18.6', MySQL: '8.4.2' },
+    suites: [
+      { uses: ['PostgreSQL', 'pg'], files: ['backends/sql/failover/postgres'] },
+      { uses: ['MySQL', 'mysql2'], files: ['backends/sql/failover/mysql'] },
+    ],
+  },
+  {
+    name: 'rabbitmq',
+    versions: { RabbitMQ: '4.2.5' },
+    suites: [{ uses: ['RabbitMQ'], files: ['nest/rabbitmq/recipe'] }],
+  },
+  {
+    name: 'git',
+    versions: { 'Node.js': '24.24.0' },
+    suites: [{ uses: ['node:sqlite'], files: ['package/git/install'] }],
+  },
+  {
+    name: 'windows',
+    versions: {},
+    suites: [{ uses: ['Wine', 'Node.js for Windows'], files: ['package/windows/wine'] }],
+  },
+];

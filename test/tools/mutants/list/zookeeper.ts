@@ -1,0 +1,68 @@
+import type { Mutant } from '../mutant';
+
+export const zookeeper: readonly Mutant[] = [
+  {
+    name: 'zookeeper-deadline-from-reply',
+    breaks: 'The deadline of a session counts from before its heartbeat was sent.',
+    file: 'backends/zookeeper/session-lease.ts',
+    from: 'shift()!.sentAt',
+    to: 'shift()!.answeredAt',
+    suspects: ['backends/zookeeper/unit/session-lease.test.ts'],
+  },
+  {
+    name: 'zookeeper-shortened-session',
+    breaks: 'Locks end if the servers shorten their session.',
+    file: 'backends/zookeeper/session.ts',
+    from: 'connection.timeout < this.timeout',
+    to: 'connection.timeout <= 0',
+    suspects: ['backends/zookeeper/shorter-session.test.ts'],
+  },
+  {
+    name: 'zookeeper-numbers-do-not-wrap',
+    breaks: 'Claims keep their order when their numbers wrap around.',
+    file: 'backends/zookeeper/contenders.ts',
+    from: '((a - b) | 0) < 0',
+    to: 'a < b',
+    suspects: ['backends/zookeeper/unit/contenders.test.ts'],
+  },
+  {
+    name: 'zookeeper-leaves-unconfirmed-node',
+    breaks: 'A claim that is given up leaves no node, even if the answer to its creation was lost.',
+    file: 'backends/zookeeper/store.ts',
+    from: 'node.name === undefined && !node.isUnconfirmed',
+    to: 'node.name === undefined',
+    suspects: ['backends/zookeeper/lost-messages.test.ts'],
+  },
+  {
+    name: 'zookeeper-deleted-node-unnoticed',
+    breaks: 'A holder learns that an operator has deleted its node.',
+    file: 'backends/zookeeper/store.ts',
+    from: 'if (!grant.isOver) this.#watch(grant);',
+    to: '',
+    suspects: ['backends/zookeeper/inspection.test.ts'],
+  },
+  {
+    name: 'zookeeper-frees-next-holder',
+    breaks: 'free() that is sent again does not end the lock of the next holder.',
+    file: 'backends/zookeeper/operator-calls.ts',
+    from: 'holders ??=',
+    to: 'holders =',
+    suspects: ['backends/zookeeper/inspection.test.ts'],
+  },
+  {
+    name: 'zookeeper-token-blocks-overlap',
+    breaks: 'The tokens of the next holder are greater than those of all hand-offs before.',
+    file: 'backends/zookeeper/grant.ts',
+    from: 'BigInt(zxid) * BigInt(TOKENS_PER_CHANGE)',
+    to: 'BigInt(zxid)',
+    suspects: ['backends/zookeeper/conformance.test.ts'],
+  },
+  {
+    name: 'private-api-zookeeper-session',
+    breaks: 'A lock is lost if the driver opens a new session instead of continuing the old one.',
+    file: 'backends/zookeeper/session.ts',
+    from: 'connection.credentials.client_id !== this.id',
+    to: 'false',
+    suspects: ['backends/zookeeper/other-session.test.ts'],
+  },
+];

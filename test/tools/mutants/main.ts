@@ -1,0 +1,80 @@
+// `npm run mutants -- [<part of a name> …] [--suspects | --all]`
+import { mkdtempSync, realpathSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { parseArgs } from 'node:util';
+import { Copy } from './working-copy';
+import type { Mutant } from './mutant';
+import { MUTANTS } from './mutants';
+import { type Depth, tryOut } from './detection';
+
+const USAGE = `npm run mutants -- [<part of a name> …] [--suspects | --all]
+
+Puts the faults of test/tools/mutants/list into a copy of lib/, one after the other, and runs the tests that reach the changed file until one
+fails: first the suspects that the list names. The exit code says whether all were noticed.
+
+  --suspects  runs only the suspects
+  --all       runs all tests that reach the file, and lists each that fails: for finding tests that prove the same`;
+
+/** How many copies work at once. Most tests wait most of the time. */
+const COPIES = 3;
+
+/** @throws Error that says what is wrong */
+function read(): { mutants: readonly Mutant[]; depth: Depth } | undefined {
+  const options = { suspects: { type: 'boolean' }, all: { type: 'boolean' }, help: { type: 'boolean' } } as const;
+  const { values, positionals: parts } = parseArgs({ options, allowPositionals: true });
+  if (values.help) return undefined;
+  if (values.suspects && values.all) throw new Error('Expected --suspects or --all, got both.');
+  const unknown = parts.find((part) => !MUTANTS.some(({ name }) => name.includes(part)));
+  if (unknown !== undefined) throw new Error(`Expected a part of the name of a mutant, got "${unknown}".`);
+  const mutants = MUTANTS.filter(({ name }) => parts.length === 0 || parts.some((part) => name.includes(part)));
+  return { mutants, depth: values.all ? 'all' : values.suspects ? 'suspects' : 'first' };
+}
+
+/** Prints the result. Resolves with whether the mutant was noticed. */
+async function judge(mutant: Mutant, copy: Copy, depth: Depth): Promise<boolean> {
+  const start = performance.now();
+  const say = (verdict: string, lines: readonly string[]): void => {
+    const seconds = Math.round((performance.now() - start) / 1_000);
+    console.log([`${verdict} ${mutant.name} (${seconds} s)`, ...lines].join('\n    '));
+  };
+  try {
+    const lines = (await tryOut(mutant, copy, depth)).map(({ file, test }) => `${file}: ${test}`);
+    if (lines.length > 0) say('noticed', lines);
+    else say('NOT NOTICED', [`No test says: ${mutant.breaks}`]);
+    return lines.length > 0;
+  } catch (error) {
+    say('UNKNOWN', [(error as Error).message]);
+    return false;
+  }
+}
+
+async function run(mutants: readonly Mutant[], depth: Depth): Promise<number> {
+  const folder = realpathSync(mkdtempSync(join(tmpdir(), 'nestlock-mutants-')));
+  process.on('exit', () => rmSync(folder, { recursive: true, force: true, maxRetries: 3 }));
+  for (const signal of ['SIGINT', 'SIGTERM']) process.on(signal, () => process.exit(130));
+  const left = [...mutants];
+  let noticed = 0;
+  const work = async (_: unknown, i: number): Promise<void> => {
+    const copy = await Copy.into(join(folder, String(i)));
+    for (let mutant = left.shift(); mutant; mutant = left.shift()) if (await judge(mutant, copy, depth)) noticed++;
+  };
+  await Promise.all(Array.from({ length: depth === 'all' ? 1 : Math.min(COPIES, left.length) }, work));
+  console.log(`\n${noticed} of ${mutants.length} noticed`);
+  return noticed === mutants.length ? 0 : 1;
+}
+
+async function main(): Promise<number> {
+  let order;
+  try {
+    order = read();
+  } catch (error) {
+    console.error(`${(error as Error).message}\n\n${USAGE}`);
+    return 2;
+  }
+  if (order) return run(order.mutants, order.depth);
+  console.log(USAGE);
+  return 0;
+}
+
+void main().then((code) => (process.exitCode = code));

@@ -1,0 +1,41 @@
+import { existsSync, readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import type { Failure } from './working-copy';
+import { MUTANTS, mutated } from './mutants';
+import { type Depth, tryOut } from './detection';
+
+test('each mutant has a name of its own, fits its file, and suspects tests that exist', () => {
+  expect(new Set(MUTANTS.map(({ name }) => name)).size).toBe(MUTANTS.length);
+  for (const mutant of MUTANTS) {
+    const source = readFileSync(join(__dirname, '../../../lib', mutant.file), 'utf8');
+    expect(mutated(mutant, source)).not.toBe(source);
+    expect(mutant.suspects.filter((file) => !existsSync(join(__dirname, '../..', file)))).toEqual([]);
+  }
+});
+
+/** The files that are said to notice a mutant whose suspect is `a`. @param broken - these fail without it, too */
+async function noticing(depth: Depth, failing: readonly string[], broken: readonly string[] = []): Promise<string[]> {
+  let now = broken;
+  const copy = {
+    async with<T>(_: unknown, work: () => Promise<T>): Promise<T> {
+      now = failing;
+      return work().finally(() => (now = broken));
+    },
+    reaching: async () => ['c', 'b', 'a'],
+    test: async (files: readonly string[]): Promise<Failure[]> =>
+      files.filter((file) => now.includes(file)).map((file) => ({ file, test: 'it' })),
+  };
+  return (await tryOut({ ...MUTANTS[0]!, suspects: ['a'] }, copy, depth)).map(({ file }) => file);
+}
+
+test('the suspects are asked first, and the others as far as was said', async () => {
+  expect(await noticing('first', ['a', 'b'])).toEqual(['a']);
+  expect(await noticing('first', ['b'])).toEqual(['b']);
+  expect(await noticing('first', [])).toEqual([]);
+  expect(await noticing('suspects', ['b'])).toEqual([]);
+  expect(await noticing('all', ['a', 'b'])).toEqual(['a', 'b']);
+});
+
+test('a test that fails anyway has noticed nothing', async () => {
+  await expect(noticing('first', ['a'], ['a'])).rejects.toThrow('Expected test/a to pass without the mutant');
+});

@@ -1,0 +1,31 @@
+import { core } from './list/core';
+import { jobs } from './list/jobs';
+import { mongodb } from './list/mongodb';
+import { nest } from './list/nest';
+import { oneMachine } from './list/sqlite-and-cli';
+import { redis } from './list/redis';
+import { simulated } from './list/simulated';
+import { sql } from './list/sql';
+import { zookeeper } from './list/zookeeper';
+import type { Mutant } from './mutant';
+
+export const MUTANTS: readonly Mutant[] = [
+  ...core,
+  ...nest,
+  ...jobs,
+  ...redis,
+  ...sql,
+  ...mongodb,
+  ...zookeeper,
+  ...oneMachine,
+  ...simulated,
+];
+
+/** The text of its file with the fault. @throws Error if the file has changed so that the fault no longer fits */
+export function mutated({ name, file, from, to }: Mutant, source: string): string {
+  const parts = source.split(from);
+  if (parts.length === 2) return parts.join(to);
+  throw new Error(
+    `Expected lib/${file} to have ${JSON.stringify(from)} once, found it ${parts.length - 1} times. Change "${name}" in test/tools/mutants/list.`,
+  );
+}

@@ -1,0 +1,88 @@
+import { execFile, fork } from 'node:child_process';
+import { once } from 'node:events';
+import { readFileSync, symlinkSync, writeFileSync } from 'node:fs';
+import { join, relative } from 'node:path';
+import { promisify } from 'node:util';
+import { copyWorkingTree } from '../../package/working-tree';
+import type { Mutant } from './mutant';
+import { mutated } from './mutants';
+
+const exec = promisify(execFile);
+const ROOT = join(__dirname, '../../..');
+const JEST = join(ROOT, 'node_modules/jest/bin/jest.js');
+
+/** When a test that hangs has failed, in ms: a little later than `until` gives up. */
+const TIMEOUT = 130_000;
+
+/** Their tests run what was built or packed, so they would not meet the fault. */
+const BUILT = /^package\/|\/packed\.test|^sample\/(demo|browser|loading)\./;
+
+export interface Failure {
+  /** Relative to `test/`. */
+  readonly file: string;
+  /** Its full name; empty if the whole file has failed. */
+  readonly test: string;
+}
+
+/** A copy of the working tree, with its packages. Faults are put into it, so that none can be left in the original. */
+export class Copy {
+  private constructor(private readonly folder: string) {}
+
+  static async into(folder: string): Promise<Copy> {
+    await copyWorkingTree(folder);
+    for (const path of ['node_modules', 'test/node_modules'])
+      symlinkSync(join(ROOT, path), join(folder, path), 'junction');
+    return new Copy(folder);
+  }
+
+  /** Does the work while the fault is there. */
+  async with<T>(mutant: Mutant, work: () => Promise<T>): Promise<T> {
+    const path = join(this.folder, 'lib', mutant.file);
+    const source = readFileSync(path, 'utf8');
+    writeFileSync(path, mutated(mutant, source));
+    try {
+      return await work();
+    } finally {
+      writeFileSync(path, source);
+    }
+  }
+
+  /** The test files that import this file of `lib/`, also through others, or start the command that does. */
+  async reaching(file: string): Promise<string[]> {
+    const which = file.startsWith('cli/') ? ['test/cli/', '/cli.test'] : ['--findRelatedTests', join('lib', file)];
+    const { stdout } = await exec(process.execPath, [JEST, '--listTests', '--json', ...which], { cwd: this.folder });
+    const files = (JSON.parse(stdout) as string[]).map((path) => this.#nameOf(path));
+    return files.filter((each) => !BUILT.test(each) && !each.startsWith('tools/mutants/'));
+  }
+
+  /**
+   * Runs test files, and resolves with what has failed.
+   *
+   * @param options.first - ends at the first failure
+   * @param options.only - the full name of the one test to run
+   * @throws Error if jest fails without a test that has failed
+   */
+  async test(files: readonly string[], { first = false, only = '' } = {}): Promise<Failure[]> {
+    if (files.length === 0) return [];
+    const args = [
+      ...['--runTestsByPath', ...files.map((file) => join('test', file)), `--testTimeout=${TIMEOUT}`, '--forceExit'],
+      ...['--reporters=./test/mutants/reporter.cjs', `--cacheDirectory=${join(this.folder, '.cache')}`],
+      ...(only ? [`--testNamePattern=^${only.replace(/[^\w ]/g, '\\$&')}$`] : []),
+    ];
+    const jest = fork(JEST, args, { cwd: this.folder, execArgv: [], stdio: ['ignore', 'ignore', 'pipe', 'ipc'] });
+    const failures: Failure[] = [];
+    let said = '';
+    jest.stderr!.on('data', (data: Buffer) => (said = (said + data.toString()).slice(-2_000)));
+    jest.on('message', ({ path, test }: { path: string; test: string }) => {
+      failures.push({ file: this.#nameOf(path), test });
+      if (first) jest.kill('SIGKILL'); // its workers and servers end with it
+    });
+    const [[code, signal]] = await Promise.all([once(jest, 'exit'), once(jest, 'disconnect')]);
+    if (code === 0 || failures.length > 0) return failures;
+    throw new Error(`Expected jest to pass or to name a test, but it has ended with ${code ?? signal}:\n${said}`);
+  }
+
+  #nameOf(path: string): string {
+    return relative(join(this.folder, 'test'), path).replaceAll('\\', '/');
+  }
+}

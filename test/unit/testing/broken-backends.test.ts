@@ -1,0 +1,53 @@
+import { AssertionError } from 'node:assert';
+import { type FakeClock, type LockBackendCapability, lockBackendCases } from '../../../lib/testing';
+import { ESSENTIAL } from '../../support/conformance/case-samples';
+import { BROKEN } from './broken-backends';
+import { CASE_NAMES } from './case-names';
+import { EVERYTHING, memoryHarness } from '../../backends/memory/harness';
+
+const cases = lockBackendCases(EVERYTHING);
+const allBut = (...missing: readonly LockBackendCapability[]): readonly LockBackendCapability[] =>
+  EVERYTHING.filter((capability) => !missing.includes(capability));
+
+describe('the conformance kit', () => {
+  test('each case has a name of its own', () => {
+    const names = cases.map(({ name }) => name);
+    expect(new Set(names).size).toBe(names.length);
+  });
+
+  test('no released case has changed its name', () => {
+    const without = EVERYTHING.flatMap((missing) => lockBackendCases(allBut(missing)));
+    expect([...cases, ...without].map(({ name }) => name)).toEqual(expect.arrayContaining([...CASE_NAMES]));
+  });
+
+  test('has all cases that the variants choose by their names', () => {
+    expect(cases.map(({ name }) => name)).toEqual(expect.arrayContaining([...ESSENTIAL]));
+  });
+
+  test.each(allBut('fair', 'reacquire'))('has a case about backends without %p', (missing) => {
+    const rest = lockBackendCases(allBut(missing));
+    expect(rest.some(({ lacks }) => lacks === missing)).toBe(true);
+    expect(rest.every(({ needs }) => !needs.includes(missing))).toBe(true);
+  });
+
+  test.each(Object.entries(BROKEN))('detects a backend that %s', async (_, { change, seenBy }) => {
+    const { run } = cases.find(({ name }) => name === seenBy)!;
+    await run(memoryHarness());
+    await expect(run(memoryHarness(change))).rejects.toThrow(AssertionError);
+  });
+
+  test.each(['a lock that is renewed outlives its ttl', 'a lock is kept for as long as its section runs'])(
+    'does not blame a backend if the machine stalls for longer than a ttl: %s',
+    async (name) => {
+      let clock!: FakeClock;
+      const harness = memoryHarness((store, its) => ((clock = its), store));
+      let steps = 0;
+      const advance = async (ms: number): Promise<void> => {
+        if (ms > harness.ttl / 10 && ++steps === 2) clock.stall(2 * harness.ttl);
+        await harness.advance(ms);
+      };
+      await cases.find((each) => each.name === name)!.run({ ...harness, advance });
+      expect(steps).toBeGreaterThan(7); // it was played again
+    },
+  );
+});
