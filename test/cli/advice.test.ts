@@ -1,7 +1,7 @@
 import { execFileSync } from 'node:child_process';
 import { forgetCommand } from '../../lib/core/input/command-advice';
 
-/** The arguments that a shell passes on. */
+/** Returns the arguments that bash passes to `nestlock` for this command line. */
 function typed(command: string): string[] {
   const script = `nestlock() { printf '%s\\0' "$@"; }\n${command}`;
   return execFileSync('bash', ['-c', script], { encoding: 'utf8' }).split('\0').slice(0, -1);

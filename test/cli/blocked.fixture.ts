@@ -1,4 +1,4 @@
-// For `node --require`: the process stands still between the grant of its lock and its section, for as long as BLOCKED_MS says.
+// For `node --require`: blocks the event loop for BLOCKED_MS ms between the acquisition of the lock and the critical section.
 import { subscribe } from 'node:diagnostics_channel';
 
 subscribe('tracing:nestlock:hold:start', () => {

@@ -29,14 +29,14 @@ afterAll(async () => {
 const begin = (...args: string[]): Command => new Command(args, { NESTLOCK_URL: redis.url });
 const command = (...args: string[]): Promise<Ended> => begin(...args).ended;
 const node = (script: string): string[] => ['--', process.execPath, '-e', script];
-/** Until it is told to end; says when it is there, and when it was told. */
-const PATIENT = `process.on('SIGTERM', () => { console.log('told'); process.exit(5) }); setInterval(() => {}, 1e3); console.log('here')`;
-/** Until it reads something. */
-const OBEDIENT = `process.stdin.once('data', () => process.exit()); console.log(process.pid, 'here')`;
+/** A script that runs until SIGTERM. It prints "here" at startup, and "told" on the signal. */
+const UNTIL_SIGTERM = `process.on('SIGTERM', () => { console.log('told'); process.exit(5) }); setInterval(() => {}, 1e3); console.log('here')`;
+/** A script that runs until it receives input on stdin. */
+const UNTIL_INPUT = `process.stdin.once('data', () => process.exit()); console.log(process.pid, 'here')`;
 
 describe('run', () => {
   test('runs one command at a time, and passes its output and exit code on', async () => {
-    const first = begin('run', 'migrations', ...node(PATIENT));
+    const first = begin('run', 'migrations', ...node(UNTIL_SIGTERM));
     await first.says('here');
     expect((await locks.inspect('migrations')).holders[0]!.label).toMatch(/\/node$/);
     const second = begin('run', 'migrations', ...node('console.log("mine"); process.exit(3)'));
@@ -49,7 +49,7 @@ describe('run', () => {
 
   test('with --skip and --wait, does not run the command if the lock is held', async () => {
     const lock = await locks.acquire('busy', { label: 'web-1' });
-    // The holder is only named if the store says it at once.
+    // The CLI names the holder only if the store replies immediately.
     const naming = (...flags: string[]): Promise<Ended> =>
       until('the name of the holder', async () => {
         const ended = await command('run', 'busy', ...flags, ...node('console.log(1)'));
@@ -122,7 +122,7 @@ describe('run', () => {
   );
 
   test('stops the command, and what that has started, when the lock is lost', async () => {
-    const script = `${PATIENT}; process.on('SIGTERM', () => {}); require('node:child_process').spawn('sleep', ['1000'], { stdio: 'inherit' });`;
+    const script = `${UNTIL_SIGTERM}; process.on('SIGTERM', () => {}); require('node:child_process').spawn('sleep', ['1000'], { stdio: 'inherit' });`;
     const running = begin('run', 'lost', '--ttl', '15s', ...node(script));
     await running.says('here');
     await locks.free('lost');
@@ -134,7 +134,7 @@ describe('run', () => {
     ['', [], 'The work was done. The lock is no longer held'],
     [' with --once', ['--once', '1h'], 'The work was done, but may be repeated. The lock is no longer held'],
   ])('does not say that it has stopped a command that ended before the loss was noticed%s', async (_, once, told) => {
-    const running = begin('run', 'late', '--ttl', '10m', ...once, ...node(OBEDIENT));
+    const running = begin('run', 'late', '--ttl', '10m', ...once, ...node(UNTIL_INPUT));
     await running.says('here');
     await locks.free('late');
     running.tell('end');
@@ -143,7 +143,7 @@ describe('run', () => {
   });
 
   test('does not say so after it was suspended, either', async () => {
-    const running = begin('run', 'suspended', '--ttl', '5s', ...node(OBEDIENT));
+    const running = begin('run', 'suspended', '--ttl', '5s', ...node(UNTIL_INPUT));
     await running.says('here');
     running.signal('SIGSTOP');
     running.tell('end');
@@ -213,7 +213,7 @@ test('list shows the locks with their holders, as text, and free ends one', asyn
     .map((line) => JSON.parse(line) as object);
   expect(all).toContainEqual({ key: nasty, holders: [expect.objectContaining({ label: 'web-12' })], waiters: 0 });
   await redis.command('hset', '{something else}', 'a', '1');
-  expect((await command('list', '--prefix', '', 'some')).out.trim().split('\n')).toHaveLength(1); // the heading
+  expect((await command('list', '--prefix', '', 'some')).out.trim().split('\n')).toHaveLength(1); // only the header row
   await expect(command('free', 'order:1')).resolves.toMatchObject({
     code: 0,
     told: 'nestlock: ended the lock "order:1". Its holder will be told\n',
@@ -230,7 +230,7 @@ test('list says nothing if its reader has gone', async () => {
 });
 
 test('a key may begin with a dash, behind "--"', async () => {
-  const running = begin('run', '--once', '1h', '--', '-x', ...node(OBEDIENT), '--', 'more');
+  const running = begin('run', '--once', '1h', '--', '-x', ...node(UNTIL_INPUT), '--', 'more');
   await running.says('here');
   expect((await command('list', '--', '-')).out).toMatch(/^-x +\S+\/node /m);
   running.tell('end');
@@ -251,7 +251,7 @@ describe('with a database', () => {
 
   test('runs under a lock of the table that the application uses', async () => {
     const options = ['--url', postgres.url, '--table', 'locks.mine', '--prefix', 'app:'];
-    const running = begin('run', 'k', ...options, ...node(PATIENT));
+    const running = begin('run', 'k', ...options, ...node(UNTIL_SIGTERM));
     await running.says('here');
     expect(await postgres.query('SELECT key FROM locks.mine WHERE holder IS NOT NULL')).toEqual([
       { key: 'lease:app:k' },
@@ -275,7 +275,7 @@ describe('with a database', () => {
 
   test('free says that it needs the whole key if list shows only its beginning', async () => {
     const key = `long:${'x'.repeat(300)}`;
-    const running = begin('run', key, '--url', postgres.url, ...node(OBEDIENT));
+    const running = begin('run', key, '--url', postgres.url, ...node(UNTIL_INPUT));
     await running.says('here');
     const [shown] = /^long:x+…/m.exec((await command('list', '--url', postgres.url)).out)!;
     await expect(command('free', shown, '--url', postgres.url)).resolves.toMatchObject({
@@ -328,13 +328,13 @@ test('with ZooKeeper, connects again while the command runs', async () => {
     backend: zookeeperBackend({ connect: server.connectString, commandTimeout: '30s' }),
   });
   try {
-    const running = begin('run', 'k', '--url', `${proxy.host}:${proxy.port}`, ...node(PATIENT));
+    const running = begin('run', 'k', '--url', `${proxy.host}:${proxy.port}`, ...node(UNTIL_SIGTERM));
     await running.says('here');
     proxy.cut();
     await proxy.restore();
     await operator.free('k');
     await running.ended;
-    expect(running.told).toContain('has no record of it'); // long before its session would end
+    expect(running.told).toContain('has no record of it'); // long before the ZooKeeper session would expire
   } finally {
     await operator.close();
     await proxy.close();
@@ -351,7 +351,7 @@ test('with a file, works like an application that uses it, and list, free and fo
       expect({ code, told }).toEqual({ code: 2, told: expect.stringContaining(`There is no file ${file}`) });
     }
     expect(existsSync(file)).toBe(false);
-    const running = begin('run', 'k', '--url', `sqlite:${file}`, ...node(PATIENT));
+    const running = begin('run', 'k', '--url', `sqlite:${file}`, ...node(UNTIL_SIGTERM));
     await running.says('here');
     const application = new LockService({ backend: sqliteBackend({ file, commandTimeout: '15s' }) });
     expect(await application.tryAcquire('k')).toBeNull();

@@ -5,17 +5,17 @@ import { until } from '../support/servers/until';
 import { childEnv } from '../support/processes/child-env';
 
 export const ROOT = join(__dirname, '../..');
-/** Arguments of Node for the command, from its source. */
+/** The Node.js arguments that run the CLI from its source. */
 export const MAIN = ['--require', './scripts/typescript.cjs', 'lib/cli/main.ts'];
 
-/** What a command has said, and how it ended. */
+/** The exit code of the CLI, its stdout (`out`) and its stderr (`told`). */
 export interface Ended {
   readonly code: number | null;
   readonly out: string;
   readonly told: string;
 }
 
-/** `nestlock` in a process of its own. */
+/** The `nestlock` CLI in a child process. */
 export class Command {
   out = '';
   told = '';
@@ -30,12 +30,12 @@ export class Command {
     this.ended = once(this.child, 'close').then(([code]) => ({ code, out: this.out, told: this.told }));
   }
 
-  /** Resolves when it has written this. */
+  /** Waits until the CLI has printed the text to stdout or stderr. */
   async says(text: string): Promise<void> {
     await until(`the command to say "${text}"`, () => (this.out + this.told).includes(text), 30_000);
   }
 
-  /** Writes to its standard input. */
+  /** Writes to the CLI's stdin. */
   tell(text: string): void {
     this.child.stdin.write(text);
   }

@@ -19,7 +19,7 @@ test('a guard that reports to a nestlock that has died unnoticed still ends the 
     freeze(guard);
     child.kill('SIGKILL');
     await once(child, 'exit');
-    await sleep(250); // its next report is due, and timers come before the news of the channel
+    await sleep(250); // the guard's next report is then due, and its timer fires before the IPC "disconnect" event
     send('SIGCONT', [guard]);
     await until('the end of the guard', () => isGone(guard));
     expect(isGone(command)).toBe(true);

@@ -1,4 +1,4 @@
-// Run by guard.test.ts: has its guard report on a command again and again, and says the pids of both.
+// Run by guard.test.ts: makes a guard process report repeatedly on a command, and sends the pids of both to the test.
 import { spawn } from 'node:child_process';
 import { Guard } from '../../lib/cli/guard';
 import { processTree } from '../support/servers/process-tree';

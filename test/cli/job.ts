@@ -7,7 +7,7 @@ import { ROOT } from './command';
 
 const PROGRAM = [join(ROOT, 'scripts/typescript.cjs'), join(__dirname, 'job.fixture.ts')];
 
-/** A program that writes as long as it works. */
+/** A program that appends lines to a file for as long as it runs. */
 export class Job {
   private readonly file: string;
 
@@ -16,16 +16,16 @@ export class Job {
     writeFileSync(this.file, '');
   }
 
-  /** @param patience - for how many ms it goes on after it was told to end */
-  words(patience: number | 'never'): string[] {
-    return [process.execPath, '--require', ...PROGRAM, this.file, String(patience)];
+  /** Returns the program's command line. @param exitDelay - how long the program keeps running after a signal, in ms */
+  words(exitDelay: number | 'never'): string[] {
+    return [process.execPath, '--require', ...PROGRAM, this.file, String(exitDelay)];
   }
 
   get lines(): readonly string[] {
     return readFileSync(this.file, 'utf8').split('\n').slice(0, -1);
   }
 
-  /** What it was told. */
+  /** The signals that the program has received. */
   get signals(): readonly string[] {
     return this.lines.filter((line) => line.startsWith('SIG'));
   }
@@ -34,8 +34,8 @@ export class Job {
     await until('the program to work', () => this.lines.length > 3, 60_000);
   }
 
-  /** Waits for the lock, and resolves with how many lines the program writes beside it. */
-  async linesBeside(locks: LockService, key: string): Promise<number> {
+  /** Acquires the lock, and returns how many lines the program writes while this process holds the lock. */
+  async linesWhileLocked(locks: LockService, key: string): Promise<number> {
     const lock = await locks.acquire(key, { waitTimeout: '50s' });
     const before = this.lines.length;
     await sleep(300);

@@ -71,7 +71,7 @@ describe('on Windows', () => {
     await locks.free('tree');
     expect(await run.ended).toMatchObject({ code: 76, out: '' });
     expect(log.lines).toEqual([expect.stringMatching(/^\/pid \d+ \/t \/f$/)]);
-    expect(await job.linesBeside(locks, 'tree')).toBe(0);
+    expect(await job.linesWhileLocked(locks, 'tree')).toBe(0);
   });
 
   test('without taskkill, the command itself is terminated before the lock of a suspended CLI expires', async () => {
@@ -79,7 +79,7 @@ describe('on Windows', () => {
     const run = runOn('win32', {}, 'suspended', '--ttl', '3s', '--', ...job.words('never'));
     await job.begins();
     run.signal('SIGSTOP');
-    const overlap = await job.linesBeside(locks, 'suspended');
+    const overlap = await job.linesWhileLocked(locks, 'suspended');
     run.signal('SIGCONT');
     expect(overlap).toBe(0);
     expect(await run.ended).toMatchObject({ code: 76 });
@@ -94,7 +94,7 @@ describe('on macOS', () => {
     const run = runOn('darwin', { ps }, 'locale', '--', ...job.words(500));
     await job.begins();
     run.signal('SIGTERM');
-    expect(await job.linesBeside(locks, 'locale')).toBe(0);
+    expect(await job.linesWhileLocked(locks, 'locale')).toBe(0);
     expect(job.signals).toEqual(['SIGTERM']);
     await run.ended;
   });

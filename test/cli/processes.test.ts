@@ -28,7 +28,7 @@ afterAll(async () => {
 
 const begin = (...args: string[]): Command => new Command(args, { NESTLOCK_URL: redis.url });
 
-/** The program as people start it: by itself, by a shell, by npm. */
+/** The ways to start a program: directly, through a shell, or through npm. */
 const WAYS: Readonly<Record<string, (words: readonly string[]) => string[]>> = {
   program: (words) => ['--', ...words],
   shell: (words) => ['-c', `${words.join(' ')}; echo end`],
@@ -43,10 +43,10 @@ const WAYS: Readonly<Record<string, (words: readonly string[]) => string[]>> = {
 let count = 0;
 
 describe.each(Object.keys(WAYS))('with a %s', (way) => {
-  const start = async (patience: number | 'never', ttl = '3s'): Promise<{ key: string; run: Command; job: Job }> => {
+  const start = async (exitDelay: number | 'never', ttl = '3s'): Promise<{ key: string; run: Command; job: Job }> => {
     const key = `job-${++count}`;
     const job = new Job(folder, key);
-    const run = begin('run', key, '--ttl', ttl, ...WAYS[way]!(job.words(patience)));
+    const run = begin('run', key, '--ttl', ttl, ...WAYS[way]!(job.words(exitDelay)));
     await job.begins();
     return { key, run, job };
   };
@@ -54,7 +54,7 @@ describe.each(Object.keys(WAYS))('with a %s', (way) => {
   test.each(['SIGTERM', 'SIGQUIT', 'SIGUSR2'] as const)('the lock lasts until all has ended after %s', async (name) => {
     const { key, run, job } = await start(1_000, '30s');
     run.signal(name);
-    expect(await job.linesBeside(locks, key)).toBe(0);
+    expect(await job.linesWhileLocked(locks, key)).toBe(0);
     expect(job.signals).toEqual([name]);
     await run.ended;
   });
@@ -62,7 +62,7 @@ describe.each(Object.keys(WAYS))('with a %s', (way) => {
   test('all ends before the lock does if nestlock is killed', async () => {
     const { key, run, job } = await start('never');
     run.signal('SIGKILL');
-    expect(await job.linesBeside(locks, key)).toBe(0);
+    expect(await job.linesWhileLocked(locks, key)).toBe(0);
     expect(job.signals).toEqual(['SIGTERM']);
     expect((await run.ended).told).toContain('was killed, so the command that ran with the lock');
   });
@@ -70,7 +70,7 @@ describe.each(Object.keys(WAYS))('with a %s', (way) => {
   test('all ends before the lock does if nestlock is stopped', async () => {
     const { key, run, job } = await start('never');
     run.signal('SIGSTOP');
-    expect(await job.linesBeside(locks, key)).toBe(0);
+    expect(await job.linesWhileLocked(locks, key)).toBe(0);
     run.signal('SIGCONT');
     await expect(run.ended).resolves.toMatchObject({ code: 76 });
   });
@@ -83,7 +83,7 @@ test('while the store is away, the command is told to end in time, and killed wh
     const run = new Command(['run', 'away', '--ttl', '3s', '--', ...job.words('never')], { NESTLOCK_URL: proxy.url });
     await job.begins();
     proxy.cut();
-    expect(await job.linesBeside(locks, 'away')).toBe(0);
+    expect(await job.linesWhileLocked(locks, 'away')).toBe(0);
     expect(job.signals).toEqual(['SIGTERM']);
     await expect(run.ended).resolves.toMatchObject({ code: 76, told: expect.stringContaining('does not answer') });
   } finally {
@@ -96,7 +96,7 @@ test('what a command leaves in the background neither holds the lock nor ends wi
   const run = begin('run', 'left', '-c', `${job.words(0).join(' ')} >/dev/null 2>&1 & sleep 1`);
   await expect(run.ended).resolves.toMatchObject({ code: 0 });
   await job.begins();
-  expect(await job.linesBeside(locks, 'left')).toBeGreaterThan(0);
+  expect(await job.linesWhileLocked(locks, 'left')).toBeGreaterThan(0);
   process.kill(Number(job.lines.at(-1)));
 });
 
@@ -139,7 +139,7 @@ test('with --once, a waiter does not repeat work that another process did while 
   const proxy = await startProxy(redis);
   try {
     const once = ['run', 'once', '--once', '1s', '-c'];
-    // The second one calls before the first one, so that it is in time however slowly processes start.
+    // The second command starts before the first one, so that it is within the --once period however slowly processes start.
     const lock = await locks.acquire('once');
     const second = new Command([...once, 'echo again'], { NESTLOCK_URL: proxy.url });
     await second.says('waiting for the lock');
@@ -192,7 +192,7 @@ describe('in a terminal', () => {
   test.each([
     ['a program', (job: string) => job],
     ['a program that has lost its parent', (job: string) => `sh -c '(${job} &); sleep 100'`],
-    ['a program in a group of its own', (job: string) => `timeout 100 ${job}`], // which repeats the signal
+    ['a program in a group of its own', (job: string) => `timeout 100 ${job}`], // `timeout` forwards the signal again
   ])('Ctrl+C comes once to %s, which has the lock until it has ended', async (what, commandFor) => {
     const key = `ctrl-c-${++count}`;
     const job = new Job(folder, key);
@@ -200,7 +200,7 @@ describe('in a terminal', () => {
     terminal.type(`nestlock run ${key} -- ${command}\n`);
     await job.begins();
     terminal.type('\x03');
-    expect(await job.linesBeside(locks, key)).toBe(0);
+    expect(await job.linesWhileLocked(locks, key)).toBe(0);
     if (what.includes('group')) expect(job.signals).toContain('SIGINT');
     else expect(job.signals).toEqual(['SIGINT']);
   });
@@ -208,7 +208,7 @@ describe('in a terminal', () => {
   test('Ctrl+C ends the loop of the shell if it has ended the command', async () => {
     terminal.type('for i in 1 2 3; do nestlock run loop -- sleep 100; echo "turn $i"; done\n');
     await terminal.shows(/has the lock/);
-    // What is typed before the shell is back may be lost.
+    // Input that is typed before the shell's prompt returns may be lost.
     for (; !/^42/m.test(terminal.out); await sleep(500)) terminal.type('\x03echo $((40 + 2))\n');
     expect(terminal.out).not.toMatch(/^turn \d/m);
   });
@@ -219,7 +219,7 @@ describe('in a terminal', () => {
     await job.begins();
     terminal.type('\x1a');
     await terminal.shows(/Stopped/);
-    expect(await job.linesBeside(locks, 'ctrl-z')).toBe(0);
+    expect(await job.linesWhileLocked(locks, 'ctrl-z')).toBe(0);
     terminal.type('fg\n');
     await terminal.shows(/stopped the command/);
   });
@@ -235,11 +235,11 @@ describe('in a terminal', () => {
     await until('the program to go on', () => job.lines.length > length + 5);
     expect(await locks.tryAcquire('pause')).toBeNull();
     terminal.type('\x03');
-    expect(await job.linesBeside(locks, 'pause')).toBe(0);
+    expect(await job.linesWhileLocked(locks, 'pause')).toBe(0);
   });
 
   test('the end of a background job leaves the modes of the terminal to others', async () => {
-    // Not typed word by word, since the shell itself changes the modes for its prompt.
+    // Runs as one command line, because the interactive shell changes the terminal modes at each prompt.
     const meanwhile =
       'until grep -q has modes; do sleep 0.1; done; stty -echo; wait; stty -a | grep -o "[-]*echo\\b"; stty echo';
     terminal.type(`bash -c 'cd $(mktemp -d); nestlock run modes -- sleep 2 2>modes & ${meanwhile}'\n`);

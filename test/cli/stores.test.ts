@@ -47,7 +47,7 @@ test.each([
 const serviceOf = (backend: LockBackend): LockService => new LockService({ backend, waitTimeout: '30s', ttl: '5s' });
 const commandAt = (url: string): LockService => serviceOf(storeOf(url, { table: undefined, createTable: true }));
 
-/** Whether the locks of an application are those of the command with this URL. */
+/** Expects that the application and the CLI with this URL share the same locks. */
 async function expectSameLocks(application: LockBackend, url: string, key = 'k'): Promise<void> {
   const [there, here] = [serviceOf(application), commandAt(url)];
   try {
@@ -118,7 +118,7 @@ describe('the command has the same locks as an application', () => {
       const held = await Promise.all(keys.map((key) => application.acquire(key)));
       away.cut();
       await expect(here.tryAcquire('a')).rejects.toThrow(LockUnavailableError);
-      await away.restore(); // it is found to be a Cluster only now
+      await away.restore(); // only now can the CLI detect that the server is a Redis Cluster
       const listed: string[] = [];
       for await (const { key } of here.list()) listed.push(key);
       expect(listed.sort()).toEqual(keys);
@@ -147,7 +147,7 @@ describe('the command has the same locks as an application', () => {
 });
 
 describe('a store that does not answer', () => {
-  /** Ends each connection at once. */
+  /** Closes each connection immediately. */
   const server = createServer((socket) => socket.destroy());
   let address: string;
   beforeAll(async () => {
@@ -163,7 +163,7 @@ describe('a store that does not answer', () => {
     ['mysql://me:s3cret@', ''],
     ['', 'write its name before the address, as in "redis://'],
   ])('is reported in time, with its address: %s', async (before, advice) => {
-    // Two time-outs would take 4 s each time, a busy machine only now and then.
+    // Retries: two consecutive timeouts would always take 4 s, whereas a busy machine is only sometimes that slow.
     const { message } = await until('an error within 3.5 s', async () => {
       const locks = commandAt(`${before}${address}`);
       const since = performance.now();
@@ -206,7 +206,7 @@ test('a lock in a file outlives nestlock, since its command does, but a place in
     holding.signal('SIGKILL');
     await holding.ended;
     expect(await operator.tryAcquire('k')).toBeNull();
-    await (await operator.acquire('k')).release(); // after its ttl
+    await (await operator.acquire('k')).release(); // succeeds after the TTL
   } finally {
     await operator.close();
     rmSync(folder, { recursive: true });
@@ -218,7 +218,7 @@ describe('with TLS, the command needs only the URL, and the certificate of the a
   const [key, cert] = [join(folder, 'key.pem'), join(folder, 'cert.pem')];
   afterAll(() => rmSync(folder, { recursive: true }));
 
-  /** Makes a certificate, and returns the lines for the servers. @param name - `IP:…` or `DNS:…` */
+  /** Creates a certificate, and returns the TLS configuration lines for Redis. @param name - `IP:…` or `DNS:…` */
   const certifiedAs = async (name: string): Promise<readonly string[]> => {
     const words = `req -x509 -newkey rsa:2048 -nodes -subj /CN=cache -addext subjectAltName=${name} -keyout ${key} -out ${cert}`;
     execFileSync(await program('openssl', 'openssl'), words.split(' '), { stdio: 'ignore' });

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { until } from '../support/servers/until';
 import { MAIN, ROOT } from './command';
 
-/** An interactive shell in a terminal, which knows the command `nestlock`. */
+/** An interactive shell in a pseudo-terminal, with `nestlock` on its PATH. */
 export class Terminal {
   out = '';
   private readonly folder = mkdtempSync(join(tmpdir(), 'nestlock-terminal-'));
@@ -17,7 +17,7 @@ export class Terminal {
     const PATH = `${this.folder}:${process.env['PATH']}`;
     this.shell = spawn('script', ['-qfc', 'bash --norc --noprofile -i', '/dev/null'], {
       env: { ...process.env, TERM: 'dumb', PS1: '', ...env, PATH },
-      detached: true, // it ends with the test, not with Ctrl+C
+      detached: true, // the shell exits with the test, not on Ctrl+C
     });
     for (const stream of [this.shell.stdout, this.shell.stderr])
       stream.on('data', (text: Buffer) => (this.out += text.toString()));

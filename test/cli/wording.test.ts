@@ -11,7 +11,7 @@ import { readArguments } from '../../lib/cli/arguments';
 
 beforeAll(useCliAdvice);
 
-/** Only code has these. */
+/** Matches options that exist only in the API, not in the CLI. */
 const OPTIONS_OF_CODE = /\{ ?\w+|Backend\(|\boptions\b|"(ca|tls|ssl|name|connect|commandTimeout|sentinels)"/;
 
 const ANSWERS: readonly [string, RegExp][] = [

@@ -1,4 +1,4 @@
 import { createRequire } from 'node:module';
 
-// As older applications do, before anything else is loaded.
+// Replaces the global Promise before anything else is loaded, as older applications do.
 globalThis.Promise = createRequire(__filename)('bluebird') as PromiseConstructor;

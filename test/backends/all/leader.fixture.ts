@@ -1,14 +1,14 @@
-// Run by leaders.test.ts in a process of its own: stands for election, and says when it leads.
+// A child process of leaders.test.ts: takes part in the leader election, and reports its terms as leader to the parent.
 import { setTimeout as sleep } from 'node:timers/promises';
 import { LockService } from '../../../lib/core/lock-service';
 import type { LockServiceOptions } from '../../../lib/core/options';
 import { type BackendChoice, makeBackend } from '../../support/processes/backend-choice';
 
-/** One term of a leader, on the clock that all processes share, in ns. The second message of a term says when it ended. */
+/** One term of a leader. Times are in ns, on the clock that all processes share. The second message of a term adds its end. */
 export interface Term {
   readonly token: string;
   readonly from: string;
-  /** The last moment at which it said that it leads. */
+  /** The last time at which `isLeader` was true. */
   readonly to?: string;
 }
 
@@ -20,7 +20,7 @@ const leadership = locks.lead(key, async ({ fencingToken, signal }) => {
   let to = term.from;
   process.send!(term);
   while (!signal.aborted) {
-    const now = String(process.hrtime.bigint()); // before it is asked: the process may be stopped in between
+    const now = String(process.hrtime.bigint()); // read before `isLeader`: the process may be paused in between
     if (leadership.isLeader) to = now;
     await sleep(1);
   }

@@ -7,12 +7,12 @@ import { until } from '../../support/servers/until';
 import type { Term } from './leader.fixture';
 import { type Store, STORES } from '../../support/faults/stores';
 
-/** Of the locks, and of the sessions of ZooKeeper, in ms. */
+/** The TTL of the locks and the ZooKeeper session timeout, in ms. */
 const TTL = 3_000;
 
 const now = (): bigint => process.hrtime.bigint();
 
-/** A process that stands for election. */
+/** A child process that takes part in the leader election. */
 class Candidate {
   readonly terms = new Map<string, Term>();
   readonly #child: ChildProcess;
@@ -26,7 +26,7 @@ class Candidate {
     return [...this.terms.values()].some(({ to }) => to === undefined);
   }
 
-  /** Ends the process. What it has not said any more cannot have lasted longer than itself. */
+  /** Terminates the process. A term whose end was not reported counts as ending with the process. */
   async end(signal: 'SIGKILL' | 'SIGTERM'): Promise<void> {
     const ended = once(this.#child, 'exit');
     const sentAt = now();
@@ -37,7 +37,7 @@ class Candidate {
     for (const [token, term] of this.terms) this.terms.set(token, { to, ...term });
   }
 
-  /** Stops it for longer than its lock can last, and waits until it has found that out. */
+  /** Pauses the process for longer than the TTL, and waits until it reports the end of its term. */
   async pause(): Promise<void> {
     const { token } = [...this.terms.values()].at(-1)!;
     this.#child.kill('SIGSTOP');

@@ -1,4 +1,4 @@
-// Run by memory.test.ts in a process of its own, with `--expose-gc`: what remains of many locks.
+// A child process of memory-leaks.test.ts, run with `--expose-gc`: measures the heap bytes that remain per released lock.
 import 'reflect-metadata';
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { of, lastValueFrom, type Observable } from 'rxjs';
@@ -12,9 +12,9 @@ const AT_ONCE = 100;
 
 const backend = Object.assign(memoryBackend(), { acquireWithin: async () => 1n });
 const locks = new LockService({ backend, waitTimeout: '1m' });
-/** As that of an application that passes its own to every call. */
+/** A long-lived signal, as in an application that passes the same signal to every call. */
 const { signal } = new AbortController();
-/** What a request has in its context. */
+/** Simulates the async context of a request. */
 const context = new AsyncLocalStorage<{ readonly entities: Buffer }>();
 
 class Orders {

@@ -8,7 +8,7 @@ it('30,000 locks in each style leave nothing in memory', async () => {
   child.stderr!.on('data', (data: Buffer) => errors.push(data.toString()));
   const [bytes] = (await Promise.race([once(child, 'message'), once(child, 'exit')])) as [Record<string, number>];
   expect(errors).toEqual([]);
-  // A listener or a timer that stays takes more than 100 bytes.
+  // A leaked listener or timer takes more than 100 bytes.
   expect(Object.entries(bytes).filter(([, perLock]) => perLock > 50)).toEqual([]);
   expect(Object.keys(bytes).length).toBeGreaterThan(15);
 });

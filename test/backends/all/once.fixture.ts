@@ -1,4 +1,4 @@
-// Run by once.test.ts in a process of its own: does everything that has to be done once, and writes down what it saw.
+// A child process of once.test.ts: runs each task with `once`, and appends its observations to a history file.
 import { subscribe } from 'node:diagnostics_channel';
 import { openSync, writeSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -13,35 +13,42 @@ import {
   transactionOf,
 } from '../../support/processes/backend-choice';
 
-export interface Duty {
+export interface Workload {
   readonly backend: BackendChoice;
-  /** `lease`: work that only says when it began. The others write a row, through the transaction of the lock or their own. */
+  /** `lease` only logs the task. The others insert a row, in the lock's transaction (`section`) or in their own (`within`). */
   readonly how: 'lease' | 'section' | 'within';
   /** The first task to do. Default: 1. */
   readonly first?: number;
-  /** The last one. */
+  /** The last task to do. */
   readonly tasks: number;
   readonly history: string;
-  /** The statement at which the process dies: see die-at.ts. */
+  /** Kills the process after this number of SQL statements: see `killAfterStatements`. */
   readonly killAfterStatements?: number;
 }
 
-export type Seen =
+export type HistoryEntry =
   | { readonly what: 'began' | 'ended'; readonly task: number; readonly at: number; readonly held: boolean }
   | { readonly what: 'done'; readonly task: number; readonly at: number; readonly ran: boolean };
 
-const { backend, how, first = 1, tasks, history, killAfterStatements: death } = JSON.parse(process.argv[2]!) as Duty;
+const {
+  backend,
+  how,
+  first = 1,
+  tasks,
+  history,
+  killAfterStatements: death,
+} = JSON.parse(process.argv[2]!) as Workload;
 if (death) killAfterStatements(death);
 const locks = new LockService({ backend: makeBackend(backend), ttl: '2s', waitTimeout: Infinity });
 const file = openSync(history, 'a');
 const once = '1h';
 
-/** At once, since the process may be killed right after. On the clock that all processes share. */
-function write(seen: { what: Seen['what']; task: number; ran?: boolean; held?: boolean }): void {
+/** Logs an event synchronously, since the process may be killed right after. `at` is in ms, on the clock that all processes share. */
+function write(seen: { what: HistoryEntry['what']; task: number; ran?: boolean; held?: boolean }): void {
   writeSync(file, `${JSON.stringify({ ...seen, at: Number(process.hrtime.bigint()) / 1e6 })}\n`);
 }
 
-/** At times, this process is stopped between the lock and the work, for longer than the lock lasts. */
+/** Sometimes pauses this process between the acquisition and the critical section, for longer than the TTL. */
 if (how === 'lease') {
   subscribe('nestlock:acquire', () => {
     if (Math.random() < 0.1) setImmediate(() => process.kill(process.pid, 'SIGSTOP'));
@@ -49,7 +56,7 @@ if (how === 'lease') {
 }
 
 const insert = (task: number): string => `INSERT INTO work (task) VALUES (${task})`;
-const aWhile = (): Promise<void> => sleep(Math.random() * 100);
+const randomDelay = (): Promise<void> => sleep(Math.random() * 100);
 
 async function connect(): Promise<Transaction & { end(): Promise<unknown> }> {
   const url = (backend[1] as { url: string }).url;
@@ -66,7 +73,7 @@ async function inOwnTransaction(task: number): Promise<boolean> {
     await client.query('START TRANSACTION');
     const { done } = await locks.acquireWithin(client, `task:${task}`, { once });
     if (!done) await client.query(insert(task));
-    await aWhile();
+    await randomDelay();
     await client.query('COMMIT');
     return !done;
   } finally {
@@ -81,7 +88,7 @@ async function perform(task: number): Promise<boolean> {
     async (lock) => {
       write({ what: 'began', task, held: lock.held });
       if (how === 'section') await transactionOf(backend, lock).query(insert(task));
-      await aWhile();
+      await randomDelay();
       write({ what: 'ended', task, held: lock.held });
     },
     { remember: once },
@@ -96,14 +103,14 @@ async function main(): Promise<void> {
         write({ what: 'done', task, ran: await perform(task) });
         isDone = true;
       } catch {
-        await sleep(20); // the connection or the lock was lost, while this process was stopped
+        await sleep(20); // the connection or the lock was lost while this process was paused
       }
     }
   }
   await locks.close();
 }
 
-/** Who has started us is gone. */
+/** Exits when the parent process is gone. */
 const abandoned = (): void => process.exit(1);
 process.on('disconnect', abandoned);
 void main().then(() => process.off('disconnect', abandoned).disconnect());

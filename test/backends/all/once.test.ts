@@ -10,45 +10,45 @@ import { startMongo } from '../../support/servers/mongodb';
 import { HAS_MONGO } from '../../support/servers/mongodb-program';
 import { startPostgres } from '../../support/servers/postgres';
 import { startRedis } from '../../support/servers/redis';
-import type { Duty, Seen } from './once.fixture';
+import type { Workload, HistoryEntry } from './once.fixture';
 import { spawnScript } from '../../support/processes/spawn';
 
 const TASKS = 100;
 const PROCESSES = 4;
-/** More than one task needs, with all that a new process asks before. */
+/** More SQL statements than one task needs, including those that a new process sends at startup. */
 const STATEMENTS = { postgres: 24, mysql: 44 };
-/** For how long processes are killed and stopped, in ms. */
-const TROUBLE = 8_000;
+/** How long the test keeps killing and pausing processes, in ms. */
+const FAULT_DURATION = 8_000;
 
-/** Has processes do all tasks while some are killed, and others stopped for longer than their locks last. */
-async function perform(duty: Omit<Duty, 'history' | 'tasks'>): Promise<readonly Seen[]> {
+/** Runs all tasks in child processes, while it kills some of them and pauses others for longer than the TTL. */
+async function perform(workload: Omit<Workload, 'history' | 'tasks'>): Promise<readonly HistoryEntry[]> {
   const folder = mkdtempSync(join(tmpdir(), 'nestlock-once-'));
   const random = new Random(7);
   let started = 0;
   const start = (): ChildProcess => {
     const history = join(folder, String(++started));
-    return spawnScript(join(__dirname, 'once.fixture.ts'), [JSON.stringify({ ...duty, tasks: TASKS, history })]);
+    return spawnScript(join(__dirname, 'once.fixture.ts'), [JSON.stringify({ ...workload, tasks: TASKS, history })]);
   };
   const processes = Array.from({ length: PROCESSES }, start);
   const waking = setInterval(() => processes.forEach((each) => each.kill('SIGCONT')), 3_000);
   const hasEnded = ({ exitCode, signalCode }: ChildProcess): boolean => exitCode !== null || signalCode !== null;
   try {
-    for (const end = performance.now() + TROUBLE; performance.now() < end;) {
+    for (const end = performance.now() + FAULT_DURATION; performance.now() < end;) {
       await sleep(random.between(100, 800));
       const i = random.between(0, PROCESSES - 1);
-      const unlucky = processes[i]!;
+      const victim = processes[i]!;
       if (random.chance(50)) {
-        unlucky.kill('SIGKILL');
+        victim.kill('SIGKILL');
         processes[i] = start();
       } else {
-        unlucky.kill('SIGSTOP');
-        void sleep(random.between(200, 4_000)).then(() => unlucky.kill('SIGCONT'));
+        victim.kill('SIGSTOP');
+        void sleep(random.between(200, 4_000)).then(() => victim.kill('SIGCONT'));
       }
     }
     for (const each of processes) if (!hasEnded(each)) await once(each, 'exit');
     expect(processes.map(({ exitCode }) => exitCode)).toEqual(Array(PROCESSES).fill(0));
     const lines = readdirSync(folder).flatMap((name) => readFileSync(join(folder, name), 'utf8').split('\n'));
-    return lines.filter((line) => line.endsWith('}')).map((line) => JSON.parse(line) as Seen);
+    return lines.filter((line) => line.endsWith('}')).map((line) => JSON.parse(line) as HistoryEntry);
   } finally {
     clearInterval(waking);
     for (const each of processes) each.kill('SIGKILL');
@@ -93,10 +93,10 @@ test.each([
   },
 );
 
-/** Starts the database with an empty table, and expects it to have the tasks from 1 to the number that `work` resolves with. */
+/** Starts the database with an empty table, runs `work`, and expects one row for each task from 1 to the result of `work`. */
 async function expectEachTaskOnce(
   kind: keyof typeof DATABASES,
-  work: (backend: Duty['backend']) => Promise<number>,
+  work: (backend: Workload['backend']) => Promise<number>,
 ): Promise<void> {
   const server = await DATABASES[kind]();
   try {
@@ -109,7 +109,7 @@ async function expectEachTaskOnce(
   }
 }
 
-// Each database and each way once, here and in the next test.
+// This test and the next one together cover each combination of database and `how` once.
 test.each([
   ['postgres', 'section'],
   ['mysql', 'within'],
@@ -122,13 +122,13 @@ test.each([
   ['mysql', 'section'],
 ] as const)('%s, transactions (%s): a process may die at any statement', (kind, how) =>
   expectEachTaskOnce(kind, async (backend) => {
-    const perform = async (more: Pick<Duty, 'tasks'> & Partial<Duty>): Promise<number | null> => {
-      const duty: Duty = { backend, how, history: '/dev/null', ...more };
-      const child = spawnScript(join(__dirname, 'once.fixture.ts'), [JSON.stringify(duty)]);
+    const perform = async (more: Pick<Workload, 'tasks'> & Partial<Workload>): Promise<number | null> => {
+      const workload: Workload = { backend, how, history: '/dev/null', ...more };
+      const child = spawnScript(join(__dirname, 'once.fixture.ts'), [JSON.stringify(workload)]);
       const [code] = (await once(child, 'exit')) as [number | null];
       return code;
     };
-    // Each process dies one statement later, in a task of its own, until one has not had so many.
+    // Each process gets its own task and is killed one statement later than the previous one, until a process finishes first.
     let task = 0;
     let hasSurvived = false;
     const next = async (): Promise<void> => {

@@ -11,8 +11,8 @@ afterAll(async () => {
   for (const close of closers.reverse()) await close();
 });
 
-// The old primary writes for ten seconds after the cut, since it believes in its replicas for so long. So the holder beside it keeps its
-// lock for longer than a replica needs to be promoted, and to wait for a holder that it does not hear.
+// The old primary accepts writes for 10 s after the partition, because it counts its replicas as connected for that long. So the holder on
+// its side keeps the lock for longer than a replica needs to be promoted and to wait for an unreachable holder.
 whereNetworksWork(test)('a held lock is not given to a process that a cut network parts from the holder', async () => {
   const network = await startNetwork();
   closers.push(() => network.close());
@@ -32,7 +32,7 @@ whereNetworksWork(test)('a held lock is not given to a process that a cut networ
     closers.push(() => worker.kill());
     return worker;
   };
-  /** Again if the servers cannot be reached. */
+  /** Acquires the lock, and retries while the servers are unreachable. */
   const take = (worker: Worker): Promise<unknown> =>
     until('the lock', () => worker.ask('acquire', 'k', { waitTimeout: '1m' }));
 

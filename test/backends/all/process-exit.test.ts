@@ -48,7 +48,7 @@ const WAYS: Record<string, () => Way> = {
   'a file': () => ['sqlite', { file: file.url }],
 };
 
-/** Resolves with the exit code of a process that has nothing else to do. */
+/** Resolves with the exit code of a child process that only the backend can keep alive. */
 async function endOf(way: Way, work: Work): Promise<unknown> {
   const child = spawnScript(join(__dirname, '../../support/processes/process-exit.fixture.ts'), [
     JSON.stringify([way, work]),

@@ -1,4 +1,4 @@
-// Run by replaced-promise.test.ts in a process of its own.
+// A child process of replaced-promise.test.ts.
 import './bluebird';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { LockService } from '../../../lib/core/lock-service';
@@ -12,7 +12,7 @@ async function main(): Promise<void> {
   let next: Promise<number> | undefined;
   const [wasHeld, end] = await one!.run('k', async (lock) => {
     next = other!.run('k', () => Date.now());
-    await sleep(ttl + 2_000); // without a renewal, the other has got it by then
+    await sleep(ttl + 2_000); // without a renewal, the other service would have the lock by then
     return [lock.held, Date.now()] as const;
   });
   process.send!({ wasHeld, wasApart: (await next!) >= end });

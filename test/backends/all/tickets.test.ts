@@ -50,7 +50,7 @@ test.each([
       await holder.ask('resume', 'export', ticket);
       for (const earlier of tried) {
         earlier.signal('SIGCONT');
-        await earlier.ask('release', 'export'); // of a lock that is not theirs any more
+        await earlier.ask('release', 'export'); // this worker no longer holds the lock
       }
       expect(await other.ask('tryAcquire', 'export')).toBeUndefined();
       await holder.ask('release', 'export');

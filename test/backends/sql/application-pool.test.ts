@@ -62,7 +62,10 @@ describe.each(DATABASES)('$name: the pool of the application', (database) => {
   });
 
   it.each(STRATEGIES)('may have options that suit only its own queries (%s)', async (strategy) => {
-    const [one, other] = [await on().service({ strategy, pool: odd() }), await on().service({ strategy, pool: odd() })];
+    const [one, other] = [
+      await on().service({ strategy, pool: unusualPool() }),
+      await on().service({ strategy, pool: unusualPool() }),
+    ];
     let inside = 0;
     const work = async (): Promise<void> => {
       if (strategy !== 'optimistic') expect(++inside).toBe(1);
@@ -72,8 +75,8 @@ describe.each(DATABASES)('$name: the pool of the application', (database) => {
     await Promise.all([one, other, one, other].map((locks) => locks.run('k', work)));
   });
 
-  /** A pool with every habit that the driver knows. */
-  function odd(): object {
+  /** Creates a pool with many non-default driver options. */
+  function unusualPool(): object {
     if (database.name === 'PostgreSQL') {
       const times = { query_timeout: 150, connectionTimeoutMillis: 1, idleTimeoutMillis: 1, maxLifetimeSeconds: 1 };
       const pool = new Pool({
@@ -162,7 +165,7 @@ describe.each(DATABASES)('$name: the pool of the application', (database) => {
       client.release();
     }
     const old = new Set<unknown>();
-    proxy.cut((connection) => !old.add(connection)); // cuts none
+    proxy.cut((connection) => !old.add(connection)); // collects the open connections, and cuts none
     proxy.drop('replies', (connection) => old.has(connection));
     await expect(locks.tryRun('k', () => undefined)).rejects.toMatchObject({ name: 'LockUnavailableError' });
     await until('that the borrowed connection is closed', () => pool.total < 2 && pool.idle === pool.total);
@@ -239,19 +242,19 @@ describe.each(DATABASES)('$name: connections that no longer work', (database) =>
     const locks = await on().service({ url: proxy.url, strategy });
     const several = (): Promise<unknown> => Promise.all(['a', 'b', 'c', 'd'].map((key) => locks.run(key, () => true)));
     await several();
-    await sleep(200); // until they are back in the pool
+    await sleep(200); // until the connections are back in the pool
     proxy.cut(() => true);
     await several();
     await sleep(200);
     const old = new Set<unknown>();
-    proxy.cut((connection) => !old.add(connection)); // cuts none
+    proxy.cut((connection) => !old.add(connection)); // collects the open connections, and cuts none
     expect(old.size).toBeGreaterThan(2);
     proxy.drop('both', (connection) => old.has(connection));
-    await locks.run('a', () => true); // nothing was heard of them, and there is no time to try each
+    await locks.run('a', () => true); // the pooled connections died silently, and there is no time to try each one
     await proxy.restore();
   });
 
-  /** For connections to come only: as on an old primary, they can never write. */
+  /** Statements that make new connections read-only, as on a demoted primary, and writable again. Open connections are unaffected. */
   const [readOnly, writable] =
     database.name === 'PostgreSQL'
       ? ['SET default_transaction_read_only = on', 'RESET ALL'].map((change) => `ALTER USER app ${change}`)

@@ -7,7 +7,7 @@ import { TRANSACTIONAL, TTL, useDatabase } from './support';
 
 const SERVERS = [
   ...DATABASES.map((database) => ({ name: database.name, database, conf: [] as string[] })),
-  // It does not take blocks of statements, no more than MySQL does, and so gets them one by one.
+  // Like MySQL, MariaDB in Oracle mode rejects nestlock's compound statements, so the backend sends the statements one by one.
   ...(IS_MYSQL ? [] : [{ name: 'MariaDB in the mode of Oracle', database: DATABASES[1]!, conf: ['sql-mode=ORACLE'] }]),
 ];
 
@@ -44,12 +44,12 @@ describe.each(SERVERS)('$name', ({ database, conf }) => {
         const run = locks.run('k', async (lock) => {
           await on().write(lock, 'kept');
           const before = new Map<Connection, number>();
-          proxy.cut((each) => !before.set(each, each.sent.length)); // cuts none
+          proxy.cut((each) => !before.set(each, each.sent.length)); // records how much each connection has sent, and cuts none
           proxy[how]('replies', (each) => each.sent.slice(before.get(each)).includes('COMMIT'));
         });
         await expect(run).rejects.toMatchObject(unknown);
         await proxy.restore();
-        await on().nobodyIn();
+        await on().untilNoTransactions();
         expect(await on().written()).toEqual(['kept']);
         await until('a lock', () => locks.run('k', () => true));
       },
@@ -66,13 +66,13 @@ describe.each(SERVERS)('$name', ({ database, conf }) => {
         });
         await expect(run).rejects.toMatchObject(notCommitted);
         await proxy.restore();
-        await on().nobodyIn();
+        await on().untilNoTransactions();
         expect(await on().written()).toEqual([]);
         await until('a lock', () => locks.run('k', () => true));
       }
     });
 
-    // The comment hides them from the client of the section, which refuses such statements.
+    // The SQL comment hides these statements from the critical section's client, which would reject them.
     it.each(['/**/ COMMIT', '/**/ ROLLBACK'])(
       'that ends its own transaction by %s makes run reject',
       async (statement) => {
@@ -81,14 +81,14 @@ describe.each(SERVERS)('$name', ({ database, conf }) => {
           const run = locks.run('k', async (lock) => {
             await on().write(lock, 'before');
             for (const sql of [statement, ...more]) await database.through(lock, sql);
-            await sleep(5); // transactions of PostgreSQL are told apart by the moment of their beginning
+            await sleep(5); // PostgreSQL transactions are distinguished by their start time
             await on().write(lock, 'after');
           });
           await expect(run).rejects.toMatchObject(unknown);
           await locks.run('k', () => undefined);
         }
         const before = statement === '/**/ COMMIT' ? ['before', 'before'] : [];
-        // In PostgreSQL each statement after that commits by itself, if no other transaction was begun.
+        // In PostgreSQL, each later statement autocommits unless a new transaction was begun.
         expect(await on().written()).toEqual(isPostgres ? ['after', ...before] : before);
       },
     );
@@ -160,7 +160,7 @@ describe.each(SERVERS)('$name', ({ database, conf }) => {
           if (deadlock) return;
           await database.through(lock, "UPDATE counters SET number = 1 WHERE name = 'a'");
           await other.query(database.begin);
-          // The heavier of the two survives.
+          // InnoDB resolves a deadlock in favour of the transaction that has changed more rows.
           for (let i = 0; i < 20; i++) await other.query(`INSERT INTO counters VALUES ('weight ${i}', 0)`);
           await other.query("UPDATE counters SET number = 2 WHERE name = 'b'");
           const blocked = other.query("UPDATE counters SET number = 2 WHERE name = 'a'");

@@ -25,7 +25,7 @@ describe.each(DATABASES)('$name', (database) => {
         });
       const tokens = await Promise.all(Array.from({ length: 100 }, (_, i) => work(i)));
       expect(new Set(tokens.map((token, i) => `${i % 20} ${token}`)).size).toBe(100);
-      // Half of five; a lease has none of its own, and its statements may use what there is.
+      // Transactions use half of the pool of 5. Leases reserve no connection, and their statements may use the whole pool.
       expect(most).toBeLessThanOrEqual(strategy === 'transaction' ? 3 : 5);
     });
   });
@@ -94,7 +94,7 @@ describe.each(DATABASES)('$name', (database) => {
     const [holder, locks] = [await on().service({ strategy }), await on().service({ strategy, maxConnections: 1 })];
     const [held, other] = [await holder.acquire('k'), await locks.acquire('other')];
     const late = locks.acquire('k', { waitTimeout: 50 });
-    setTimeout(() => void other.release(), 200); // until then it has no connection, so that nobody tells it to wait
+    setTimeout(() => void other.release(), 200); // until then, `late` has no connection and cannot learn that the key is held
     await expect(late).rejects.toMatchObject({ code: 'LOCK_TIMEOUT' });
     await new Promise((resolve) => setTimeout(resolve, 100));
     expect(await on().ids(database.waiting)).toEqual([]);
@@ -136,7 +136,7 @@ describe.each(DATABASES)('$name', (database) => {
       );
       const increment = (i: number): Promise<void> =>
         services[i % 2]!.run('c', async (lock) => {
-          // With a lease the work has connections of its own.
+          // A lease has no transaction, so the critical section uses other connections.
           const say = (sql: string) => (strategy === 'lease' ? on().query(sql) : database.through(lock, sql));
           const [row] = await say('SELECT number FROM counters');
           await say(`UPDATE counters SET number = ${Number(row!['number']) + 1}`);

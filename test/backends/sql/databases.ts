@@ -20,24 +20,24 @@ import { startPostgres } from '../../support/servers/postgres';
 export type Row = Record<string, unknown>;
 export type Options = Omit<SqlBackendOptions<any>, 'pool'> & { pool?: unknown };
 
-/** A server of either kind. */
+/** A PostgreSQL, MariaDB or MySQL server. */
 export interface SqlServer extends Server {
   readonly url: string;
   query(sql: string): Promise<Row[]>;
   setClock(offset: number): void;
 }
 
-/** A connection of a pool that is not ours. */
+/** A connection from the application's pool. */
 export interface UserConnection {
   query(sql: string): Promise<Row[]>;
-  /** How many listeners it has. */
+  /** The number of event listeners on the connection. */
   readonly listeners: number;
   release(): void;
 }
 
-/** A pool that is not ours. */
+/** A pool that belongs to the application, not to nestlock. */
 export interface UserPool {
-  /** What the backend is given. */
+  /** The driver's pool, for the backend's `pool` option. */
   readonly pool: unknown;
   readonly total: number;
   readonly idle: number;
@@ -45,50 +45,50 @@ export interface UserPool {
   end(): Promise<void>;
 }
 
-/** What these tests say to a database. */
+/** The database-specific functions and SQL statements of these tests. */
 export interface Database {
   readonly name: string;
-  /** What ends the server as an operator would. */
+  /** The signal for an orderly shutdown of the server. */
   readonly stopSignal: NodeJS.Signals;
   start(options?: { movableClock?: boolean; conf?: string[] }): Promise<SqlServer>;
   backend(options: Options): LockBackend;
-  /** The same for another process. */
+  /** Describes the same backend for a child process. */
   choice(options: Options): BackendChoice;
   readonly updateVersioned: typeof updateVersioned;
-  /** The exported DDL, one statement each. */
+  /** Returns the exported DDL as separate statements. */
   ddl(table?: string): string[];
   pool(url: string, size: number): UserPool;
-  /** The options of a pool of ours of so many connections. */
+  /** Returns the driver options that set the size of nestlock's own pool. */
   sized(size: number): object;
   /** Sends a statement through the transaction of a lock. */
   through(lock: Lock, sql: string): Promise<Row[]>;
   readonly begin: string;
-  /** What the work has of a transaction, and may keep. */
+  /** Returns the transaction's client, which a critical section can keep a reference to. */
   clientOf(lock: Lock): { query(sql: string): Promise<unknown> };
-  /** The id of the connection that asks. */
-  readonly whoAmI: string;
+  /** Selects the id of the current connection. */
+  readonly connectionIdQuery: string;
   kill(id: unknown): string;
-  /** What takes so many seconds. */
+  /** Returns a statement that sleeps on the server. */
   sleep(seconds: number): string;
-  /** All connections of clients but that which asks. */
+  /** Selects all client connections except the current one. */
   readonly sessions: string;
-  /** Those in a transaction: by the last of these. */
+  /** Statements to run in order. The last one selects the connections that are in a transaction. */
   readonly transactions: string[];
-  /** Those that wait for a row. */
+  /** Selects the connections that wait for a row lock. */
   readonly waiting: string;
-  /** Those that wait to delete or to drop something. */
+  /** Selects the connections that are blocked in a DELETE or DROP. */
   readonly blocked: string;
-  /** The settings of a connection, as `name` and `value`, as far as they do not change by themselves. */
+  /** Selects the connection's settings as `name` and `value`, except those that change by themselves. */
   readonly settings: string;
-  /** What is left of a transaction, a lock or a subscription on the connection that asks; no rows if there is nothing. */
+  /** Selects any transaction, lock or subscription that remains on the current connection. */
   readonly leftovers: string;
-  /** For all connections to come. */
+  /** Returns statements that set the isolation level of new connections. */
   isolation(level: string): string[];
-  /** What makes and ends a database that can only be read, by most users. */
+  /** Statements that turn read-only mode on and off. Privileged users may still write. */
   readonly readOnly: { readonly on: string[]; readonly off: string[] };
-  /** What makes such a user, "app", who has the password "app". */
+  /** Statements that create the user "app" (password "app"), to whom read-only mode applies. */
   readonly newUser: string[];
-  /** What makes a user, "few", who has the password "few" and may have two connections. */
+  /** Statements that create the user "few" (password "few"), who is limited to two connections. */
   readonly limitedUser: string[];
 }
 
@@ -126,7 +126,7 @@ const postgres: Database = {
   through: async (lock, sql) => (await transactionOf<PoolClient>(lock).query<Row>(sql)).rows,
   begin: 'BEGIN',
   clientOf: transactionOf,
-  whoAmI: 'SELECT pg_backend_pid() AS id',
+  connectionIdQuery: 'SELECT pg_backend_pid() AS id',
   kill: (id) => `SELECT pg_terminate_backend(${String(id)})`,
   sleep: (seconds) => `SELECT pg_sleep(${seconds})`,
   sessions: activity('true'),
@@ -138,7 +138,7 @@ const postgres: Database = {
     "SELECT locktype AS what FROM pg_locks WHERE pid = pg_backend_pid() AND locktype = 'advisory' " +
     'UNION ALL SELECT pg_listening_channels() UNION ALL SELECT name FROM pg_prepared_statements ' +
     'UNION ALL SELECT pg_current_xact_id_if_assigned()::text WHERE pg_current_xact_id_if_assigned() IS NOT NULL ' +
-    // Outside of a transaction each statement begins one.
+    // Outside a transaction, each statement begins its own, so the two timestamps are equal.
     "UNION ALL SELECT 'transaction' WHERE now() <> statement_timestamp()",
   isolation: (level) => [`ALTER SYSTEM SET default_transaction_isolation = '${level}'`, 'SELECT pg_reload_conf()'],
   readOnly: {
@@ -159,12 +159,12 @@ function activity(condition: string): string {
   );
 }
 
-/** What says by itself what has happened, or when it is. */
-const CHANGING =
+/** Session variables that change by themselves, such as the time or the result of the last statement. */
+const VOLATILE_VARIABLES =
   /^(timestamp|rand_seed[12]|pseudo_thread_id|last_insert_id|insert_id|identity|error_count|warning_count|in_transaction|(last_)?gtid\w*|statement_id|original_commit_timestamp)$/i;
 
-/** Of a statement that has run for 20 ms. */
-const WAITS = IS_MYSQL
+/** An SQL condition: the connection's current statement has run for more than 20 ms. */
+const IS_WAITING = IS_MYSQL
   ? 'ID IN (SELECT PROCESSLIST_ID FROM performance_schema.threads JOIN performance_schema.events_statements_current ' +
     'USING (THREAD_ID) WHERE END_EVENT_ID IS NULL AND TIMER_WAIT > 2e10)'
   : 'TIME_MS > 20';
@@ -179,7 +179,7 @@ const mariadb: Database = {
   ddl: (table) => [mysqlTable(table)],
   pool(url, size) {
     const pool = createPool({ uri: url, connectionLimit: size });
-    // The only way to its numbers.
+    // mysql2 has no public API for its connection counts.
     const { pool: inner } = pool as MysqlPool & {
       readonly pool: { readonly _allConnections: { length: number }; readonly _freeConnections: { length: number } };
     };
@@ -213,20 +213,20 @@ const mariadb: Database = {
   },
   begin: 'START TRANSACTION',
   clientOf: mysqlTransactionOf,
-  whoAmI: 'SELECT CONNECTION_ID() AS id',
+  connectionIdQuery: 'SELECT CONNECTION_ID() AS id',
   kill: (id) => `KILL ${String(id)}`,
   sleep: (seconds) => `SELECT SLEEP(${seconds})`,
   sessions:
     'SELECT ID AS id, COMMAND AS state, INFO AS query FROM information_schema.PROCESSLIST ' +
     "WHERE ID <> CONNECTION_ID() AND USER IN ('nestlock', 'app')",
-  // It answers the same until nobody has asked for 100 ms.
+  // INNODB_TRX is cached, and is refreshed only after 100 ms without a read.
   transactions: ['DO SLEEP(0.12)', 'SELECT trx_mysql_thread_id AS id FROM information_schema.INNODB_TRX'],
-  waiting: `SELECT ID AS id FROM information_schema.PROCESSLIST WHERE INFO REGEXP 'nestlock.*FOR UPDATE($|;)' AND ${WAITS}`,
-  blocked: `SELECT ID AS id FROM information_schema.PROCESSLIST WHERE INFO REGEXP '^(DROP|DELETE)' AND ${WAITS}`,
+  waiting: `SELECT ID AS id FROM information_schema.PROCESSLIST WHERE INFO REGEXP 'nestlock.*FOR UPDATE($|;)' AND ${IS_WAITING}`,
+  blocked: `SELECT ID AS id FROM information_schema.PROCESSLIST WHERE INFO REGEXP '^(DROP|DELETE)' AND ${IS_WAITING}`,
   settings:
     'SELECT VARIABLE_NAME AS name, VARIABLE_VALUE AS value ' +
     `FROM ${IS_MYSQL ? 'performance_schema.session_variables' : 'information_schema.SESSION_VARIABLES'} ` +
-    `WHERE VARIABLE_NAME NOT REGEXP '${CHANGING.source.replaceAll('\\', '\\\\')}'`,
+    `WHERE VARIABLE_NAME NOT REGEXP '${VOLATILE_VARIABLES.source.replaceAll('\\', '\\\\')}'`,
   leftovers: IS_MYSQL
     ? "SELECT 'transaction' AS what FROM performance_schema.events_transactions_current " +
       "WHERE THREAD_ID = PS_CURRENT_THREAD_ID() AND STATE = 'ACTIVE' AND AUTOCOMMIT = 'NO'"

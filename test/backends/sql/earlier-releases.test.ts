@@ -5,7 +5,7 @@ import { describeLeases } from '../../compat/leases';
 import { join } from '../../compat/service';
 import { describeTransactions } from '../../compat/transactions';
 
-const PATIENT = { commandTimeout: '20s' };
+const LONG_TIMEOUT = { commandTimeout: '20s' };
 
 describe('PostgreSQL', () => {
   let server: PostgresServer;
@@ -15,11 +15,11 @@ describe('PostgreSQL', () => {
   afterAll(() => server.stop());
   describeLeases(async (version) => {
     const { postgresBackend } = await load(version, 'nestlock/postgres');
-    return join(version, postgresBackend({ ...PATIENT, url: server.url }));
+    return join(version, postgresBackend({ ...LONG_TIMEOUT, url: server.url }));
   });
   describeTransactions(async (version) => {
     const { postgresBackend } = await load(version, 'nestlock/postgres');
-    return join(version, postgresBackend({ ...PATIENT, url: server.url, strategy: 'transaction' }));
+    return join(version, postgresBackend({ ...LONG_TIMEOUT, url: server.url, strategy: 'transaction' }));
   });
 });
 
@@ -31,10 +31,10 @@ describe('MariaDB', () => {
   afterAll(() => server.stop());
   describeLeases(async (version) => {
     const { mysqlBackend } = await load(version, 'nestlock/mysql');
-    return join(version, mysqlBackend({ ...PATIENT, url: server.url }));
+    return join(version, mysqlBackend({ ...LONG_TIMEOUT, url: server.url }));
   });
   describeTransactions(async (version) => {
     const { mysqlBackend } = await load(version, 'nestlock/mysql');
-    return join(version, mysqlBackend({ ...PATIENT, url: server.url, strategy: 'transaction' }));
+    return join(version, mysqlBackend({ ...LONG_TIMEOUT, url: server.url, strategy: 'transaction' }));
   });
 });

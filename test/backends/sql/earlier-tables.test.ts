@@ -13,7 +13,7 @@ beforeAll(async () => {
 });
 afterAll(() => server.stop());
 
-/** A new database: how a version starts there. */
+/** Creates a database, with a function that starts a given nestlock version on it. */
 async function newDatabase(strategy: 'lease' | 'transaction' = 'lease') {
   const name = `d${++databases}`;
   await server.query(`CREATE DATABASE ${name}`);
@@ -72,7 +72,7 @@ describe('the lock table in PostgreSQL', () => {
   });
 });
 
-/** As a release has documented it. */
+/** The migration that an earlier release documented. */
 const MOVE = `
   BEGIN;
   CREATE SCHEMA nestlock;

@@ -14,7 +14,7 @@ import { startProxy } from '../../support/servers/proxy';
 import { until } from '../../support/servers/until';
 import { CUTTABLE, PATIENT, UNREACHABLE } from '../../support/conformance/command-timeouts';
 
-/** A server that is started for the cases, and how to look into it. */
+/** A database server for the conformance cases. */
 export interface SqlServer {
   readonly host: string;
   readonly port: number;
@@ -23,19 +23,19 @@ export interface SqlServer {
   query(sql: string): Promise<readonly object[]>;
 }
 
-/** What differs between the databases. */
+/** The differences between the databases. */
 export interface SqlKind {
   start(): Promise<SqlServer>;
   backend(options: { url: string; strategy: SqlStrategy; commandTimeout: string; options: object }): LockBackend;
   readonly capabilities: Readonly<Record<SqlStrategy, readonly LockBackendCapability[]>>;
-  /** The time in microseconds, as in the table. */
+  /** An SQL expression for the current time in microseconds, as the lock table stores it. */
   readonly now: string;
   readonly quotedKey: string;
-  /** Where rows are locked: those that are asked for, and no others on the way. */
+  /** The table expression for `FOR UPDATE` that locks only the requested rows, not other rows of a scan. */
   readonly table: string;
-  /** What the driver calls the size of a pool. */
+  /** The name of the driver's option for the pool size. */
   readonly poolSize: string;
-  /** Connections of ours that are open. */
+  /** Selects nestlock's open connections. */
   readonly connections: string;
 }
 
@@ -69,12 +69,12 @@ export const MARIADB: SqlKind = {
   connections: `SELECT id FROM information_schema.processlist WHERE user = 'nestlock' AND id <> CONNECTION_ID()`,
 };
 
-/** How many locks one process may hold at once in a case: each has a connection. */
+/** How many locks one process may hold at once in a case. Each lock needs a connection. */
 const MAX_HOLDS = 16;
-/** Of a pool: connections beside those of the locks. */
-const MORE = 4;
+/** The connections of a pool in addition to those that hold locks. */
+const SPARE_CONNECTIONS = 4;
 
-/** Plays a case of the kit. It looks after its own keys only, so that others may be played at the same time. */
+/** Runs one conformance case. Checks only the keys of that case for leftovers, so that cases can run concurrently. */
 export async function runCaseOn(
   { backend: create, now, quotedKey, table, poolSize }: SqlKind,
   server: SqlServer,
@@ -87,7 +87,7 @@ export async function runCaseOn(
   const backendAt = ({ host, port }: { host: string; port: number }, commandTimeout: string): LockBackend => {
     const url = new URL(server.url);
     Object.assign(url, { hostname: host, port: String(port) });
-    const options = strategy === 'lease' ? {} : { [poolSize]: 2 * MAX_HOLDS + MORE };
+    const options = strategy === 'lease' ? {} : { [poolSize]: 2 * MAX_HOLDS + SPARE_CONNECTIONS };
     const backend = create({ url: url.href, strategy, commandTimeout, options, ...more });
     const { acquire } = backend;
     backend.acquire = (claim) => {
@@ -105,7 +105,7 @@ export async function runCaseOn(
     return [...leases.map((row) => JSON.stringify(row)), ...(all.length > free.length ? ['locked rows'] : [])];
   };
   const harness: LockBackendHarness = {
-    ttl: 3_000, // many locks have to be taken within it
+    ttl: 3_000, // long enough to acquire many locks
     renewedTtl: 9_000,
     ...(strategy !== 'lease' && { maxHolds: MAX_HOLDS }),
     advance: (ms) => sleep(ms),
@@ -134,7 +134,7 @@ export async function runCaseOn(
   }
 }
 
-/** Expects no connections and no leases, when all cases have been played. */
+/** Expects that no connections and no leases remain after all cases. */
 export async function expectNothingLeft({ connections, now, quotedKey }: SqlKind, server: SqlServer): Promise<void> {
   await until(
     'backends that have closed their connections',

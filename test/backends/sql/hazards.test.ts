@@ -25,7 +25,7 @@ describe.each(DATABASES)('$name', (database) => {
       async (lock) => {
         const client = database.clientOf(lock);
         await client.query("INSERT INTO writes VALUES ('early')"); // InnoDB lists a transaction only after it has used a table
-        await on().nobodyIn();
+        await on().untilNoTransactions();
         await client.query("INSERT INTO writes VALUES ('late')").catch(() => undefined);
       },
       { maxHold: 200, ttl: 3_000 },
@@ -37,7 +37,7 @@ describe.each(DATABASES)('$name', (database) => {
 
   it('lease: a claim that is aborted while the backend closes leaves no lock', async () => {
     const locks = await on().service();
-    await locks.run('k', () => undefined); // there is a row
+    await locks.run('k', () => undefined); // creates the row
     const backend = database.backend({ url: on().server.url, commandTimeout: '10s' });
     await backend.open?.();
     const leaving = new AbortController();
@@ -110,8 +110,8 @@ describe('PostgreSQL', () => {
           };
           await until('the loss', () => lock.signal.aborted);
           await sleep(2_500);
-          await query('SELECT 1'); // the server's patience with an idle transaction begins anew
-          await on().nobodyIn();
+          await query('SELECT 1'); // restarts the server's idle-transaction timeout
+          await on().untilNoTransactions();
           isOver = true;
         },
         { maxHold: 200, ttl: 6_000 },

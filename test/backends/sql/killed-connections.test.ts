@@ -26,7 +26,7 @@ describe.each(DATABASES)('$name', (database) => {
       const run = locks.run('k', async (lock) => {
         await on().write(lock, 'lost');
         await on().kill(await on().connectionOf(lock));
-        await until('the news', () => lock.signal.aborted, 10_000); // of its ttl of 30 s
+        await until('the news', () => lock.signal.aborted, 10_000); // well before the TTL of 30 s
         expect(lock.held).toBe(false);
         await expect(on().write(lock, 'late')).rejects.toMatchObject({ name: 'LockLostError' });
       });
@@ -45,7 +45,7 @@ describe.each(DATABASES)('$name', (database) => {
         await on().kill(id);
         await sleeping;
       });
-      // The other if the end of the connection has not been heard of when it is to commit.
+      // LockTransactionError if the backend has not noticed the closed connection before it commits.
       await expect(run).rejects.toMatchObject({ name: expect.stringMatching(/^Lock(Lost|Transaction)Error$/) });
       expect(said).toBeInstanceOf(Error);
       await locks.run('k', () => undefined, { waitTimeout: '10s' });
@@ -98,9 +98,9 @@ describe.each(DATABASES)('$name', (database) => {
     const locks = await on().service({ strategy, url: proxy.url });
     await on().kill(...(await on().ids(database.sessions)));
     await until('the end of its connections', () => proxy.connections === 0);
-    // What follows the password, so that "welcome" and "goodbye" arrive in one piece.
+    // Holds the replies after the password, so that the login confirmation and the disconnect arrive together.
     proxy.hold('replies', ({ sent }) => /,p=|mysql_native_password|caching_sha2_password/.test(sent));
-    const unlucky = locks.run('k', () => 'lucky');
+    const interrupted = locks.run('k', () => 'lucky');
     const [made] = await until('a connection', async () => {
       const ids = await on().ids(database.sessions);
       return ids.length > 0 && ids;
@@ -108,7 +108,7 @@ describe.each(DATABASES)('$name', (database) => {
     await on().kill(made);
     await until('its end', async () => !(await on().ids(database.sessions)).includes(made));
     await proxy.restore();
-    expect(await unlucky).toBe('lucky');
+    expect(await interrupted).toBe('lucky');
     expect(await locks.run('k', () => 'works')).toBe('works');
   });
 
@@ -117,7 +117,7 @@ describe.each(DATABASES)('$name', (database) => {
     const locks = await on().service({ strategy, url: proxy.url });
     proxy.hold('requests', ({ sent }) => sent.includes('new-key'));
     const result = locks.run('new-key', () => 'done');
-    await sleep(300); // until the request is on its way
+    await sleep(300); // until the request has been sent
     await on().kill(...(await on().ids(database.sessions)));
     await proxy.restore();
     expect(await result).toBe('done');

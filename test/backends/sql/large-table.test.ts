@@ -1,7 +1,7 @@
 import { DATABASES } from './databases';
 import { useDatabase } from './support';
 
-/** More than are read at once. */
+/** More rows than the backend reads in one batch. */
 const ROWS = 60_000;
 
 describe.each(DATABASES)('with a big table in $name', (database) => {
@@ -18,9 +18,9 @@ describe.each(DATABASES)('with a big table in $name', (database) => {
 
   it('list names each lock once, and those with the prefix only', async () => {
     // The database may still be writing the rows to its disk.
-    const [patience, init] = [{ commandTimeout: '2m' }, { ttl: '5m', waitTimeout: '5m' }];
-    const locks = await on().service(patience, init);
-    const others = await on().service(patience, { ...init, prefix: 'other:' });
+    const [longTimeout, init] = [{ commandTimeout: '2m' }, { ttl: '5m', waitTimeout: '5m' }];
+    const locks = await on().service(longTimeout, init);
+    const others = await on().service(longTimeout, { ...init, prefix: 'other:' });
     await add('lease:nestlock:free', ROWS);
     const keys = Array.from({ length: 250 }, (_, i) => `${i % 2 === 0 ? 'a' : 'z'}${i}`);
     const held = await Promise.all([...keys.map((each) => locks.acquire(each)), others.acquire('k')]);

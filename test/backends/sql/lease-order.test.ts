@@ -1,4 +1,4 @@
-// The statements that the waiting rule needs from each database. `unit/lease-waiting` tests the rule itself.
+// The statements that the waiting rule needs from each database. backends/kit/unit/lease-waiting.test.ts tests the rule itself.
 import { until } from '../../support/servers/until';
 import { DATABASES } from './databases';
 import { useDatabase } from './support';

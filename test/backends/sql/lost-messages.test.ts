@@ -5,10 +5,10 @@ import { until } from '../../support/servers/until';
 import { DATABASES } from './databases';
 import { STRATEGIES, timed, TRANSACTIONAL, TTL, useDatabase, waited } from './support';
 
-/** On these connections nothing is heard of the other side any more; others work. */
+/** Drops all traffic on the matching open connections. Other connections keep working. */
 function silence(proxy: TcpProxy, which: (connection: Connection) => boolean): void {
   const dead = new Set<Connection>();
-  proxy.cut((each) => which(each) && !dead.add(each)); // cuts none
+  proxy.cut((each) => which(each) && !dead.add(each)); // collects the matching connections, and cuts none
   proxy.drop('both', (each) => dead.has(each));
 }
 
@@ -24,7 +24,7 @@ describe.each(DATABASES)('$name', (database) => {
       await until('the loss', () => lock.signal.aborted);
     });
     await expect(run).rejects.toMatchObject({ name: expect.stringMatching(/^Lock(Lost|Transaction)Error$/) });
-    await on().nobodyIn();
+    await on().untilNoTransactions();
     expect(await on().written()).toEqual([]);
     await proxy.restore();
   });
@@ -43,7 +43,7 @@ describe.each(DATABASES)('$name', (database) => {
     });
     await expect(run).rejects.toMatchObject(loss);
     await proxy.restore();
-    await on().nobodyIn();
+    await on().untilNoTransactions();
     await until('a lock', () => locks.run('k', async (lock) => (await on().write(lock, 'next'), true)));
     expect(await on().written()).toEqual(['next']);
   });
@@ -93,7 +93,7 @@ describe.each(DATABASES)('$name', (database) => {
     proxy.drop('both');
     const release = lock.release();
     const refused = timed(() => expect(locks.acquire('k')).rejects.toMatchObject({ name: 'LockUnavailableError' }));
-    expect(await refused).toBeLessThan(15_000); // of its ttl of 30 s
+    expect(await refused).toBeLessThan(15_000); // well before the TTL of 30 s
     await release;
     await proxy.restore();
     const next = await until('a lock', () => locks.acquire('k'));
@@ -132,7 +132,7 @@ describe.each(DATABASES)('$name', (database) => {
     });
     const both = (): Promise<unknown> => Promise.all(['a', 'b'].map((key) => locks.run(key, () => true)));
     await until('two connections', async () => (await both()) && proxy.connections >= 2);
-    await sleep(300); // until they are back in the pool
+    await sleep(300); // until the connections are back in the pool
     const dead = await on().ids(database.sessions);
     silence(proxy, () => true);
     await until('locks', both, 40_000);

@@ -10,7 +10,7 @@ describe.each(DATABASES)('work that is done once in $name', (database) => {
   const isDeleting = ({ query, state }: Record<string, unknown>): boolean =>
     String(query).includes('DELETE FROM') && /active|Query/.test(String(state));
 
-  /** A transaction of the application, which commits unless the work fails. */
+  /** Runs `work` in an application transaction, which commits unless `work` fails. */
   async function transaction<T>(work: (connection: UserConnection) => Promise<T>): Promise<T> {
     const connection = await at().pool(1).connect();
     return transactionOn(connection, database.begin, () => work(connection));
@@ -85,7 +85,7 @@ describe.each(DATABASES)('work that is done once in $name', (database) => {
       'hidden',
       async (lock) => {
         await database.through(lock, 'SELECT nonsense').catch(() => undefined);
-        if (database.name !== 'PostgreSQL') throw new Error('rolled back'); // MySQL would go on
+        if (database.name !== 'PostgreSQL') throw new Error('rolled back'); // MySQL would continue the transaction
       },
       { remember: once },
     );

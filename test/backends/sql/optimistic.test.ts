@@ -42,7 +42,7 @@ describe.each(DATABASES)('$name, optimistic', (database) => {
         await database.through(lock, `UPDATE counters SET number = number + 1 WHERE name = '${other}'`);
       });
     await Promise.all([work('c', 'd'), work('d', 'c')]);
-    expect(runs).toBeGreaterThanOrEqual(3); // the database has chosen one of them, and again if both met once more
+    expect(runs).toBeGreaterThanOrEqual(3); // the deadlock victim is retried, more than once if the deadlock recurs
     expect((await on().query('SELECT number FROM counters')).map((row) => Number(row['number']))).toEqual([2, 2]);
   });
 
@@ -55,7 +55,7 @@ describe.each(DATABASES)('$name, optimistic', (database) => {
       : [
           ['errno', 1213],
           ['errno', 1205],
-          ['errno', 1305], // of the savepoint that a deadlock has ended
+          ['errno', 1305], // the savepoint does not exist, because a deadlock has rolled it back
         ],
   )(
     'an error with the %s %s, even as the cause of another, is a conflict, and the cause of LockConflictError',
@@ -87,7 +87,7 @@ describe.each(DATABASES)('$name, optimistic', (database) => {
   });
 });
 
-/** Resolves to all who wait as soon as there are so many; from then on at once. */
+/** Creates a barrier: its calls resolve as soon as `count` calls have been made. */
 function gateFor(count: number): () => Promise<void> {
   let open!: () => void;
   const opened = new Promise<void>((resolve) => (open = resolve));

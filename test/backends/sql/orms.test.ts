@@ -11,7 +11,7 @@ beforeAll(installOrms);
 describe.each(DATABASES)('transactions of mappers in $name', (database) => {
   const names = Object.keys(ORMS[database.name]!);
   const mappers: Orm[] = [];
-  afterEach(() => Promise.all(mappers.splice(0).map((mapper) => mapper.close()))); // before the test looks for what is left
+  afterEach(() => Promise.all(mappers.splice(0).map((mapper) => mapper.close()))); // before `useDatabase` checks for leftover connections
   const at = useDatabase(database);
   let locks: LockService;
 
@@ -26,7 +26,7 @@ describe.each(DATABASES)('transactions of mappers in $name', (database) => {
     return mapper;
   }
 
-  /** Reads, takes its time, and writes. */
+  /** Increments the counter with a read, a pause and a write, so that it loses updates without a lock. */
   async function increment(query: (sql: string) => Promise<unknown>): Promise<void> {
     const [row] = (await query("SELECT number FROM counters WHERE name = 'n'")) as [{ number: number }];
     await new Promise(setImmediate);

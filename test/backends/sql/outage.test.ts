@@ -3,7 +3,7 @@ import { DATABASES } from './databases';
 import { closeLater, EXCLUSIVE, gate, transactionOn, useDatabase, waited } from './support';
 
 /** How long the database cannot be reached, in ms. */
-const AWAY = 500;
+const OUTAGE = 500;
 
 describe.each(DATABASES)('while $name is away for a moment', (database) => {
   const on = useDatabase(database);
@@ -36,13 +36,13 @@ describe.each(DATABASES)('while $name is away for a moment', (database) => {
       locks.once('due', () => 1, { remember: '1h' }),
       backend.forget!('nestlock:done'),
     ]);
-    await sleep(AWAY);
+    await sleep(OUTAGE);
     await proxy.restore();
     const [ended, state, , wasFree, , , due, wasDone] = await answers;
     expect([ended.ran, due.ran, wasFree, wasDone]).toEqual([true, true, true, true]);
     expect(state.holders).toHaveLength(1);
     expect(names).toContain('a');
-    expect(free.held).toBe(true); // it learns that with its next renewal
+    expect(free.held).toBe(true); // the holder notices the force-release only at its next renewal
     await on().query('DELETE FROM nestlock');
   });
 
@@ -55,7 +55,7 @@ describe.each(DATABASES)('while $name is away for a moment', (database) => {
     await waited('k');
     await sleep(commandTimeout);
     proxy.cut();
-    await sleep(AWAY);
+    await sleep(OUTAGE);
     await proxy.restore();
     await lock.release();
     expect(await waiting).toBe('served');
@@ -68,7 +68,7 @@ describe.each(DATABASES)('while $name is away for a moment', (database) => {
     const within = transactionOn(connection, database.begin, async () => {
       proxy.cut();
       const acquiring = locks.acquireWithin((sql: string) => connection.query(sql), 'new');
-      await sleep(AWAY);
+      await sleep(OUTAGE);
       await proxy.restore();
       return acquiring;
     });

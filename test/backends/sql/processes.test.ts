@@ -16,7 +16,7 @@ describe.each(DATABASES)('$name', (database) => {
       await holder.ask('enter', 'k', [writes('lost')]);
       const waiting = next.run('k', (lock) => on().write(lock, 'next'));
       await holder.kill();
-      expect(await timed(() => waiting)).toBeLessThan(15_000); // of 30 s
+      expect(await timed(() => waiting)).toBeLessThan(15_000); // well before the TTL of 30 s
       expect(await on().written()).toEqual(['next']);
     });
   });
@@ -30,7 +30,7 @@ describe.each(DATABASES)('$name', (database) => {
       await holder.ask('enter', 'k', [writes('lost')]);
       holder.signal('SIGSTOP');
       if (strategy === 'transaction') await next.run('k', (lock) => on().write(lock, 'next'));
-      await on().nobodyIn();
+      await on().untilNoTransactions();
       holder.signal('SIGCONT');
       await expect(holder.ask('leave', 'k', [writes('late')])).rejects.toMatchObject({ name: 'LockLostError' });
       expect(await on().written()).toEqual(strategy === 'transaction' ? ['next'] : []);

@@ -6,7 +6,7 @@ describe.each(DATABASES)('$name', (database) => {
   const on = useDatabase(database);
   const key = database.name === 'PostgreSQL' ? 'key' : '`key`';
 
-  /** How many exclusive claims are among the shared holders. */
+  /** Counts the marks of waiting writers among the row's shared holders. */
   const marks = async (): Promise<number> => {
     const [row] = await on().query(`SELECT shared FROM nestlock WHERE ${key} = 'lease:nestlock:k'`);
     const shared = row!['shared'];
@@ -23,13 +23,13 @@ describe.each(DATABASES)('$name', (database) => {
     const writing = writers.acquire('k', { signal: cancelled.signal });
     await until('the mark', async () => (await marks()) === 1);
     await until('a reader that is held back', async () => {
-      const overtaking = await readers.tryAcquire('k', { mode: 'shared' }); // after a mark that a busy writer has renewed too late
+      const overtaking = await readers.tryAcquire('k', { mode: 'shared' }); // succeeds if a busy writer renews its mark too late
       await overtaking?.release();
       return overtaking === null;
     });
     cancelled.abort(new Error('cancelled'));
     await expect(writing).rejects.toThrow('cancelled');
-    await until('no mark', async () => (await marks()) === 0); // without a reader that cleans up
+    await until('no mark', async () => (await marks()) === 0); // the writer removes its mark, without the help of a reader
     await reader.release();
   });
 

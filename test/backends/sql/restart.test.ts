@@ -3,18 +3,18 @@ import { DATABASES } from './databases';
 import { TEST_TABLES, timed, TRANSACTIONAL, TTL, useDatabase, waited } from './support';
 
 /** The database may take long to come back on a slow machine. */
-const PATIENT = { commandTimeout: '20s' } as const;
+const LONG_TIMEOUT = { commandTimeout: '20s' } as const;
 
 describe.each(DATABASES)('$name', (database) => {
   const on = useDatabase(database);
 
   describe.each(['SIGKILL', 'orderly'] as const)('after a restart (%s)', (how) => {
     it.each(TRANSACTIONAL)('%s: the holder learns its loss, and its writes are undone', async (strategy) => {
-      const locks = await on().service({ strategy, ...PATIENT });
+      const locks = await on().service({ strategy, ...LONG_TIMEOUT });
       const run = locks.run('k', async (lock) => {
         await on().write(lock, 'lost');
         await on().restart(how);
-        await until('the news', () => lock.signal.aborted, 10_000); // of its ttl of 30 s
+        await until('the news', () => lock.signal.aborted, 10_000); // well before the TTL of 30 s
       });
       await expect(run).rejects.toMatchObject({ name: 'LockLostError', reason: 'session' });
       expect(await on().written()).toEqual([]);
@@ -24,8 +24,8 @@ describe.each(DATABASES)('$name', (database) => {
 
     it('transaction: the waiter gets the lock, with a greater token', async () => {
       const [holder, waiter] = [
-        await on().service({ strategy: 'transaction', ...PATIENT }),
-        await on().service({ strategy: 'transaction', ...PATIENT }),
+        await on().service({ strategy: 'transaction', ...LONG_TIMEOUT }),
+        await on().service({ strategy: 'transaction', ...LONG_TIMEOUT }),
       ];
       const lock = await holder.acquire('k');
       const waiting = waiter.acquire('k');
@@ -38,7 +38,7 @@ describe.each(DATABASES)('$name', (database) => {
     });
 
     it('lease: the holder keeps the lock, and the waiter gets it afterwards, with a greater token', async () => {
-      const [holder, waiter] = [await on().service(PATIENT), await on().service(PATIENT)];
+      const [holder, waiter] = [await on().service(LONG_TIMEOUT), await on().service(LONG_TIMEOUT)];
       const lock = await holder.acquire('k');
       const waiting = waiter.acquire('k');
       await waited('k');
@@ -46,7 +46,7 @@ describe.each(DATABASES)('$name', (database) => {
       expect(lock.held).toBe(true);
       expect(await (await on().service()).tryAcquire('k')).toBeNull();
       await lock.release();
-      expect(await timed(() => waiting)).toBeLessThan(8_000); // of its ttl of 30 s
+      expect(await timed(() => waiting)).toBeLessThan(8_000); // well before the TTL of 30 s
       const next = await waiting;
       expect(next.fencingToken).toBeGreaterThan(lock.fencingToken);
       await next.release();
@@ -54,7 +54,7 @@ describe.each(DATABASES)('$name', (database) => {
   });
 
   it('transaction: after a restart without data, run rejects and locking resumes with a greater token', async () => {
-    const locks = await on().service({ strategy: 'transaction', ...PATIENT });
+    const locks = await on().service({ strategy: 'transaction', ...LONG_TIMEOUT });
     let token = 0n;
     const run = locks.run('k', async (lock) => {
       token = lock.fencingToken;
@@ -94,7 +94,7 @@ describe.each(DATABASES)('$name', (database) => {
   it('transaction: tokens drawn right before a crash are not drawn again', async () => {
     let newest = 0n;
     for (let i = 0; i < 3; i++) {
-      const locks = await on().service({ strategy: 'transaction', ...PATIENT });
+      const locks = await on().service({ strategy: 'transaction', ...LONG_TIMEOUT });
       const drawn = await Promise.all(['a', 'b', 'c'].map((key) => locks.acquire(key)));
       for (const { fencingToken } of drawn) expect(fencingToken).toBeGreaterThan(newest);
       newest = drawn.map(({ fencingToken }) => fencingToken).reduce((a, b) => (a > b ? a : b));

@@ -38,7 +38,7 @@ describe.each(DATABASES)('$name: when the server clock jumps by an hour', (datab
   it('forward: a lease has two holders until the first holder renews it', async () => {
     const proxy = await on().proxy();
     const [holder, other] = [await on().service({ url: proxy.url }, { ttl: 9 * TTL }), await on().service()];
-    on().server.setClock(-HOUR); // see `movableClock` in servers/postgres.ts
+    on().server.setClock(-HOUR); // see `movableClock` in test/support/servers/postgres.ts
     const lock = await holder.acquire('k');
     proxy.hold('requests'); // delays the renewal until both holders have been observed
     on().server.setClock(0);
@@ -65,7 +65,7 @@ describe.each(DATABASES)('$name: when the server clock jumps by an hour', (datab
   });
 
   it.each(TRANSACTIONAL)('back, then forward: a transaction that is not idle commits (%s)', async (strategy) => {
-    // For longer than its ttl it cannot be tried: under libfaketime, timeouts of PostgreSQL come too early then.
+    // A jump that lasts longer than the TTL cannot be tested: under libfaketime, PostgreSQL's timeouts then fire too early.
     // PostgreSQL may terminate a transaction that is idle after a forward jump, so a statement follows each jump.
     const [locks, other] = [await on().service({ strategy }), await on().service({ strategy })];
     await locks.run('k', async (lock) => {

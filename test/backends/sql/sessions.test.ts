@@ -5,7 +5,7 @@ import { MYSQL_PRODUCT, startMariaDb } from '../../support/servers/mariadb';
 import { DATABASES } from './databases';
 import { useDatabase } from './support';
 
-/** What a section may leave on the connection of its lock. The schema "other" has a table of the same name. */
+/** Session state that a critical section may leave on the lock's connection. The schema "other" has a table of the same name. */
 const LEFTOVERS: Readonly<Record<string, readonly string[]>> = {
   PostgreSQL: [
     'SET search_path TO other',
@@ -19,7 +19,7 @@ const LEFTOVERS: Readonly<Record<string, readonly string[]>> = {
   ],
   [MYSQL_PRODUCT]: [
     'USE other',
-    '/**/ SET autocommit = 1', // the client of a section refuses it without the comment
+    '/**/ SET autocommit = 1', // without the SQL comment, the critical section's client rejects this statement
     "SET sql_mode = 'ANSI_QUOTES,NO_BACKSLASH_ESCAPES,PAD_CHAR_TO_FULL_LENGTH'",
     'SET SESSION TRANSACTION READ ONLY',
     'SET SESSION TRANSACTION ISOLATION LEVEL SERIALIZABLE',
@@ -51,7 +51,7 @@ describe.each(DATABASES)('$name', (database) => {
         last = lock.fencingToken;
         await database.through(lock, statement);
       });
-      await running.catch((error: Error) => expect(error.name).toBe('LockTransactionError')); // it may end the transaction
+      await running.catch((error: Error) => expect(error.name).toBe('LockTransactionError')); // the statement may end the transaction
       const next = await others.acquire('k');
       expect(next.fencingToken).toBeGreaterThan(last);
       last = next.fencingToken;

@@ -22,7 +22,7 @@ describe.each(DATABASES)('$name', (database) => {
     try {
       const waiting = waiter.acquire('c').catch((error: unknown) => error);
       await until('the loss', () => !stuck.held);
-      expect(stuck.signal.reason).toMatchObject({ reason: 'expired' }); // nobody knows that it was taken
+      expect(stuck.signal.reason).toMatchObject({ reason: 'expired' }); // the renewal is blocked; no other holder is known
       await new Promise((resolve) => setTimeout(resolve, TTL));
       expect(others.map(({ held }) => held)).toEqual([true, true, true, true, true]);
       const busy = (await on().query(database.sessions)).filter(

@@ -8,12 +8,12 @@ import { startProxy, type TcpProxy } from '../../support/servers/proxy';
 import { until } from '../../support/servers/until';
 import type { Database, Options, Row, SqlServer, UserConnection, UserPool } from './databases';
 
-/** The ttl of locks that have to end by themselves, in ms. */
+/** The TTL of locks that a test lets expire, in ms. */
 export const TTL = 1_000;
 export const STRATEGIES: readonly SqlStrategy[] = ['lease', 'transaction', 'optimistic'];
-/** The strategies with a transaction that the work writes through. */
+/** The strategies that give the critical section a transaction to write through. */
 export const TRANSACTIONAL: readonly SqlStrategy[] = ['transaction', 'optimistic'];
-/** The strategies that exclude. */
+/** The strategies that provide mutual exclusion. */
 export const EXCLUSIVE: readonly SqlStrategy[] = ['lease', 'transaction'];
 export const TEST_TABLES = [
   'CREATE TABLE writes (word varchar(99))',
@@ -33,7 +33,7 @@ export function closeLater(close: () => Promise<unknown>): void {
 
 const contended: string[] = [];
 const onContended = (event: unknown): void => void contended.push((event as LockEvent).key);
-// Channels outlive a test file: what is not taken off would go on with the next one in the same process.
+// Diagnostics channels outlive a test file: a remaining subscriber would also run during the next file in the same process.
 beforeAll(() => subscribe('nestlock:contended', onContended));
 afterAll(() => void unsubscribe('nestlock:contended', onContended));
 
@@ -44,7 +44,7 @@ export class Fixture {
     readonly server: SqlServer,
   ) {}
 
-  /** A service on a backend with these options. */
+  /** Opens a service on a backend with these options. */
   async service(options: Options = {}, init: Init = {}): Promise<LockService> {
     const service = this.unopened(options, init);
     await service.open();
@@ -58,7 +58,7 @@ export class Fixture {
     return service;
   }
 
-  /** A process with a service of its own. */
+  /** Starts a child process with its own service. */
   async worker(options: Options = {}, init: Init = {}, env: NodeJS.ProcessEnv = {}): Promise<Worker> {
     const choice = this.database.choice(this.optionsFor(options));
     const worker = await Worker.start(choice, { ...DEFAULTS, ...init }, env);
@@ -75,14 +75,14 @@ export class Fixture {
     return proxy;
   }
 
-  /** A pool of the user's own. */
+  /** Creates an application pool, which is closed after the test. */
   pool(size: number, url = this.server.url): UserPool {
     const pool = this.database.pool(url, size);
     toClose.push(() => pool.end());
     return pool;
   }
 
-  /** As an operator. */
+  /** Runs the statements directly on the server, as an operator would, and returns the rows of the last one. */
   async query(...statements: readonly string[]): Promise<Row[]> {
     let rows: Row[] = [];
     for (const sql of statements) rows = await this.server.query(sql);
@@ -93,27 +93,27 @@ export class Fixture {
     await this.database.through(lock, `INSERT INTO writes VALUES ('${word}')`);
   }
 
-  /** What was written and committed. */
+  /** Returns the committed words of the table `writes`. */
   async written(): Promise<string[]> {
     return (await this.query('SELECT word FROM writes ORDER BY word')).map(({ word }) => String(word));
   }
 
   async connectionOf(lock: Lock): Promise<unknown> {
-    const [me] = await this.database.through(lock, this.database.whoAmI);
+    const [me] = await this.database.through(lock, this.database.connectionIdQuery);
     return me!['id'];
   }
 
-  /** Kills connections, if they are there. */
+  /** Kills the connections, and ignores those that are already closed. */
   async kill(...ids: readonly unknown[]): Promise<void> {
     for (const id of ids) await this.query(this.database.kill(id)).catch(() => undefined);
   }
 
-  /** The ids of connections: of `sessions`, `transactions` or `waiting`. */
+  /** Returns the connection ids that a query such as `database.sessions`, `database.transactions` or `database.waiting` selects. */
   async ids(...of: readonly string[]): Promise<unknown[]> {
     return (await this.query(...of)).map(({ id }) => id);
   }
 
-  /** Resolves to the ids of the connections that wait for a row, when they are so many. */
+  /** Waits until exactly `count` connections wait for a row lock, and returns their ids. */
   async waiting(count = 1): Promise<unknown[]> {
     return until(`${count} that wait for a row`, async () => {
       const ids = await this.ids(this.database.waiting);
@@ -121,20 +121,20 @@ export class Fixture {
     });
   }
 
-  /** Resolves when somebody waits to alter or delete something. */
+  /** Waits until a DELETE or DROP is blocked. */
   async blocked(): Promise<void> {
     await until('a deed that waits', async () => (await this.query(this.database.blocked)).length > 0);
   }
 
-  /** Resolves when there is no transaction. */
-  async nobodyIn(): Promise<void> {
+  /** Waits until no transaction is open. */
+  async untilNoTransactions(): Promise<void> {
     await until(
       'the end of all transactions',
       async () => (await this.ids(...this.database.transactions)).length === 0,
     );
   }
 
-  /** Starts it again, after it was ended by that. */
+  /** Kills the server or shuts it down, and starts it again. */
   async restart(how: 'SIGKILL' | 'orderly'): Promise<void> {
     const { server } = this;
     if (how === 'SIGKILL') await server.kill();
@@ -148,7 +148,7 @@ export class Fixture {
   }
 }
 
-/** A server for the tests of a describe block; after each of them nothing may be left on it. */
+/** Starts a server for the tests of a describe block. After each test, checks that no transaction or connection remains. */
 export function useDatabase(database: Database, options: Parameters<Database['start']>[0] = {}): () => Fixture {
   let fixture: Fixture;
   beforeAll(async () => {
@@ -171,7 +171,7 @@ export function useDatabase(database: Database, options: Parameters<Database['st
   return () => fixture;
 }
 
-/** Runs the work in a transaction of the application, and commits or rolls back as mappers do. */
+/** Runs `work` in an application transaction, and commits or rolls back as an ORM does. */
 export async function transactionOn<T>(connection: UserConnection, begin: string, work: () => Promise<T>): Promise<T> {
   try {
     for (const sql of begin.split('; ')) await connection.query(sql);
@@ -186,21 +186,21 @@ export async function transactionOn<T>(connection: UserConnection, begin: string
   }
 }
 
-/** Resolves when so many claims of this process have had to wait for the lock. */
+/** Waits until `count` acquisitions of this process have had to wait for the key. */
 export async function waited(key: string, count = 1): Promise<void> {
   await until(`${count} who wait for ${key}`, () => {
     return contended.filter((each) => each === `nestlock:${key}`).length >= count;
   });
 }
 
-/** How long it takes, in ms. */
+/** Returns the duration of the action, in ms. */
 export async function timed(action: () => Promise<unknown>): Promise<number> {
   const start = performance.now();
   await action();
   return performance.now() - start;
 }
 
-/** Somebody else who opens it for all. */
+/** Creates a promise, `opened`, that resolves when `open` is called. */
 export function gate(): { readonly opened: Promise<void>; open(): void } {
   let open!: () => void;
   const opened = new Promise<void>((resolve) => (open = resolve));

@@ -10,10 +10,10 @@ import { unprivilegedUser } from '../../support/servers/unprivileged-user';
 import { DATABASES, type SqlServer } from './databases';
 
 const folder = mkdtempSync(join(tmpdir(), 'nestlock-tls-'));
-/** Lets in only who uses TLS. */
+/** A pg_hba.conf that accepts only TLS connections. */
 const ONLY_TLS = join(folder, 'pg_hba.conf');
 
-/** The lines of a server's configuration without TLS, and with nothing else. */
+/** The configuration lines of a server without TLS, and of a server that requires TLS. */
 const CONF: Readonly<Record<string, (key: string, cert: string) => readonly [string[], string[]]>> = {
   PostgreSQL: (key, cert) => [
     ['ssl = off'],
@@ -70,7 +70,7 @@ describe.each(DATABASES)('$name', (database) => {
     expect(await boot(having, {})).toMatch(/certificate.* pass its CA certificate as "ca"/);
     expect(await boot(having)).toMatch(/requires TLS(:|,) set "ssl"/);
     expect(await boot(without, {})).toMatch(/does not use TLS \(SSL\) on this port/);
-    // Closed while TLS begins: an error that nobody hears would end the process.
+    // Closes the service during the TLS handshake, where an unhandled error would crash the process.
     for (let i = 0; i < 60; i++) {
       const locks = new LockService({
         backend: database.backend({ url: having.url, commandTimeout: '20s', options: { ssl: {} } } as never),

@@ -77,7 +77,7 @@ describe.each([
     const left = async (): Promise<number> =>
       (await on().query(`SELECT ${key} FROM ${table} WHERE used_at = ${monthAgo}`)).length;
     const nothingLeft = async (): Promise<boolean> => {
-      await live(); // it does only a part, so that it does not end late
+      await live(); // each service purges only some rows, so that it does not delay its shutdown
       return (await left()) === 0;
     };
     await until('the end of old rows', nothingLeft, 200_000);

@@ -9,7 +9,7 @@ import { transactionOn, useDatabase } from './support';
 describe.each(DATABASES)('acquireWithin in $name', (database) => {
   const at = useDatabase(database);
 
-  /** Runs the work in a transaction of the application, and commits or rolls back as mappers do. */
+  /** Runs `work` in an application transaction, and commits or rolls back as an ORM does. */
   async function transaction<T>(
     work: (run: UserConnection['query'], connection: UserConnection) => Promise<T>,
     { pool = at().pool(1), begin = database.begin }: { pool?: UserPool; begin?: string } = {},
@@ -88,7 +88,7 @@ describe.each(DATABASES)('acquireWithin in $name', (database) => {
     await transaction(async (run) => {
       const ending = new AbortController();
       const waiting = locks.acquireWithin(run, 'k', { signal: ending.signal });
-      for (let i = 0; i < 100; i++) await Promise.resolve(); // now it looks for the row
+      for (let i = 0; i < 100; i++) await Promise.resolve(); // until the call is looking up the row
       ending.abort(new Error('at once'));
       await expect(waiting).rejects.toThrow('at once');
     });
@@ -174,7 +174,7 @@ describe.each(DATABASES)('acquireWithin in $name', (database) => {
     const runner = orm.createQueryRunner();
     await runner.startTransaction();
     await locks.acquireWithin(runner, 'k');
-    const [{ id }] = await runner.query(database.whoAmI);
+    const [{ id }] = await runner.query(database.connectionIdQuery);
     const next = locks.run('k', () => 'next');
     await at().waiting();
     await at().kill(id);

@@ -49,14 +49,14 @@ async function pgBouncerUrl(on: Fixture): Promise<string> {
   return pooler.url;
 }
 
-/** Returns a service whose short `commandTimeout` may have failed a first call on a busy machine. */
+/** Starts a service and retries its first call, which the short `commandTimeout` can fail on a busy machine. */
 async function startService(on: Fixture, options: Options): Promise<LockService> {
   const locks = on.unopened({ commandTimeout, ...options }, { ttl: 1_000, warn: () => undefined });
   await until('the first lock', () => locks.run('known', () => true));
   return locks;
 }
 
-/** Calls for a new and a known key, 20 times a second, until the returned function resolves with the errors. */
+/** Locks a new and a known key 20 times a second. The returned function stops the load and resolves with the errors. */
 function startLoad(locks: LockService): () => Promise<string[]> {
   const errors: string[] = [];
   const calls: Promise<unknown>[] = [];
@@ -157,7 +157,7 @@ describe('PostgreSQL cannot write', () => {
     const running = locks.run('known', section, { waitTimeout: '10m' });
     try {
       await cancelCommits();
-      await cancelCommits(); // of the retry
+      await cancelCommits(); // the commit of the retry
       expect(section).not.toHaveBeenCalled();
     } finally {
       await resume();
@@ -231,7 +231,7 @@ describe(`${MYSQL.name} cannot write`, () => {
       await expect(running).rejects.toMatchObject({ outcome: 'unknown' });
       await Promise.allSettled(['a', 'b', 'c'].map((key) => locks.forget(key))); // more requests than slots cause a check
       const sent: string[] = [];
-      proxy.cut((connection) => !sent.push(connection.sent)); // cuts none
+      proxy.cut((connection) => !sent.push(connection.sent)); // collects the sent data, and cuts none
       expect(sent.join()).toContain(`(ID = ${String(id)} AND`);
       expect(sent.join()).not.toContain(`KILL ${String(id)}`);
     } finally {
@@ -249,7 +249,7 @@ describe.each(DATABASES)('$name', (database) => {
     const locks = await startService(on(), { url: proxy.url, options });
     for (let i = 0; i < 5; i++) {
       const dead = new Set<unknown>();
-      proxy.cut((connection) => !dead.add(connection)); // cuts none
+      proxy.cut((connection) => !dead.add(connection)); // collects the open connections, and cuts none
       proxy.drop('both', (connection) => dead.has(connection));
       await until('a lock on a new connection', () => locks.run(`k${i}`, () => true));
     }

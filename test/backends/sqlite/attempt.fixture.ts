@@ -1,4 +1,4 @@
-// Run by support.ts in a process of its own, which may have fewer rights than the test, or see other file systems.
+// A child process of support.ts. It may have fewer privileges than the test, or see other file systems.
 import { sqliteBackend } from '../../../lib/backends/sqlite';
 import { LockService } from '../../../lib/core/lock-service';
 
@@ -6,7 +6,7 @@ import { LockService } from '../../../lib/core/lock-service';
 export interface Attempt {
   readonly atBoot: string | undefined;
   readonly ofLock: string | undefined;
-  /** At boot. */
+  /** The warnings at startup. */
   readonly warnings: readonly string[];
 }
 

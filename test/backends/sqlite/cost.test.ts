@@ -21,7 +21,7 @@ function stopPolling(): void {
   jest.spyOn(Alarm.prototype, 'setBy').mockImplementation(() => undefined);
 }
 
-/** Returns a function that reads how often the event loop has turned. */
+/** Returns a function that reads the number of event loop iterations so far. */
 function countTurns(): () => number {
   let turns = 0;
   const turn = (): void => void (turns++, (immediate = setImmediate(turn)));

@@ -7,7 +7,7 @@ import { closeLater, newFile, serviceOn, writeSql } from './support';
 import { load } from '../../compat/load';
 import { releases } from '../../compat/versions';
 
-/** What is in a file of the first release with `sqliteBackend`. Every later one must understand it, so do not change this text. */
+/** A file as the first release with `sqliteBackend` wrote it. Every later release must read this format, so do not change the SQL. */
 const FORMAT_1 = `
   CREATE TABLE other.lock (key TEXT PRIMARY KEY, entry NOT NULL) WITHOUT ROWID;
   CREATE TABLE other.done (key TEXT PRIMARY KEY, began REAL NOT NULL, until REAL NOT NULL) WITHOUT ROWID;
@@ -36,7 +36,7 @@ const TICKET = Buffer.from('[1,["export","2709d426-4399-4917-923a-","39999999999
 const LAST_TOKEN = 4_000_000_000_000_000n;
 const HOUR = 3_600_000;
 
-/** A process that does nothing. */
+/** Starts a process that does nothing. */
 function idle(): ChildProcess {
   const child = spawn('sleep', ['infinity']);
   closeLater(() => child.kill('SIGKILL'));
@@ -51,7 +51,7 @@ async function end(child: ChildProcess): Promise<void> {
 
 const nameOf = ({ pid }: ChildProcess): string => `${readlinkSync('/proc/self/ns/pid')}/${pid}`;
 
-/** Such a file, whose locks belong to processes that live. */
+/** Creates a file in the old format, whose holder and waiter are running processes. */
 async function kept(text = FORMAT_1): Promise<{ file: string; holder: ChildProcess; waiter: ChildProcess }> {
   const [file, holder, waiter, ended] = [newFile(), idle(), idle(), idle()];
   await end(ended);
@@ -84,12 +84,12 @@ it('the end of a process frees its locks, first for those who waited before', as
   const { file, holder, waiter } = await kept();
   const locks = serviceOn(file);
   await end(holder);
-  expect(await locks.tryAcquire('held')).toBeNull(); // it is the turn of the one that waits
+  expect(await locks.tryAcquire('held')).toBeNull(); // the waiter is next in the queue
   await end(waiter);
   for (const key of ['held', 'readers']) {
     expect((await locks.tryAcquire(key))!.fencingToken).toBeGreaterThan(LAST_TOKEN);
   }
-  expect(await locks.tryAcquire('job')).toBeNull(); // of its minHold
+  expect(await locks.tryAcquire('job')).toBeNull(); // still held because of its `minHold`
 });
 
 it('a ticket resumes its lock', async () => {

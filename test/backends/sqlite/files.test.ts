@@ -15,7 +15,7 @@ const PAGE = 2_048;
 
 const errorOf = (work: Promise<unknown>): Promise<unknown> => work.catch((error: unknown) => error);
 
-/** Expects that neither a boot nor a lock succeeds, with an error that names the file and the cure. */
+/** Expects that startup and acquisition both fail, with an error that names the file and the remedy. */
 async function expectRefusal(file: string, cure: string): Promise<void> {
   const locks = serviceOn(file);
   for (const error of [await errorOf(locks.open()), await errorOf(locks.acquire('k'))]) {
@@ -125,7 +125,7 @@ it('a damaged entry of one key is refused with the cure, and does no harm to oth
 
 describe('a process without the right to write', () => {
   const nobody = unprivilegedUser('nobody');
-  /** Root may write everything, unless it has lost this. */
+  /** A command prefix that drops the capabilities with which root bypasses file permissions. */
   const before = nobody ? ['setpriv', '--bounding-set=-dac_override,-dac_read_search', '--'] : [];
   const CURE = 'All processes need write access to the file, to its "-wal" and "-shm" files, and to its folder';
 
@@ -249,7 +249,7 @@ describe('a file that is in use', () => {
     const [locks, other] = [serviceOn(file), await workerOn(file)];
     const lock = await locks.acquire('k');
     harm(file);
-    await until('the loss', () => !lock.held, 20_000); // long before a renewal would tell
+    await until('the loss', () => !lock.held, 20_000); // long before a renewal would detect the loss
     expect(() => lock.assertHeld()).toThrow('the store has granted it to another caller, or has no record of it');
     expect(BigInt(await other.ask('acquire', 'k', {}))).toBeGreaterThan(lock.fencingToken);
     expect(await locks.tryAcquire('k')).toBeNull();
@@ -264,7 +264,7 @@ describe('a file that is in use', () => {
     for (const end of ['-wal', '-shm']) rmSync(file + end);
     await sleep(150); // a process checks its files at most every 100 ms
     const next = other.ask('acquire', 'k', {});
-    await until('the loss', () => !lock.held, 20_000); // long before a renewal would tell
+    await until('the loss', () => !lock.held, 20_000); // long before a renewal would detect the loss
     await lock.release();
     expect(BigInt(await next)).toBeGreaterThan(lock.fencingToken);
     await other.ask('release', 'k');

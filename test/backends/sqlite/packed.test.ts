@@ -59,7 +59,7 @@ describe('on Bun', () => {
       await lock.release();
       await job.begins();
       run.signal('SIGSTOP');
-      expect(await job.linesBeside(locks, 'k')).toBe(0);
+      expect(await job.linesWhileLocked(locks, 'k')).toBe(0);
     } finally {
       run.signal('SIGCONT');
       await run.ended;

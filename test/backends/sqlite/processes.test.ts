@@ -4,8 +4,8 @@ import { until } from '../../support/servers/until';
 import { whereMountsWork } from '../../support/servers/mount';
 import { newFile, serviceOn, workerOn } from './support';
 
-/** A process that sees only its own children, as in a container. */
-const APART = ['unshare', '--pid', '--fork', '--kill-child', '--mount-proc'];
+/** A command prefix that runs a process in its own PID namespace, as in a container. */
+const IN_PID_NAMESPACE = ['unshare', '--pid', '--fork', '--kill-child', '--mount-proc'];
 
 describe('a process that is killed', () => {
   it('leaves its lock to the next one in another process, long before the ttl ends', async () => {
@@ -59,7 +59,7 @@ describe('a process that is killed', () => {
     const resumed = await second.ask('resume', 'k', ticket);
     expect(BigInt(resumed)).toBeGreaterThan(BigInt(token));
     expect(await locks.tryAcquire('k')).toBeNull();
-    await second.kill(); // and so does the next one
+    await second.kill(); // the lock also outlives the second process
     expect(await locks.tryAcquire('k')).toBeNull();
     const last = await locks.resume(ticket);
     expect(last.fencingToken).toBeGreaterThan(BigInt(resumed));
@@ -68,7 +68,7 @@ describe('a process that is killed', () => {
   });
 
   it('does not hold up those who wait behind it', async () => {
-    const WAITERS = 60; // each would take a second if it counted as silent
+    const WAITERS = 60; // each would delay the queue by 1 s if it counted as unresponsive instead of dead
     const file = newFile();
     const [holder, dying, behind] = [serviceOn(file), await workerOn(file), serviceOn(file)];
     const lock = await holder.acquire('k');
@@ -108,7 +108,7 @@ it('all who wait in a stopped process are passed together', async () => {
   const late = stopped.ask('load', jobs);
   await until('the waiters', async () => (await holder.inspect('k')).waiters === jobs.length);
   stopped.signal('SIGSTOP');
-  const next = behind.acquire('k', { waitTimeout: 15_000 }); // a second for each would be too long
+  const next = behind.acquire('k', { waitTimeout: 15_000 }); // a delay of 1 s for each paused waiter would exceed this
   await lock.release();
   await (await next).release();
   stopped.signal('SIGCONT');
@@ -133,9 +133,9 @@ it('a process that opens the file takes no lock away', async () => {
     const backend = sqliteBackend(file);
     await backend.open!();
     await backend.close!();
-    await new Promise(setImmediate); // or nobody would hear that it is over
+    await new Promise(setImmediate); // lets the event loop deliver the workers' replies
   }
-  const stays = (await loads).flat(); // one that loses its lock fails
+  const stays = (await loads).flat(); // rejects if a worker has lost a lock
   for (const { key } of jobs) {
     checkExclusion(
       stays.filter((stay) => stay.key === key),
@@ -149,12 +149,12 @@ it('a process that is stopped beyond its ttl knows that it has lost its lock bef
   const [holder, locks] = [await workerOn(file, { ttl: '2s' }), serviceOn(file)];
   await holder.ask('acquire', 'k', {});
   const firstStep = holder.ask('stall', 'k', 1_000);
-  await holder.ask('find', 'k'); // it has begun to watch for the stop
+  await holder.ask('find', 'k'); // the reply proves that the worker has started `stall`
   holder.signal('SIGSTOP');
   const next = await locks.acquire('k');
   holder.signal('SIGCONT');
   expect(await firstStep).toMatchObject({ held: false, error: 'LockLostError' });
-  await holder.ask('release', 'k'); // of a lock that it has no more
+  await holder.ask('release', 'k'); // the worker no longer holds the lock
   expect(await locks.tryAcquire('k')).toBeNull();
   await next.release();
 });
@@ -162,7 +162,11 @@ it('a process that is stopped beyond its ttl knows that it has lost its lock bef
 describe('processes in different containers, which do not see each other', () => {
   whereMountsWork(it)('respect the locks of each other, and get them when they are released', async () => {
     const file = newFile();
-    const all = await Promise.all([workerOn(file), workerOn(file, {}, APART), workerOn(file, {}, APART)]);
+    const all = await Promise.all([
+      workerOn(file),
+      workerOn(file, {}, IN_PID_NAMESPACE),
+      workerOn(file, {}, IN_PID_NAMESPACE),
+    ]);
     let last = 0n;
     for (const holder of all) {
       const token = BigInt(await holder.ask('acquire', 'k', {}));
@@ -181,7 +185,7 @@ describe('processes in different containers, which do not see each other', () =>
   whereMountsWork(it)('get the lock of one that was killed when its ttl ends', async () => {
     const TTL = 4_000;
     const file = newFile();
-    const [holder, locks] = [await workerOn(file, { ttl: TTL }, APART), serviceOn(file)];
+    const [holder, locks] = [await workerOn(file, { ttl: TTL }, IN_PID_NAMESPACE), serviceOn(file)];
     const start = performance.now();
     await holder.ask('acquire', 'k', {});
     await holder.kill();
@@ -230,7 +234,7 @@ it('a process of another user, which must not be sent signals, keeps its lock', 
   const [holder, locks] = [await workerOn(file), serviceOn(file)];
   await holder.ask('acquire', 'k', {});
   const kill = jest.spyOn(process, 'kill').mockImplementation(() => {
-    throw Object.assign(new Error('kill EPERM'), { code: 'EPERM' }); // root, who runs the tests, would never get it
+    throw Object.assign(new Error('kill EPERM'), { code: 'EPERM' }); // simulated, because root never gets this error
   });
   try {
     expect(await locks.tryAcquire('k')).toBeNull();

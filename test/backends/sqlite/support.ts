@@ -10,7 +10,7 @@ import { spawnScript } from '../../support/processes/spawn';
 import { Worker } from '../../support/processes/worker';
 import type { Attempt } from './attempt.fixture';
 
-/** A lock that only its ttl frees comes too late for those who wait. */
+/** `waitTimeout` is shorter than `ttl`, so a waiter times out if only the TTL would release the lock. */
 const DEFAULTS = { ttl: '60s', waitTimeout: '40s', maxLocalHandoffs: 0 } as const;
 
 const toClose: (() => unknown)[] = [];
@@ -21,7 +21,7 @@ afterEach(async () => {
     try {
       await close();
     } catch (error) {
-      errors.push(error); // the others are closed all the same
+      errors.push(error); // still close the other resources
     }
   }
   if (errors.length > 0) throw errors[0];
@@ -32,14 +32,14 @@ export function closeLater(close: () => unknown): void {
   toClose.push(close);
 }
 
-/** The path of a file that does not exist yet, in a folder of its own. */
+/** Returns the path of a file that does not exist yet, in a new temporary folder. */
 export function newFile(): string {
   const folder = realpathSync(mkdtempSync(join(tmpdir(), 'nestlock-sqlite-')));
   closeLater(() => rmSync(folder, { recursive: true, force: true }));
   return join(folder, 'locks.db');
 }
 
-/** A service in this process, which is not open yet. */
+/** Creates a service in this process, without opening it. */
 export function serviceOn(file: string, init: Partial<LockServiceInit> = {}): LockService {
   const service = new LockService({
     backend: sqliteBackend({ file, commandTimeout: '10s', locationWarning: false }), // the tests may run in a container
@@ -51,7 +51,7 @@ export function serviceOn(file: string, init: Partial<LockServiceInit> = {}): Lo
   return service;
 }
 
-/** A service in a process of its own. */
+/** Starts a service in a child process. */
 export async function workerOn(
   file: string,
   options: LockServiceOptions = {},
@@ -65,7 +65,7 @@ export async function workerOn(
   return worker;
 }
 
-/** What a new process says that boots, and tries to get the lock `k`. */
+/** Starts a child process that opens the file and tries to acquire the lock `k`. Returns its errors and warnings. */
 export async function attemptOn(
   file: string,
   before: readonly string[] = [],

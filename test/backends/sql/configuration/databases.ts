@@ -6,16 +6,16 @@ import * as postgres from 'nestlock/postgres';
 import { startMariaDb } from '../../../support/servers/mariadb';
 import { startPostgres } from '../../../support/servers/postgres';
 
-/** A server that tests start. */
+/** A database server that a test has started. */
 export interface Started {
   readonly url: string;
   query(sql: string): Promise<object[]>;
   stop(): Promise<void>;
 }
 
-/** What differs between the databases in these tests. */
+/** The differences between the databases in these tests. */
 export interface DatabaseKind {
-  /** As messages call it. */
+  /** The name that error messages use. */
   readonly name: string;
   readonly start: () => Promise<Started>;
   readonly backend: (target: never) => LockBackend;
@@ -24,14 +24,14 @@ export interface DatabaseKind {
   readonly managerOf: typeof postgres.managerOf;
   readonly updateVersioned: (client: unknown, update: postgres.VersionedUpdate) => Promise<void>;
   readonly pool: (url: string) => { query(sql: string): Promise<unknown>; end(): Promise<void> };
-  /** What messages say of a wrong password, of a database that is not there, of a table that may not be made. */
+  /** The error messages for a wrong password, a missing database, and a missing privilege to create the table. */
   readonly says: { readonly password: RegExp; readonly database: RegExp; readonly rights: RegExp };
-  /** Makes a user "guest" who may do nothing but connect, with the password "guest". */
+  /** Statements that create the user "guest" (password "guest"), who can connect but cannot create tables. */
   readonly guest: readonly string[];
-  /** Lets the guest make the table "granted_later", and does not any more. */
+  /** Statements that grant and revoke the guest's privilege to create the table "granted_later". */
   readonly grant: string;
   readonly revoke: string;
-  /** A table with the right columns, one of which has another type. */
+  /** Creates a table with the right column names, but one wrong column type. */
   readonly otherType: string;
 }
 
@@ -75,7 +75,7 @@ export const MARIADB: DatabaseKind = {
     'version bigint, label text, used_at bigint)',
 };
 
-/** The server's URL with something else in it. */
+/** Returns the URL with the given parts replaced. */
 export function urlWith(
   url: string,
   parts: Partial<Record<'username' | 'password' | 'pathname' | 'port', string>>,

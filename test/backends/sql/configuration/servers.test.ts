@@ -40,7 +40,7 @@ describe.each([POSTGRES, MARIADB])('$name', (kind: DatabaseKind) => {
     expect(message).toMatch(kind.says.password);
     expect(message).toMatch(`${kind.name} refused access`);
     expect(message).toMatch('check the address, user, password, database and privileges');
-    expect(inspect(error, { depth: 9 })).not.toContain('wr0ng'); // as in a log
+    expect(inspect(error, { depth: 9 })).not.toContain('wr0ng'); // as a logger would print the error
   });
 
   test('an error says if the host was never set, since this is localhost then', async () => {
@@ -112,7 +112,7 @@ describe.each([POSTGRES, MARIADB])('$name', (kind: DatabaseKind) => {
     const { message } = await refusalOf({ table: 'made_by_hand', createTable: false });
     expect(message).toMatch(/The table "made_by_hand" is missing .* and "createTable" is false/);
     await server.query(kind.ddl('made_by_hand'));
-    await server.query(kind.ddl('made_by_hand')); // does nothing
+    await server.query(kind.ddl('made_by_hand')); // the DDL is idempotent
     const service = serviceOn({ table: 'made_by_hand', createTable: false });
     await service.open();
     expect(await service.run('k', () => 'done')).toBe('done');

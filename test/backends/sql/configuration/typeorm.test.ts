@@ -2,8 +2,8 @@ import { type Lock, LockService } from 'nestlock';
 import { DataSource, type EntityManager, EntitySchema, type EntitySubscriberInterface } from 'typeorm';
 import { type DatabaseKind, MARIADB, POSTGRES, type Started } from './databases';
 
-/** What both drivers' connections can do in their own way. */
-interface Answering {
+/** A connection of pg, or of mysql2, whose promise API is behind `promise()`. */
+interface DriverConnection {
   query(sql: string): Promise<unknown>;
   promise?(): { query(sql: string): Promise<unknown> };
 }
@@ -53,12 +53,12 @@ describe.each([POSTGRES, MARIADB])('a DataSource of TypeORM on $name', (kind: Da
       await service.close();
     }
     expect(dataSource.isInitialized).toBe(true);
-    expect(await balance()).toEqual(expect.any(Number)); // its pool works, and has not run out
+    expect(await balance()).toEqual(expect.any(Number)); // the DataSource's pool still works, and is not exhausted
   }
 
   function run(client: unknown, sql: string): Promise<unknown> {
-    const answering = client as Answering;
-    return answering.promise ? answering.promise().query(sql) : answering.query(sql);
+    const driverConnection = client as DriverConnection;
+    return driverConnection.promise ? driverConnection.promise().query(sql) : driverConnection.query(sql);
   }
 
   const withdraw = 'UPDATE account SET balance = balance - 10 WHERE id = 1';
@@ -67,7 +67,7 @@ describe.each([POSTGRES, MARIADB])('a DataSource of TypeORM on $name', (kind: Da
     withService(strategy, async (service) => {
       await service.run('account:1', async (lock) => {
         await run(kind.transactionOf(lock), withdraw);
-        expect(await balance()).toBe(100); // nobody else sees it before
+        expect(await balance()).toBe(100); // other connections do not see the write before the commit
       });
       expect(await balance()).toBe(90);
     }),
@@ -279,7 +279,7 @@ describe.each([POSTGRES, MARIADB])('a DataSource of TypeORM on $name', (kind: Da
         });
       await Promise.all([add(1), add(2), add(4)]);
       expect(await balance()).toBe(107);
-      expect(runs).toBeGreaterThanOrEqual(5); // two have met the first, and perhaps one the second
+      expect(runs).toBeGreaterThanOrEqual(5); // two calls conflict with the first commit, and perhaps one with the second
     }),
   );
 

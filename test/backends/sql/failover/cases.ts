@@ -37,13 +37,13 @@ export async function grantsNoLeaseWithoutStandby(
   pair: Pair,
   commandTimeout = 3_000,
 ): Promise<void> {
-  const patient = await scenario.service(pair.primary);
-  await patient.run('a', () => {}); // creates the row, so that the blocked commit is the grant itself
-  const impatient = await scenario.service(pair.primary, { commandTimeout });
+  const withLongTimeout = await scenario.service(pair.primary);
+  await withLongTimeout.run('a', () => {}); // creates the row, so that the blocked commit is the grant itself
+  const withShortTimeout = await scenario.service(pair.primary, { commandTimeout });
   pair.link.hold('both');
-  await expect(impatient.tryAcquire('a')).rejects.toMatchObject({ name: 'LockUnavailableError' });
+  await expect(withShortTimeout.tryAcquire('a')).rejects.toMatchObject({ name: 'LockUnavailableError' });
   await pair.link.restore();
-  await until('a lock after the outage', () => patient.tryAcquire('a'));
+  await until('a lock after the outage', () => withLongTimeout.tryAcquire('a'));
 }
 
 export async function rollsBackTransaction(scenario: Scenario, pair: Pair): Promise<void> {

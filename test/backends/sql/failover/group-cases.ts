@@ -10,7 +10,7 @@ const HOUR = { remember: '1h' } as const;
 export async function groupKeepsEveryLease(scenario: Scenario, group: MysqlGroup): Promise<void> {
   const address = await scenario.address(group.first);
   const [holder, rival] = [await scenario.service(address), await scenario.service(address)];
-  const impatient = await scenario.service(address, { commandTimeout: '3s' });
+  const withShortTimeout = await scenario.service(address, { commandTimeout: '3s' });
   await holder.run(['a', 'b'], () => {});
   const catchUp = await group.lag();
   const [exclusive, shared] = await Promise.all([holder.acquire('a'), holder.acquire('b', { mode: 'shared' })]);
@@ -19,7 +19,7 @@ export async function groupKeepsEveryLease(scenario: Scenario, group: MysqlGroup
   address.moveTo(group.second);
 
   // The new primary has not applied the grants yet.
-  await expect(impatient.tryAcquire('a')).rejects.toMatchObject({ name: 'LockUnavailableError' });
+  await expect(withShortTimeout.tryAcquire('a')).rejects.toMatchObject({ name: 'LockUnavailableError' });
   catchUp();
   expect(await rival.tryAcquire('a')).toBeNull();
   expect(await rival.tryAcquire('b')).toBeNull();

@@ -5,8 +5,8 @@ import { LockService } from '../../../../lib/core/lock-service';
 import { startMariaDb } from '../../../support/servers/mariadb';
 
 /**
- * A proxy in a thread of its own. As MySQL 8.0.24 and newer, it writes an error before it closes an idle connection. A driver whose
- * event loop is blocked at that time takes the error for the answer to its next statement.
+ * A proxy in a worker thread. Like MySQL 8.0.24 and newer, it sends an error before it closes an idle connection. A driver whose
+ * event loop is blocked at that time mistakes the error for the reply to its next statement.
  */
 const MYSQL_PROXY = `
 const { connect, createServer } = require('node:net');
@@ -28,7 +28,7 @@ it('the first lock after a quiet time works, although MySQL has closed the conne
   const [port] = (await once(proxy, 'message')) as [number];
   const url = server.url.replace(String(server.port), String(port));
   const locks = new LockService({ backend: mysqlBackend({ url, commandTimeout: '20s' }), ttl: '1m' });
-  const warn = jest.spyOn(console, 'error').mockImplementation(() => undefined); // by mysql2, of the unexpected packet
+  const warn = jest.spyOn(console, 'error').mockImplementation(() => undefined); // mysql2 logs the unexpected packet
   try {
     await locks.run('k', () => undefined);
     for (let i = 0; i < 2; i++) {

@@ -48,7 +48,7 @@ describe(MYSQL_PRODUCT, () => {
 
   it.each(STRATEGIES)("%s: logs in with the options of the application's pool after a restart", async (strategy) => {
     const locks = await on().service({ strategy, pool: on().pool(1).pool, commandTimeout: '60s' });
-    await on().restart('SIGKILL'); // MySQL forgets its cache of passwords
+    await on().restart('SIGKILL'); // clears MySQL's password cache
     expect(await locks.run('k', () => 'locked')).toBe('locked');
   });
 

@@ -22,7 +22,7 @@ describe('PostgreSQL: a user who cannot see their own transactions in pg_stat_ac
     const waiting = locks.acquire('k', { ttl: 3_000 });
     await waited('k');
     const [first] = await on().waiting();
-    await new Promise((resolve) => setTimeout(resolve, 2_500)); // it has been looked at twice
+    await new Promise((resolve) => setTimeout(resolve, 2_500)); // long enough for two checks of the waiting connection
     expect(await on().waiting()).toEqual([first]);
     await held.release();
     await (await waiting).release();

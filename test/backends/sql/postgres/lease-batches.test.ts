@@ -32,7 +32,7 @@ const acquireAll = (locks: LockService, keys: readonly string[]): Promise<Lock[]
 const releaseEach = (locks: readonly (Lock | null)[]): Promise<unknown> =>
   Promise.all(locks.map(async (lock) => lock?.release()));
 
-/** Returns those of the keys that have a holder in the table. */
+/** Returns the keys that have a holder in the table. */
 async function held(keys: readonly string[]): Promise<string[]> {
   const rows = await on().query('SELECT key FROM nestlock WHERE holder IS NOT NULL');
   return keys.filter((key) => rows.some((row) => row['key'] === `lease:nestlock:${key}`));

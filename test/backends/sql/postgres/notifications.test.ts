@@ -12,10 +12,10 @@ import { DATABASES } from '../databases';
 import { useDatabase } from '../support';
 
 const COMMAND_TIMEOUT = 2_000;
-/** How long the connection is kept when nobody waits any more, in ms. */
+/** How long the connection stays open after the last waiter has left, in ms. */
 const LINGER = 2_000;
 
-/** On a clock that stands still, so that whoever asks has been woken by a message, or by the loss of the connection. */
+/** The clock is frozen, so only a notification or the loss of the connection can make a waiter retry. */
 describe('PostgreSQL: the connection that listens for notifications', () => {
   const on = useDatabase(DATABASES[0]!);
 
@@ -76,7 +76,7 @@ describe('PostgreSQL: the connection that listens for notifications', () => {
       (database, clock) => {
         const go = database[step].bind(database) as (what?: unknown) => Promise<never>;
         database[step] = async (what?: unknown) => {
-          clock.stall(2 * COMMAND_TIMEOUT); // the timer is late, then the answer comes
+          clock.stall(2 * COMMAND_TIMEOUT); // the timer fires late, and then the reply arrives
           await clock.advance(0);
           return go(what);
         };
@@ -86,7 +86,7 @@ describe('PostgreSQL: the connection that listens for notifications', () => {
   });
 });
 
-/** Made before it is used. */
+/** Modifies the database before the listener uses it. */
 type Change = (database: Database, clock: FakeClock) => void;
 
 class Scenario {
@@ -95,7 +95,7 @@ class Scenario {
     readonly wakeups: PostgresListener,
   ) {}
 
-  /** Somebody who waits for a lock that is held for long. */
+  /** Adds a waiter for a lock that stays held for a long time. */
   readonly wait = (): { readonly asked: number; isQuiet(): boolean; leave(): void } => {
     const context = { clock: this.clock, wakeups: this.wakeups } as Partial<LeaseContext> as LeaseContext;
     const queue = new RowQueue('row', context, () => undefined);
@@ -112,7 +112,7 @@ class Scenario {
       get asked() {
         return asked;
       },
-      /** Nothing was asked since the last look. */
+      /** Returns whether the waiter has made no attempt since the previous call. */
       isQuiet: () => before === (before = asked),
       leave: () => queue.leave(waiter),
     };

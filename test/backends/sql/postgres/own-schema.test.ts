@@ -4,7 +4,7 @@ import { readPage } from '../../../docs/pages';
 import { DATABASES } from '../databases';
 import { closeLater, EXCLUSIVE, useDatabase } from '../support';
 
-/** Where the tables and views of this name are. */
+/** Selects the schema and the kind of each table or view named "nestlock". */
 const DEPLOYMENTS =
   "SELECT relnamespace::regnamespace || ' ' || relkind::text AS place FROM pg_class WHERE relname = 'nestlock' ORDER BY 1";
 
@@ -22,7 +22,7 @@ describe('the place of the lock table in PostgreSQL', () => {
     await on().query('DROP SCHEMA IF EXISTS nestlock, drizzle CASCADE', 'DROP SEQUENCE IF EXISTS nestlock_fence');
   });
 
-  /** Whether they exclude each other, in both directions, and their tokens grow. */
+  /** Expects that the services exclude each other in both directions, and that their fencing tokens increase. */
   async function exclude(one: LockService, other: LockService): Promise<void> {
     let last = 0n;
     for (const [first, second] of [[one, other] as const, [other, one] as const]) {
@@ -107,7 +107,7 @@ describe('the place of the lock table in PostgreSQL', () => {
     const lock = await one.acquire('held');
     const { blocks } = readPage('docs/guide/lock-table.md');
     const moving = on().query(blocks.find(({ notes }) => notes.get('run') === 'move the table')!.text);
-    if (strategy === 'transaction') await lock.release(); // the move waits for its transaction
+    if (strategy === 'transaction') await lock.release(); // the migration waits for the lock's transaction
     await moving;
     if (strategy === 'lease') expect(await other.tryAcquire('held')).toBeNull();
     await lock.release();

@@ -71,7 +71,7 @@ describe('PgBouncer in transaction mode', () => {
     const client = new Client(bouncer.url);
     await client.connect();
     const leave = async (): Promise<void> => void (await client.query('SET search_path TO other; SET ROLE other'));
-    await leave(); // before the table is looked for
+    await leave(); // before the backend looks up the table
     const [a, b] = [
       serviceOn({ notifications: false, table: 'fresh' }),
       serviceOn({ notifications: false, table: 'fresh' }),
@@ -83,7 +83,7 @@ describe('PgBouncer in transaction mode', () => {
     expect(await b.tryAcquire('k')).toBeNull();
     await lock.release();
     await client.end();
-    // They keep the role, each session in which it was set.
+    // Terminates the pooled sessions, because they keep the role that was set in them.
     await postgres.query(
       "SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE backend_type = 'client backend' AND pid <> pg_backend_pid()",
     );
@@ -126,7 +126,7 @@ it('PgBouncer keeps its clients over a failover to a standby that is behind: fen
     const [{ last }] = (await postgres.query('SELECT last_value AS last FROM nestlock_fence')) as [{ last: string }];
     const newest = await Promise.all(Array.from({ length: 50 }, (_, i) => token(`k${i % 5}`)));
     const greatest = newest.reduce((a, b) => (a > b ? a : b));
-    await postgres.query(`SELECT setval('nestlock_fence', ${last})`); // what the standby has
+    await postgres.query(`SELECT setval('nestlock_fence', ${last})`); // simulates a standby with an older sequence value
     process.kill(postgres.pid, 'SIGINT');
     await until('the end of the server', () => !postgres.running);
     await postgres.start();
@@ -158,7 +158,7 @@ describe('PostgreSQL without a pooler', () => {
   afterEach(() => Promise.all(services.splice(0).map((service) => service.close())));
   afterAll(() => postgres?.stop());
 
-  /** How often somebody has tried to take the lock of the key. */
+  /** Counts the attempts to acquire the key in the server's log. */
   const tries = (key: string): number =>
     postgres
       .log()
@@ -178,12 +178,12 @@ describe('PostgreSQL without a pooler', () => {
     await listening();
     await until('the proof that messages arrive', () => postgres.log().includes(`pg_notify('nestlock', 'test `));
     await until('silence', async () => {
-      const asked = tries('quiet'); // until then it asks now and then
+      const asked = tries('quiet'); // the waiter polls until it knows that notifications arrive
       await new Promise((resolve) => setTimeout(resolve, 1_000));
       return tries('quiet') === asked;
     });
     const [before, since] = [tries('quiet'), performance.now()];
-    /** It makes sure every 2 s, however long a busy machine lets this test sleep. */
+    /** Returns the maximum number of attempts so far: the waiter still polls every 2 s, and a busy machine can prolong the test. */
     const most = (): number => Math.ceil((performance.now() - since) / 2_000) + 1;
     await new Promise((resolve) => setTimeout(resolve, 6_000));
     expect(tries('quiet') - before).toBeLessThanOrEqual(most());

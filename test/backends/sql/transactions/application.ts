@@ -9,13 +9,13 @@ export interface Application {
   readonly pool: UserPool;
   readonly transactions: Transactions;
   readonly locks: LockService;
-  /** Always begins a transaction. */
+  /** Runs `work` in a new transaction, even inside another one. */
   requiresNew<T>(work: () => Promise<T>): Promise<T>;
-  /** In the current transaction. */
+  /** Runs a statement in the current transaction. */
   query(sql: string): Promise<Row[]>;
 }
 
-/** @param size - of the pool for its transactions */
+/** @param size - the size of the pool for the application's transactions */
 export async function startApplication(
   at: Fixture,
   database: Database,

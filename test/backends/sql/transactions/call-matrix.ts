@@ -22,7 +22,7 @@ type Rule = 'leases' | 'infer' | 'explicit';
 
 const emitter = new EventEmitter();
 
-/** Awaits the call, so a stack trace shows that some function does. */
+/** Awaits the call, so that the async stack trace shows an awaiting function. */
 async function helper(call: Body): Promise<void> {
   await call();
 }
@@ -94,7 +94,7 @@ export function describeCalls(
         const order: string[] = [];
         const work = (section: string) => async (): Promise<void> => {
           order.push(section);
-          // With leases, the application decides what is in which transaction.
+          // With leases, the application manages its transactions itself.
           const query = rule === 'leases' ? (sql: string) => at().query(sql) : library.query;
           const [row] = await query('SELECT number FROM counters');
           await sleep(5);

@@ -9,12 +9,12 @@ import { load } from '../../../support/orms/install';
 /** The long `waitTimeout` lets twenty calls for one key finish on a busy machine. */
 const OPTIONS = { reentry: 'explicit', waitTimeout: '1m' } as const;
 
-/** What a library has for declarative transactions, on a DataSource of TypeORM. */
+/** A library for declarative transactions on a TypeORM DataSource. */
 interface Library {
   readonly Transactional: () => MethodDecorator;
-  /** The manager of the current transaction, which repositories use. */
+  /** Returns the manager of the current transaction, which repositories use. */
   manager(): Pick<DataSource['manager'], 'query'>;
-  /** Modules of the application, with a LockModule that knows its transactions. */
+  /** Returns the application's modules, including a LockModule that uses the library's transactions. */
   imports(backend: LockBackend): any[];
 }
 
@@ -42,7 +42,7 @@ function nestjsCls(source: DataSource): Library {
 function typeOrmTransactional(source: DataSource): Library {
   const { Transactional, addTransactionalDataSource, deleteDataSourceByName, runInTransaction } =
     load('typeorm-transactional');
-  deleteDataSourceByName('default'); // of an earlier test
+  deleteDataSourceByName('default'); // left by an earlier test
   addTransactionalDataSource(source);
   const transactions: Transactions = {
     withTransaction: runInTransaction,
@@ -71,7 +71,7 @@ describe.each(DATABASES)('the option transactions in $name', (database) => {
   });
   const at = useDatabase(database);
 
-  /** Counters whose methods have the decorators in either order, or only the lock. */
+  /** Starts an application with counters whose methods have both decorators in either order, or only the lock decorator. */
   async function start(library: keyof typeof LIBRARIES) {
     const type = database.name === 'PostgreSQL' ? 'postgres' : 'mysql';
     const source: DataSource = await new (load('typeorm').DataSource)({ type, url: at().server.url }).initialize();

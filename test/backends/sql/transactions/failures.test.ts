@@ -96,7 +96,7 @@ describe.each(SETUPS)(
         await expect(paying).rejects.toMatchObject({ code: 'LOCK_TRANSACTION', outcome: 'rolledBack' });
         expect(await at().written()).toEqual([]);
       } else {
-        await expect(paying).resolves.toBe('paid'); // MySQL goes on after the error of a statement
+        await expect(paying).resolves.toBe('paid'); // MySQL continues a transaction after a failed statement
         expect(await at().written()).toEqual(['paid']);
       }
       await Promise.all(failing);

@@ -5,14 +5,14 @@ import type { Transactions } from '../../../../lib/core/options';
 import { load } from '../../../support/orms/install';
 import type { Row } from '../databases';
 
-/** How an application has its transactions. */
+/** A library that manages the application's transactions. */
 export interface Library {
   readonly transactions: Transactions;
-  /** The same as `@Transactional()`. */
+  /** Runs `work` as `@Transactional()` does. */
   transactional<T>(work: () => Promise<T>): Promise<T>;
-  /** The same with the propagation `REQUIRES_NEW`. */
+  /** Runs `work` with the propagation `REQUIRES_NEW`. */
   requiresNew<T>(work: () => Promise<T>): Promise<T>;
-  /** In the current transaction, if there is one. */
+  /** Runs a statement in the current transaction, if there is one. */
   query(sql: string): Promise<Row[]>;
   close(): Promise<unknown>;
 }
@@ -49,10 +49,10 @@ async function transactionHost(address: Address): Promise<Library> {
   };
 }
 
-/** The storage driver is that with which the test file has called `initializeTransactionalContext`. */
+/** Uses the storage driver that the test file has passed to `initializeTransactionalContext`. */
 async function typeOrmTransactional(address: Address): Promise<Library> {
   const { addTransactionalDataSource, deleteDataSourceByName, runInTransaction } = load('typeorm-transactional');
-  deleteDataSourceByName('default'); // of an earlier test
+  deleteDataSourceByName('default'); // left by an earlier test
   const source = addTransactionalDataSource(await dataSource(address));
   return {
     transactions: {

@@ -33,7 +33,7 @@ describe.each(DATABASES)('after $name has ended the connection of a critical sec
       let failure: unknown;
       const transfer = async (): Promise<void> => {
         await query("INSERT INTO writes VALUES ('debit')");
-        const [connection] = await query(database.whoAmI);
+        const [connection] = await query(database.connectionIdQuery);
         await at().kill(connection!['id']);
         const { queryRunner } = transactions.tx as { queryRunner: { isReleased: boolean } };
         // TypeORM's MySQL driver does not release a query runner by itself. Wait until the pool has dropped the connection first.

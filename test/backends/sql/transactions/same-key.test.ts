@@ -17,7 +17,7 @@ describe.each(DATABASES)('the option transactions in $name: callers of one key',
         await opened;
       }),
     );
-    const other = await pool.connect(); // never, if a waiter had the other connection
+    const other = await pool.connect(); // would hang if a waiter held the second connection
     expect(await other.query('SELECT 1 AS one')).toMatchObject([{ one: 1 }]);
     other.release();
     await expect(locks.run('hot', () => 1, { waitTimeout: 50 })).rejects.toMatchObject({ code: 'LOCK_TIMEOUT' });
@@ -38,7 +38,7 @@ describe.each(DATABASES)('the option transactions in $name: callers of one key',
       await locks.run('k', () => undefined);
       open();
       await at().waiting();
-      await locks.run('k', () => undefined); // the other has the turn, and waits for this transaction
+      await locks.run('k', () => undefined); // the other caller is first in the local queue, and waits for this transaction
     });
     await opened;
     await Promise.all([holding, locks.run('k', () => undefined)]);

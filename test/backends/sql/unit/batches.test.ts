@@ -1,7 +1,7 @@
 import { inBatches } from '../../../../lib/backends/sql/database/batches';
 import { FakeClock } from '../../../../lib/testing';
 
-/** Goes through a table with so many rows, where each takes `ms`. Answers longer than `limit` do not arrive. Returns the sizes of parts. */
+/** Scans a table in batches, and returns the batch sizes. Each row takes `ms`, and a batch times out after `limit` ms. */
 async function walk(rows: number, ms: number, limit = 1_000): Promise<readonly number[]> {
   const clock = new FakeClock();
   const sizes: number[] = [];

@@ -7,7 +7,7 @@ import { clientOf } from '../../../../lib/backends/sql/transaction/transaction-o
 import { TransactionStrategy } from '../../../../lib/backends/sql/transaction/transaction.strategy';
 import { FakeClock } from '../../../../lib/testing';
 
-/** With a single connection. */
+/** Creates a context with a single connection. */
 function contextOf(clock: FakeClock, connection: object, statements = {}): TransactionContext {
   return {
     clock,
@@ -38,7 +38,7 @@ test('after a cancelled wait for a further key, the connection is closed: the ca
   const context = contextOf(clock, connection, {
     begin: async (_: unknown, __: unknown, start: Start) => (start === 'continue' ? { status: 'held', id } : locked),
     wait: () => new Promise<Locked>((resolve) => (lockRow = resolve)),
-    kill: () => new Promise(() => undefined), // still on its way when the wait ends by itself
+    kill: () => new Promise(() => undefined), // still pending when the wait ends by itself
     rollback: async () => undefined,
   });
   const strategy = new TransactionStrategy(context, 'transaction');

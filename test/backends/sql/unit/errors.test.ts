@@ -2,7 +2,7 @@ import { asUnavailable } from '../../../../lib/backends/kit/requests';
 
 test.each([
   'Connection terminated due to connection timeout', // pg
-  'timeout exceeded when trying to connect', // its pool
+  'timeout exceeded when trying to connect', // the pool of pg
   'connect ETIMEDOUT', // mysql2
 ])('the error of a driver that has waited too long names the option that helps: %s', (message) => {
   const error = asUnavailable('PostgreSQL', new Error(message));

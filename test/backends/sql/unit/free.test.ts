@@ -9,7 +9,7 @@ test('free() whose answer was lost does not end the lock of the next holder when
   const held = { name: 'lease:k', label: null, shared: {}, stamp: null, awaited: false, now: 0, expiresAt: 1e9 };
   let row: LeaseRow = { ...held, holder: 'first', fence: 7 };
   const replace = async (): Promise<boolean> => {
-    row = { ...held, holder: 'next', fence: 8 }; // it was waiting
+    row = { ...held, holder: 'next', fence: 8 }; // a waiter has acquired the lock
     throw new Error('connection lost');
   };
   const context = {

@@ -7,7 +7,7 @@ import { FakeClock } from '../../../../lib/testing';
 let clock: FakeClock;
 beforeEach(() => (clock = new FakeClock()));
 
-/** How often a request that always fails is sent. */
+/** Counts the attempts of a request that always fails. */
 async function triesOf(error: Error, rule: Parameters<typeof retry>[1]): Promise<number> {
   const request = jest.fn().mockRejectedValue(error);
   const result = retry(request, rule).catch((last: unknown) => last);
