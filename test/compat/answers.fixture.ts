@@ -1,4 +1,4 @@
-// Run by programs.test.ts in a process of its own, in a project with one version of nestlock: asks all questions of all programs.
+// Run by programs.test.ts in a child process, with one version of nestlock. Runs the `questions` of every file in programs/.
 import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -9,14 +9,14 @@ export interface Answers {
   readonly meant: Meant;
 }
 
-/** What a question resolved to, as JSON, or the error that it failed with. */
+/** The result of a question as JSON, or its error. */
 export type Answer = { readonly value: string } | { readonly error: string };
 
-const PATIENCE = 100_000;
+const QUESTION_TIMEOUT_MS = 100_000;
 
 async function answer(question: () => unknown): Promise<Answer> {
   try {
-    const value = await Promise.race([question(), sleep(PATIENCE, 'no answer', { ref: false })]);
+    const value = await Promise.race([question(), sleep(QUESTION_TIMEOUT_MS, 'no answer', { ref: false })]);
     return { value: JSON.stringify(value, (_, part: unknown) => (typeof part === 'bigint' ? `${part}n` : part)) ?? '' };
   } catch (error) {
     return { error: String(error) };

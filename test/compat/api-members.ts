@@ -1,6 +1,6 @@
 import ts from 'typescript';
 
-/** What users can name of a module: its exports, the members of classes and objects, and the words that options take. */
+/** Lists the public API of a module: its exports, the members of classes and objects, and the string values of options. */
 export function membersOf(module: ts.SourceFile, checker: ts.TypeChecker): Set<string> {
   const exported = new Map(
     checker.getExportsOfModule(checker.getSymbolAtLocation(module)!).map((symbol) => {
@@ -12,23 +12,23 @@ export function membersOf(module: ts.SourceFile, checker: ts.TypeChecker): Set<s
 
   for (const [symbol, root] of exported) {
     const seen = new Set<ts.Type>();
-    const look = (name: string, type: ts.Type): void => {
+    const visit = (name: string, type: ts.Type): void => {
       if (seen.has(type)) return;
       seen.add(type);
       if (type.isStringLiteral()) found.add(`${name} '${type.value}'`);
-      if (type.isUnionOrIntersection()) return type.types.forEach((part) => lookWithin(name, part));
+      if (type.isUnionOrIntersection()) return type.types.forEach((part) => visitNested(name, part));
       for (const property of checker.getPropertiesOfType(type)) {
         if (!property.declarations?.some(isOurs)) continue;
         found.add(`${name}.${property.name}`);
-        lookWithin(`${name}.${property.name}`, checker.getTypeOfSymbol(property));
+        visitNested(`${name}.${property.name}`, checker.getTypeOfSymbol(property));
       }
     };
-    /** Types that are exported themselves are looked at under their own names. */
-    const lookWithin = (name: string, type: ts.Type): void => {
-      if (![type.symbol, type.aliasSymbol].some((own) => own && exported.has(own))) look(name, type);
+    /** Skips exported types, which are visited under their own names. */
+    const visitNested = (name: string, type: ts.Type): void => {
+      if (![type.symbol, type.aliasSymbol].some((own) => own && exported.has(own))) visit(name, type);
     };
-    if (symbol.flags & ts.SymbolFlags.Type) look(root, checker.getDeclaredTypeOfSymbol(symbol));
-    if (symbol.flags & ts.SymbolFlags.Value) look(root, checker.getTypeOfSymbol(symbol));
+    if (symbol.flags & ts.SymbolFlags.Type) visit(root, checker.getDeclaredTypeOfSymbol(symbol));
+    if (symbol.flags & ts.SymbolFlags.Value) visit(root, checker.getTypeOfSymbol(symbol));
   }
   return found;
 }

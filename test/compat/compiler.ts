@@ -4,19 +4,19 @@ import ts from 'typescript';
 import { membersOf } from './api-members';
 import { entriesOf, present, releases, type Version } from './versions';
 
-/** Programs of users, as paths in this folder. */
+/** Examples of user code, as paths relative to this folder. */
 export const programs: readonly string[] = ['programs', 'types'].flatMap((folder) =>
   readdirSync(join(__dirname, folder)).map((file) => `${folder}/${file}`),
 );
 
 export interface Compiled {
-  /** What the compiler says of a program with that version. */
+  /** Returns the compiler errors of a program with this version of nestlock. */
   errors(version: Version, program: string): string[];
-  /** What users can name of the version: `nestlock/redis: RedisBackendOptions.url` … */
+  /** Returns the public API of the version, with entries such as `nestlock/redis: RedisBackendOptions.url`. */
   members(version: Version): Set<string>;
 }
 
-/** Reads the programs and the declarations of all versions at once: most of the time goes into those of other packages. */
+/** Compiles the programs for all versions in one run, because loading the types of other packages takes most of the time. */
 export async function compile(): Promise<Compiled> {
   const all = [...releases, present];
   const projects = new Map(await Promise.all(all.map(async (version) => [version, await version.project()] as const)));

@@ -1,7 +1,7 @@
 /**
- * What is released is kept. Fails with a list of what is not.
+ * Throws if `lost` lists any breaking changes.
  *
- * @param otherwise - where to say that it is meant
+ * @param otherwise - where to declare a breaking change as intended
  */
 export function expectCompatible(lost: readonly string[], otherwise: string): void {
   if (lost.length === 0) return;

@@ -1,12 +1,12 @@
 import { randomUUID } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { until } from '../support/servers/until';
-import { testVersionPairs as itWorksWith } from './version-pairs';
+import { testVersionPairs as testPairsOf } from './version-pairs';
 import { countHolders, passOn, type Member } from './service';
 import { releases, type Version } from './versions';
 
-/** Two writers leave a reader of another version so many sections at most until it gets its turn. */
-const TURNS = 200;
+/** The number of critical sections of two writers after which a waiting reader of another version counts as starved. */
+const STARVATION_LIMIT = 200;
 
 /**
  * Declares the tests in which two versions share the leases of one store.
@@ -14,8 +14,8 @@ const TURNS = 200;
  * @param withBackend - the releases that have the store's backend
  */
 export function describeLeases(start: (version: Version) => Promise<Member>, withBackend = releases): void {
-  const withTickets = withBackend.filter((release) => releases.indexOf(release) >= 2); // and with `once`
-  const testVersionPairs: typeof itWorksWith = (scene, play, those = withBackend) => itWorksWith(scene, play, those);
+  const withTickets = withBackend.filter((release) => releases.indexOf(release) >= 2); // these releases also have `once()`
+  const testVersionPairs: typeof testPairsOf = (scene, play, tested = withBackend) => testPairsOf(scene, play, tested);
 
   testVersionPairs('a shared holder passes the lock on to an exclusive waiter', async (first, second) => {
     await passOn(await start(first), await start(second), { mode: 'shared' });
@@ -51,7 +51,7 @@ export function describeLeases(start: (version: Version) => Promise<Member>, wit
       const attempt = await b.resume(ticket);
       expect(await a.tryAcquire(keys[1]!)).toBeNull();
       const next = await a.resume(ticket);
-      await attempt.release(); // which it has lost
+      await attempt.release(); // this attempt has already lost the lock
       expect(await b.tryAcquire(keys[1]!)).toBeNull();
       await next.release();
       await (await b.acquire(keys)).release();
@@ -79,15 +79,15 @@ export function describeLeases(start: (version: Version) => Promise<Member>, wit
       let isDone = false;
       const section = (): Promise<void> => {
         sections++;
-        return sleep(20); // a reader that has missed a notification asks again after two seconds
+        return sleep(20); // a reader that missed a notification polls again after 2 s
       };
       const write = async ({ locks }: Member): Promise<void> => {
-        while (!isDone && sections < TURNS) await locks.run(key, section);
+        while (!isDone && sections < STARVATION_LIMIT) await locks.run(key, section);
       };
       const writing = Promise.all(writers.map(write));
       try {
         await until('writers at work', () => sections >= 5);
-        return await reader.locks.run(key, () => sections >= TURNS, { mode: 'shared' });
+        return await reader.locks.run(key, () => sections >= STARVATION_LIMIT, { mode: 'shared' });
       } finally {
         isDone = true;
         await writing;

@@ -8,7 +8,7 @@ import type * as sqlite from 'nestlock/sqlite';
 import type * as zookeeper from 'nestlock/zookeeper';
 import { entriesOf, type Version } from './versions';
 
-/** What the present version exports. A release has what was there then. */
+/** The exports of the present version. An earlier release may have fewer. */
 interface Entries {
   nestlock: typeof nestlock;
   'nestlock/redis': typeof redis;
@@ -19,7 +19,7 @@ interface Entries {
   'nestlock/sqlite': typeof sqlite;
 }
 
-/** Loads an entry point of a version into this process, where others may be as well: for the store, they are two processes. */
+/** Loads an entry point of a version into this process. To the store, two loaded versions look like two processes. */
 export async function load<Entry extends keyof Entries>(version: Version, entry: Entry): Promise<Entries[Entry]> {
   const file = (await entriesOf(version, 'default')).get(entry)!;
   return (await import(await realpath(file))) as Entries[Entry];

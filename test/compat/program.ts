@@ -1,19 +1,19 @@
 import { LockService, type Lock, type LockBackend, type LockServiceInit } from 'nestlock';
 
-/** What a program asks of its nestlock. The answer that a release gives is a promise; a question that it throws at is none. */
+/** Named checks that run against each version. A release's result is a compatibility guarantee, unless the check throws. */
 export type Questions = Readonly<Record<string, () => unknown>>;
 
-/** Which answers are meant to differ from those of releases, and why. */
+/** The questions whose results intentionally differ from those of earlier releases, each with the reason. */
 export type Meant = Readonly<Record<string, string>>;
 
-/** For backends: a busy machine may take its time. */
-export const PATIENT = { commandTimeout: '60s' } as const;
+/** Backend options with a timeout that is long enough for a busy machine. */
+export const LONG_TIMEOUT = { commandTimeout: '60s' } as const;
 
-/** The name of the error by which a call fails; or else its result. */
+/** Returns the result of the call, or the name of its error. */
 export const outcome = (call: () => unknown): Promise<unknown> =>
   new Promise((resolve) => resolve(call())).catch(({ name }: Error) => name);
 
-/** Takes a lock and gives it back, after what a boot does. The answer of the work, and how many warnings there were. */
+/** Opens a service and runs `work` under a lock. Returns the result, together with the number of warnings if there are any. */
 export async function lockWith(
   backend: LockBackend,
   work: (lock: Lock) => unknown = () => 'locked',

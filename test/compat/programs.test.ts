@@ -16,7 +16,7 @@ import { present, releases, type Version } from './versions';
 const servers: Server[] = [];
 const answers = new Map<Version, Readonly<Record<string, Answers>>>();
 
-/** The programs of all versions at once. Each version has a Redis and a folder of ZooKeeper; programs make their databases. */
+/** Runs the programs with all versions in parallel. Each version gets a Redis and a ZooKeeper path. Programs create their databases. */
 beforeAll(async () => {
   const start = async <T extends Server>(starting: Promise<T>): Promise<T> => {
     const server = await starting;
@@ -57,7 +57,7 @@ async function ask(version: Version, env: NodeJS.ProcessEnv): Promise<Readonly<R
 
 describe.each(readdirSync(join(__dirname, 'programs')))('%s', (program) => {
   const given = (version: Version): Readonly<Record<string, Answer>> => answers.get(version)![program]!.given;
-  /** What an answer promises: errors promise nothing. */
+  /** Returns the result that a version guarantees for a question, or `undefined` if the question failed. */
   const promise = (version: Version, question: string): string | undefined => {
     const answer = given(version)[question];
     return answer && 'value' in answer ? answer.value : undefined;
@@ -68,7 +68,7 @@ describe.each(readdirSync(join(__dirname, 'programs')))('%s', (program) => {
     const earlier = releases.slice(0, releases.indexOf(release));
     const isKept = (question: string): boolean => {
       const [was, is] = [promise(release, question), promise(present, question)];
-      // A release may itself have broken what an earlier one did.
+      // The release may itself have broken compatibility, so the result of an earlier release is accepted too.
       return (
         was === undefined || was === is || (is !== undefined && earlier.some((one) => promise(one, question) === is))
       );

@@ -4,12 +4,12 @@ import { until } from '../support/servers/until';
 import { load } from './load';
 import type { Version } from './versions';
 
-/** So long that nothing ends by itself: who is not told of a release waits in vain. */
+/** Long enough that no lock expires: a waiter that misses a release is not rescued by the ttl. */
 const TTL = '10m';
 
 type Release = () => Promise<unknown>;
 
-/** A service of a version. It ends with `closeAll`. */
+/** A `LockService` of one version. `closeAll()` closes it. */
 export interface Member {
   readonly version: Version;
   readonly locks: LockService;
@@ -40,7 +40,7 @@ export async function join(version: Version, backend: LockBackend): Promise<Memb
   return member;
 }
 
-/** How many of them have the lock if each tries to get it. Who fails has none. */
+/** Lets each member try to acquire the lock, and returns how many hold it at once. An error counts as not holding it. */
 export async function countHolders(
   all: readonly Member[],
   key: string,
@@ -55,16 +55,16 @@ export async function countHolders(
   return releases.length;
 }
 
-/** In ms. A waiter that hears nothing of a release takes longer each time; a busy machine does not. */
-const SOON = 1_000;
+/** In ms. A waiter that is not notified of a release exceeds this in every attempt; a busy machine only in some. */
+const MAX_HANDOVER_MS = 1_000;
 const ATTEMPTS = 3;
 
-/** One has the lock, the other waits for it, and gets it soon after it is released. */
+/** Checks that `waiter` waits while `holder` has the lock, and acquires it soon after the release. */
 export async function passOn(holder: Member, waiter: Member, ...options: readonly RunOptions[]): Promise<void> {
   const times: number[] = [];
   while (times.length < ATTEMPTS) {
     const ms = await passOnce([holder, waiter], `passed on ${times.length}`, options);
-    if (ms < SOON) return;
+    if (ms < MAX_HANDOVER_MS) return;
     times.push(Math.round(ms));
   }
   const names = [holder, waiter].map(({ version }) => version.name);

@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { spawnScript } from '../support/processes/spawn';
 import type { Version } from './versions';
 
-/** Runs a file of this folder in a process of its own, where `nestlock` is that version. */
+/** Runs a file of this folder in a child process in which `nestlock` resolves to the given version. */
 export async function spawnIn(
   version: Version,
   file: string,
@@ -11,6 +11,6 @@ export async function spawnIn(
   env: NodeJS.ProcessEnv = {},
 ): Promise<ChildProcess> {
   const path = join(await version.project(), 'compat', file);
-  // By the path in the project, since that decides what is imported.
+  // Preserves symlinks, because the path inside the project determines which nestlock is imported.
   return spawnScript(path, args, { ...env, NODE_PRESERVE_SYMLINKS: '1', NODE_PRESERVE_SYMLINKS_MAIN: '1' });
 }

@@ -3,10 +3,10 @@ import { expectCompatible } from './expect-compatible';
 import type { Meant } from './program';
 import { present, releases } from './versions';
 
-/** A comment says what is meant to fail with the present version. With the release it was written for, there is no error. */
+/** A directive marks code that intentionally fails with the present version. An earlier release reports that directive as unused. */
 const isMark = (error: string): boolean => /TS2578: Unused '@ts-expect-error'/.test(error);
 
-/** What is missing on purpose, and why: `'nestlock: LockService.run'`. */
+/** Intentionally removed API members, each with the reason. A key looks like `'nestlock: LockService.run'`. */
 const MEANT: Meant = {};
 
 describe('with the strictest options of the compiler', () => {

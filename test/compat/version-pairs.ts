@@ -2,18 +2,18 @@ import { closeAll } from './service';
 import { present, releases, type Version } from './versions';
 
 /**
- * Plays a scene with each release and the present version, in both orders. A release that does not get on with itself
- * or an earlier one is no measure: then the earlier one decides.
+ * Declares tests that run a scenario with each release and the present version, in both orders. A failure is ignored
+ * if the release also fails the scenario with itself or with an earlier release.
  *
- * @param play - rejects when the two do not get on with each other
- * @param those - the releases that the scene is about
+ * @param play - rejects if the two versions are incompatible
+ * @param testedReleases - the releases that the scenario applies to
  */
 export function testVersionPairs(
   scene: string,
   play: (first: Version, second: Version) => Promise<void>,
-  those: readonly Version[] = releases,
+  testedReleases: readonly Version[] = releases,
 ): void {
-  const meet = async (first: Version, second: Version): Promise<unknown> => {
+  const errorOfPair = async (first: Version, second: Version): Promise<unknown> => {
     try {
       await play(first, second);
       return undefined;
@@ -23,20 +23,20 @@ export function testVersionPairs(
       await closeAll();
     }
   };
-  const isNoMeasure = async (release: Version): Promise<boolean> => {
+  const isAlreadyIncompatible = async (release: Version): Promise<boolean> => {
     for (const earlier of releases.slice(0, releases.indexOf(release) + 1)) {
-      if ((await meet(earlier, release)) || (await meet(release, earlier))) return true;
+      if ((await errorOfPair(earlier, release)) || (await errorOfPair(release, earlier))) return true;
     }
     return false;
   };
-  for (const release of those) {
+  for (const release of testedReleases) {
     for (const [first, second] of [
       [release, present],
       [present, release],
     ] as const) {
       it(`${scene}: ${first.name}, then ${second.name}`, async () => {
-        const error = await meet(first, second);
-        if (error !== undefined && !(await isNoMeasure(release))) throw error;
+        const error = await errorOfPair(first, second);
+        if (error !== undefined && !(await isAlreadyIncompatible(release))) throw error;
       });
     }
   }

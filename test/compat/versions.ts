@@ -8,17 +8,17 @@ import packageJson from '../../package.json';
 import { cachedFolder } from '../package/cached-folder';
 import { root } from '../package/npm';
 
-/** A nestlock that programs can use. */
+/** A version of nestlock: a release, or the present sources. */
 export interface Version {
   readonly name: string;
-  /** A project that has it installed. This folder is there as `compat/`: what it imports from `nestlock` comes from there. */
+  /** Returns the path of a project with this version installed. Its `compat/` links to this folder, whose files then import it. */
   project(): Promise<string>;
 }
 
 const RELEASES = join(__dirname, 'releases');
 const inOrder = new Intl.Collator('en', { numeric: true });
 
-/** The oldest first. */
+/** The releases in releases/, oldest first. */
 export const releases: readonly Version[] = readdirSync(RELEASES)
   .sort(inOrder.compare)
   .map((file) => {
@@ -26,7 +26,7 @@ export const releases: readonly Version[] = readdirSync(RELEASES)
     return { name, project: () => makeProject(name, (folder) => unpack(join(RELEASES, file), folder, name)) };
   });
 
-/** The sources as they are: no build is needed. */
+/** The working tree's sources, used without a build. */
 export const present: Version = {
   name: 'present',
   project() {
@@ -55,7 +55,7 @@ async function unpack(file: string, folder: string, version: string): Promise<vo
   await writeFile(path, JSON.stringify({ ...manifest, version }));
 }
 
-/** The files of the entry points that a project can import: of `nestlock`, `nestlock/redis` … */
+/** Maps each entry point of the version (`nestlock`, `nestlock/redis` …) to its file. */
 export async function entriesOf(version: Version, kind: 'default' | 'types'): Promise<ReadonlyMap<string, string>> {
   const folder = join(await version.project(), 'node_modules/nestlock');
   const { exports: targets } = JSON.parse(await readFile(join(folder, 'package.json'), 'utf8')) as {
@@ -78,6 +78,6 @@ function makeProject(name: string, install: (folder: string) => Promise<unknown>
   });
 }
 
-/** Relative, so that it survives a move of the repository. */
+/** Creates a relative symlink, which still works after the repository is moved. */
 const linkTo = (target: string, path: string): Promise<void> =>
   symlink(relative(join(path, '..'), join(root, target)), path);

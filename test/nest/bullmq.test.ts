@@ -9,12 +9,12 @@ import { type Gate, boot, contended, errorOf, gate, until } from './support';
 
 interface Order {
   readonly id: string;
-  /** Where the body waits, by its name in `gates`. */
+  /** The name of the entry in `gates` at which the job waits. */
   readonly gate?: string;
   readonly fail?: string;
 }
 
-/** Of all workers. */
+/** The jobs of all workers: those that started, the number running per order, and the maximum of that number. */
 let bodies: { started: string[]; inside: Map<string, number>; most: number };
 let gates: Map<string, Gate & { readonly reached: Gate }>;
 
@@ -75,7 +75,7 @@ beforeAll(async () => {
 });
 afterAll(() => server?.stop());
 
-/** What a test has opened, to be closed before its server. */
+/** The resources that a test has opened. They are closed before the Redis server stops. */
 let open: { close(): Promise<unknown> }[];
 beforeEach(() => {
   open = [];
@@ -92,7 +92,7 @@ function keep<T extends { close(): Promise<unknown> }>(thing: T): T {
   return thing;
 }
 
-/** Instances of an application, with the workers of one queue, which is of this test only. */
+/** Starts `count` application instances whose workers share a queue that only this test uses. */
 async function startWorkers(name: string, processor: typeof Shipping | typeof Reports | typeof Billing, count = 1) {
   const connection = { host: server.host, port: server.port };
   const prefix = randomUUID();
@@ -119,7 +119,7 @@ async function startWorkers(name: string, processor: typeof Shipping | typeof Re
   return { apps, queue, add, locks: apps[0]!.get(LockService), key: (id: string) => `${prefix}:order:${id}` };
 }
 
-/** A gate that bodies tell that they have come to it. */
+/** Registers a gate whose `reached` opens when a job arrives at it. */
 function gateOf(name: string) {
   const made = { ...gate(), reached: gate() };
   gates.set(name, made);
@@ -133,7 +133,7 @@ it('jobs of one key never overlap, in two workers with four jobs each at once', 
   const jobs = [await add('0', { id: '7', gate: 'first' })];
   await first.reached.passed;
   for (let i = 1; i < 10; i++) jobs.push(await add(String(i), { id: '7' }));
-  await waiting; // others have been fetched, and would be in by now
+  await waiting; // other jobs have been fetched, and would have started without the lock
   expect(bodies.started).toEqual(['0']);
   first.open();
   const answers = await Promise.all(jobs.map(({ done }) => done()));
@@ -146,7 +146,7 @@ it('jobs of different keys run side by side', async () => {
   const [a, b] = [gateOf('a'), gateOf('b')];
   const jobs = [await add('a', { id: 'a', gate: 'a' }), await add('b', { id: 'b', gate: 'b' })];
   await a.reached.passed;
-  await b.reached.passed; // while a is still inside
+  await b.reached.passed; // while job a is still running
   a.open();
   b.open();
   expect(await Promise.all(jobs.map(({ done }) => done()))).toEqual(['shipped a', 'shipped b']);
@@ -164,7 +164,7 @@ it("'skip' completes a job whose key is busy, without running its body", async (
   const { add, locks } = await startWorkers('reports', Reports);
   const lock = await locks.acquire('order:7');
   const skipped = await add('skipped', { id: '7' });
-  expect(await skipped.done()).toBeNull(); // what BullMQ keeps of undefined
+  expect(await skipped.done()).toBeNull(); // BullMQ stores undefined as null
   expect(await skipped.state()).toBe('completed');
   await lock.release();
   expect(await (await add('next', { id: '7' })).done()).toBe('shipped next');

@@ -19,7 +19,7 @@ import { APP_GUARD, LazyModuleLoader, NestFactory } from '@nestjs/core';
 import { DistributedLock, LockModule, LockService } from 'nestlock';
 import { SpyBackend, boot, closeLater, log, moduleOf, serve, withBackend } from './support';
 
-/** Says in which lock it was called. */
+/** Records the key of the lock under which `see()` is called. */
 class Locked {
   @Inject(LockService) protected readonly locks!: LockService;
   readonly seen: unknown[] = [];

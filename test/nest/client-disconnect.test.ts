@@ -40,7 +40,7 @@ class Routes {
 }
 
 describe.each(PLATFORMS)('on %s, a request whose client disconnects while it waits', (platform) => {
-  /** Sends a request, lets its client go while it waits, and tells what an outer interceptor has seen of it. */
+  /** Sends a request and disconnects while it waits for the lock. Returns the values and errors that an outer interceptor saw. */
   async function leave(route: string, options: Omit<LockModuleOptions, 'backend'> = {}) {
     const seen: unknown[] = [];
     const envelope: NestInterceptor = {

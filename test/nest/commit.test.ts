@@ -10,7 +10,7 @@ import { boot, contended, gate, get, log, piping, PLATFORMS, serve, settle, unti
 
 const fail = () => Promise.reject(new Error('failed'));
 
-/** The timeouts fire when `moment` resolves. RxJS operators differ in whether they unsubscribe before or after they end the request. */
+/** Timeouts that fire when `moment` resolves. RxJS operators differ in whether they unsubscribe before or after ending the request. */
 const TIMEOUTS = {
   'an error': (moment: Promise<void>) => piping(raceWith(from(moment.then(fail)))),
   'a fallback value': (moment: Promise<void>) => piping(raceWith(from(moment.then(() => 'fallback')))),

@@ -30,7 +30,7 @@ class Count extends Reserve {}
 class Reserved extends Reserve {}
 class Paid extends Reserve {}
 
-/** Notes what it is told under which lock, and how many are in the same section at once. */
+/** Records each call with the lock it ran under, and the maximum number of concurrent calls per event ID. */
 @Injectable()
 class Notes {
   readonly taken: string[] = [];
@@ -51,7 +51,7 @@ class Notes {
   }
 }
 
-/** The handlers of all kinds, with their lock in this place. */
+/** Creates handlers of every kind, with the lock decorator at `position`. */
 function handlersAt(position: Position) {
   const [upper, lower] = arrange(
     position,

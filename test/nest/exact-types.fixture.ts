@@ -1,4 +1,4 @@
-// Never run: types.test.ts has the compiler check it with `exactOptionalPropertyTypes`, which the repository does not use.
+// Never run: types.test.ts type-checks this file with `exactOptionalPropertyTypes`, which the repository does not use.
 import type {
   AcquireOptions,
   DistributedLockOptions,
@@ -58,6 +58,6 @@ export const modules = [
 
 export const services = [
   new LockService({ backend, ttl: ms, instance: text }),
-  // @ts-expect-error: required
+  // @ts-expect-error: `backend` is required
   new LockService({ backend: undefined }),
 ];

@@ -1,4 +1,4 @@
-// Run by exit.test.ts in a process of its own: an application that works, closes, and does not end the process.
+// Run by exit.test.ts in a child process: an application that uses locks and then closes, without calling `process.exit()`.
 import { Controller, Get, Injectable, Module, Param } from '@nestjs/common';
 import { NestFactory } from '@nestjs/core';
 import { request } from 'node:http';
@@ -79,7 +79,7 @@ async function main() {
   const before = await heapAfter(() => round('first'));
   const after = await heapAfter(() => round('second'));
 
-  // Somebody holds, somebody waits, and somebody has given up: all with timers in the background.
+  // One caller holds the lock, one waits, and one has timed out. All of them use background timers.
   let finish!: () => void;
   const held = service.held('k', new Promise((resolve) => (finish = resolve)));
   const waiting = app.get(LockService).run('k', () => 'got', { waitTimeout: '5m' });

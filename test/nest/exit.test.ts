@@ -44,7 +44,7 @@ function sources(folder: string): string[] {
 }
 
 it('a closed application keeps neither the process alive nor memory for the keys that it has used', async () => {
-  // Resolves only when the process has ended by itself; a time-out rejects.
+  // Resolves only if the process exits by itself; rejects on timeout.
   const { stdout, stderr } = await promisify(execFile)(process.execPath, ['--expose-gc', 'main.mjs'], {
     cwd: dir,
     env: childEnv(),
@@ -53,5 +53,5 @@ it('a closed application keeps neither the process alive nor memory for the keys
   expect(stderr).toBe('');
   const { status, bytesPerKey } = JSON.parse(stdout) as { status: number; bytesPerKey: number };
   expect(status).toBe(200);
-  expect(bytesPerKey).toBeLessThan(100); // a forgotten queue would take about 1,000
+  expect(bytesPerKey).toBeLessThan(100); // a leaked queue would take about 1,000 bytes
 });

@@ -170,7 +170,7 @@ describe('a filter of the application comes first', () => {
     expect(await answerOf(`${url}/busy`)).toMatchObject({ status: 429, text: 'mine' });
   });
 
-  // Nest asks the global filters of imported modules before those of the modules that import them.
+  // Nest tries the global filters of imported modules before the filters of the importing module.
   it('set by APP_FILTER, with exceptionFilter: false', async () => {
     const { backend, locks } = withBackend({ exceptionFilter: false });
     const providers = [{ provide: APP_FILTER, useClass: Own }];

@@ -44,7 +44,7 @@ it('globalInterceptor must be a boolean', () => {
 class Routes {
   constructor(private readonly locks: LockService) {}
 
-  /** Defines its class only now, as a module that is loaded lazily does. */
+  /** Defines a locked class at request time, as a lazy-loaded module does. */
   @Get('lazy')
   async lazy() {
     const { locks } = this;

@@ -24,7 +24,7 @@ class Event {
   lockedBy?: string | undefined;
 }
 
-/** What bodies do: they note who ran, and how many were in the same section at once. */
+/** Records which resolver methods ran, and the maximum number of calls in the same critical section at once. */
 @Injectable()
 class Sections {
   readonly ran: string[] = [];
@@ -56,7 +56,7 @@ class Carts {
 
 const byId = { type: () => ID };
 
-/** A resolver whose methods have their lock in this place. */
+/** Creates a resolver whose methods have the lock decorator at `position`. */
 function resolverAt(position: Position) {
   const [queryUpper, queryLower] = arrange(
     position,
@@ -167,7 +167,7 @@ interface Answer {
   readonly errors?: readonly { readonly message: string; readonly path?: readonly string[] }[];
 }
 
-/** An application that knows who asks. */
+/** Starts a GraphQL application with a middleware that sets `req.user`. */
 async function serveEvents(position: Position = 'above', options: Partial<ApolloDriverConfig> = {}) {
   const { backend, locks } = withBackend();
   const graphql = GraphQLModule.forRoot<ApolloDriverConfig>({ driver: ApolloDriver, autoSchemaFile: true, ...options });

@@ -11,7 +11,7 @@ import {
 } from 'nestlock';
 import { arrange, boot, log, type Position, POSITIONS, until, withBackend } from './support';
 
-/** A provider whose jobs have their lock in this place. */
+/** Creates a provider whose jobs have the lock decorator at `position`. */
 function jobsAt(position: Position) {
   const decorate = (name: string, other: MethodDecorator) =>
     arrange(position, DistributedLock({ key: `${name}:${position}`, onBusy: 'skip' }), other);
@@ -69,7 +69,7 @@ describe.each(POSITIONS)('with the lock decorator %s', (position) => {
     app.get(EventEmitter2).emit(position, '!');
     for (const name of ['cron', 'interval', 'timeout']) await until(() => runs.includes(`${name}:${position}`));
     expect(runs).toContain(`event:${position}!`);
-    expect(new Set(runs).size).toBe(4); // never without its lock
+    expect(new Set(runs).size).toBe(4); // no job ran without its lock
     expect(backend.acquired(`interval:${position}`).length).toBeGreaterThan(0);
   });
 

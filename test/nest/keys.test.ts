@@ -16,7 +16,7 @@ class Uuid {
   }
 }
 
-/** What a method's callers ask the backend for. */
+/** Calls a locked method with `args`, and returns the keys that the backend is asked for. */
 async function keysOf(key: unknown, parameters: string, args: unknown[], fields: object = {}): Promise<string[]> {
   const backend = new SpyBackend();
   const Class = new Function(`return class Target { async m(${parameters}) {} }`)() as new () => { m: any };
@@ -82,7 +82,7 @@ describe('no claim is sent if a key has no usable value:', () => {
     ['""', ''],
     ['an object', {}],
     ['an array of 1', ['a']],
-    ['an instance of Uuid', new Uuid('Order')], // perhaps the name of its class
+    ['an instance of Uuid', new Uuid('Order')], // the string could be the name of a class
     ['an instance of Date', new Date(NaN)],
     ['NaN', NaN],
     ['Infinity', Infinity],

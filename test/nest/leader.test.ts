@@ -18,7 +18,7 @@ class Relay {
   }
 }
 
-/** Overrides a method without a decorator: it leads as the one above would. */
+/** Overrides the `@Leader` method without repeating the decorator. The override still runs as the leader. */
 @Injectable()
 class LoudRelay extends Relay {
   override async relay(lock: Lock) {

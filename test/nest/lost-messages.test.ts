@@ -111,7 +111,7 @@ describe.each(['a microservice', 'a hybrid application'])('in %s', (kind) => {
   });
 });
 
-// test/nest/rabbitmq uses a real broker.
+// rabbitmq/recipe.test.ts has the tests with a real broker.
 it.each<[string, DistributedLockOptions]>([
   ['a busy lock', { waitTimeout: 0 }],
   ["onBusy: 'skip'", { onBusy: 'skip' }],

@@ -6,7 +6,7 @@ import { POSITIONS, arrange, boot, errorOf, thrownBy, until, withBackend } from 
 
 const Tag = Reflector.createDecorator<string>();
 
-/** Leaves something of its own on the method. */
+/** Sets an own property on the method's function. */
 const Mark: MethodDecorator = (_target, _property, descriptor) => {
   Object.assign(descriptor.value as object, { mark: 'own property' });
 };

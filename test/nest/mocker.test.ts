@@ -28,7 +28,7 @@ class Tickets {
 
 const mocker = new ModuleMocker(globalThis);
 
-/** A mock that has every property, as those of `createMock` and `mock` of popular packages. */
+/** Creates a mock that has every property, like `createMock()` and `mock()` of popular mocking packages. */
 const deepMock = (): object =>
   new Proxy(jest.fn(), { get: (_, name) => (name === 'then' ? undefined : deepMock()), apply: () => undefined });
 

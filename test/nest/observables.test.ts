@@ -66,7 +66,7 @@ async function bootStreams(source: () => Observable<unknown>) {
   return { backend, streams, service, isFree };
 }
 
-/** Takes down everything that a stream tells. */
+/** Subscribes to a stream and records all its notifications. */
 function listen(stream: Observable<unknown>) {
   const told: unknown[] = [];
   const subscription = stream.subscribe({

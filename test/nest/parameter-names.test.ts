@@ -1,6 +1,6 @@
 import { declaredParametersOf, parametersOf } from '../../lib/nest/parameter-names';
 
-/** The method `m` of a class with this body, compiled by nobody. */
+/** Returns the method `name` of a class with this body. The source is evaluated as is, without transpilation. */
 function method(source: string, name: PropertyKey = 'm'): (...args: never[]) => unknown {
   const Class = new Function(`return class { ${source} }`)() as new () => object;
   return (Class.prototype as Record<PropertyKey, () => unknown>)[name]!;

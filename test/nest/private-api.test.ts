@@ -1,4 +1,4 @@
-// Simulates changes of undocumented behaviour on the real Nest, and fails if the metadata keys of handlers change.
+// Simulates changes to Nest's undocumented behaviour, using the real Nest. Fails if the metadata keys of handlers change.
 import { Controller, Get, type ModuleMetadata, type NestInterceptor, UseInterceptors } from '@nestjs/common';
 import { APP_INTERCEPTOR, ApplicationConfig } from '@nestjs/core';
 import { ExecutionContextHost } from '@nestjs/core/helpers/execution-context-host';

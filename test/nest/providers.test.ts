@@ -4,7 +4,7 @@ import { ModuleRef, REQUEST } from '@nestjs/core';
 import { DistributedLock, InjectLockService, LockModule, LockReentryError, LockService, memoryBackend } from 'nestlock';
 import { boot, errorOf, gate, moduleOf, serve, settle, until, withBackend } from './support';
 
-/** Two calls at once, and whether they were ever inside together. */
+/** Makes three concurrent calls, and returns the maximum number that were in the critical section at once. */
 async function overlap(call: (inside: () => Promise<void>) => Promise<unknown>): Promise<number> {
   let inside = 0;
   let most = 0;
@@ -343,9 +343,9 @@ describe('two applications in one process', () => {
     }
     const [a, b] = await Promise.all([boot(AppModule), boot(AppModule)]);
     expect(a.get(Counted)).not.toBe(b.get(Counted));
-    let next = 0; // they share the backend that was named once: they exclude each other like two processes
+    let next = 0; // both applications share one backend object, so they exclude each other like two processes
     expect(await overlap((body) => [a, b, a][next++]!.get(Counted).work(body))).toBe(1);
-    expect(await a.get(Counted).work(async () => {})).toEqual(['k']); // each by its own LockService
+    expect(await a.get(Counted).work(async () => {})).toEqual(['k']); // each uses its own LockService
     expect(await b.get(Counted).work(async () => {})).toEqual(['k']);
     await a.close();
     expect(await b.get(Counted).work(async () => {})).toEqual(['k']);

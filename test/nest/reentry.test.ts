@@ -217,7 +217,7 @@ it('a lazy query that a method returns runs inside of its section', async () => 
   expect(await app.get(Accounts).read()).toEqual(['account']);
 });
 
-/** Like `@Transactional()` of `typeorm-transactional`, hides from V8 who awaits the method. */
+/** Hides the awaiting caller from V8's async stack trace, like `@Transactional()` of `typeorm-transactional`. */
 function Wrapped(): MethodDecorator {
   return (_target, _property, descriptor: PropertyDescriptor) => {
     const method = descriptor.value as (...args: unknown[]) => Promise<unknown>;

@@ -58,7 +58,7 @@ class Routes {
   }
 }
 
-/** What an authentication would leave on the request. */
+/** Returns request options with the headers that identify the tenant and the user. */
 const user = (id: string) => ({ headers: { 'x-tenant': 'acme', 'x-user': id } });
 
 describe.each(PLATFORMS)('{req.…} on %s', (platform) => {

@@ -28,7 +28,7 @@ class Order {
   seats!: number;
 }
 
-/** A controller whose methods have their lock in this place; without a place, no lock at all. */
+/** Creates a controller whose methods have the lock decorator at `position`, or no lock if `position` is omitted. */
 function controllerAt(path: string, position?: Position) {
   const decorate = (key: string, ...others: MethodDecorator[]) =>
     position

@@ -5,7 +5,7 @@ import { serve, withBackend } from './support';
 
 const KEY = 'mail:ada@example.org';
 
-/** What ends with an error, whatever that is: the lock is busy, lost, taken again, or the service has shut down. */
+/** Calls that fail, each for a different reason: the lock is busy, lost or re-entered, or the service has shut down. */
 const FAILURES: Record<string, (locks: LockService) => Promise<unknown>> = {
   async 'a busy lock'(locks) {
     await locks.acquire(KEY);

@@ -78,7 +78,7 @@ describe.each(PLATFORMS)('app.close() on %s', (platform) => {
     const { status, headers } = await answer;
     expect([status, headers['retry-after']]).toEqual([503, '1']);
     await closed;
-    const letGo = await backend.holdElsewhere('slow'); // would wait for ever if it were held
+    const letGo = await backend.holdElsewhere('slow'); // would wait forever if the lock were still held
     await letGo();
   });
 });
@@ -217,7 +217,7 @@ it('locks work while other modules are destroyed, and are refused after the shut
 it('global modules shut down in the reverse order of their imports, with the end of sections in between', async () => {
   const order: string[] = [];
 
-  /** As `TypeOrmModule`: sections need it. */
+  /** Stands in for `TypeOrmModule`, which running critical sections still need. */
   @Global()
   @Module({})
   class Database implements OnApplicationShutdown {
@@ -225,7 +225,7 @@ it('global modules shut down in the reverse order of their imports, with the end
       order.push('database closed');
     }
   }
-  /** As the workers of BullMQ: they still need locks. */
+  /** Stands in for BullMQ workers, which still need locks during the shutdown. */
   @Global()
   @Module({ providers: [Service] })
   class Workers implements OnApplicationShutdown {

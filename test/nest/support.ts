@@ -13,7 +13,7 @@ import type { AddressInfo } from 'node:net';
 import type { Observable } from 'rxjs';
 import { until as waitUntil } from '../support/servers/until';
 
-/** What Nest's Logger was told, by everything that runs in the test file. */
+/** Records everything that is logged through Nest's Logger in the test file. */
 class Log implements LoggerService {
   warnings: string[] = [];
   errors: string[] = [];
@@ -57,11 +57,11 @@ export type Platform = (typeof PLATFORMS)[number];
 
 export interface BootOptions {
   platform?: Platform;
-  /** Before the application is initialised. */
+  /** Called before the application is initialised. */
   prepare?: (app: INestApplication) => unknown;
 }
 
-/** A module class with this metadata. */
+/** Creates a module class with this metadata. */
 export function moduleOf(metadata: ModuleMetadata): Type {
   @Module(metadata)
   class AppModule {}
@@ -95,13 +95,13 @@ async function create(module: ModuleMetadata | Type, platform: Platform = 'expre
   );
 }
 
-/** A `LockModule` over a backend that the test has in its hand. */
+/** Creates a `LockModule` with a `TestLockBackend`, and returns both. */
 export function withBackend(options: Omit<LockModuleOptions, 'backend'> & LockModuleExtras = {}) {
   const backend = new TestLockBackend();
   return { backend, locks: LockModule.forRoot({ backend, ...options }) };
 }
 
-/** A memory backend that counts. */
+/** A memory backend that records claims and counts the calls of `open()` and `close()`. */
 export class SpyBackend implements LockBackend {
   readonly name = 'spy';
   opened = 0;
@@ -130,11 +130,11 @@ export class SpyBackend implements LockBackend {
   }
 }
 
-/** As the one of the servers, for a condition that says itself what it is. */
+/** Waits up to 10 s for a condition. By default, the timeout error describes the condition by its source code. */
 export const until = (condition: () => unknown, what = condition.toString()): Promise<unknown> =>
   waitUntil(what, condition, 10_000);
 
-/** Lets everything that only waits for promises come to rest. */
+/** Waits a few event loop iterations, so that pending promise chains can finish. */
 export async function settle(): Promise<void> {
   for (let i = 0; i < 5; i++) await new Promise((resolve) => setImmediate(resolve));
 }
@@ -149,14 +149,14 @@ export interface Gate {
   open(): void;
 }
 
-/** What bodies wait at until the test lets them go on. */
+/** Creates a gate: code that awaits `passed` is blocked until the test calls `open()`. */
 export function gate(): Gate {
   let open!: () => void;
   const passed = new Promise<void>((resolve) => (open = resolve));
   return { passed, open };
 }
 
-/** What the promise rejects with. */
+/** Returns the error that the promise rejects with. Throws if the promise resolves. */
 export async function errorOf(promise: Promise<unknown>): Promise<any> {
   try {
     await promise;
@@ -166,7 +166,7 @@ export async function errorOf(promise: Promise<unknown>): Promise<any> {
   throw new Error('Expected a rejection');
 }
 
-/** What the function throws. */
+/** Returns the error that the function throws. Throws if the function returns. */
 export function thrownBy(act: () => unknown): any {
   try {
     act();
@@ -180,7 +180,7 @@ export const POSITIONS = ['above', 'below', 'first in applyDecorators', 'last in
 type AnyDecorator = Parameters<typeof applyDecorators>[number];
 export type Position = (typeof POSITIONS)[number];
 
-/** The lock and the others as the two decorators, upper and lower, that a method gets. */
+/** Returns the upper and the lower decorator for a method, with the lock decorator at `position` relative to the others. */
 export function arrange(
   position: Position,
   lock: AnyDecorator,
@@ -200,7 +200,7 @@ export function arrange(
   }
 }
 
-/** Resolves when somebody next has to wait for the key, which is given with its prefix. */
+/** Resolves the next time a caller has to wait for the key. The key must include its prefix. */
 export function contended(key: string): Promise<void> {
   return new Promise((resolve) => {
     const listener = (event: unknown): void => {
@@ -212,7 +212,7 @@ export function contended(key: string): Promise<void> {
   });
 }
 
-/** A GET over a connection of its own, which can be cut. */
+/** Sends a GET request over a dedicated connection. `cut()` destroys the connection. */
 export function get(url: string): {
   started: Promise<unknown>;
   answer: Promise<{ status: number; text: string; headers: IncomingHttpHeaders }>;

@@ -144,7 +144,7 @@ it('TestLockBackend can end the ttl while the work runs', async () => {
   await settle();
   backend.expire('event:7');
   expect(await tickets.reserve('8')).toBe(true);
-  await backend.holdElsewhere('event:7'); // free for others
+  await backend.holdElsewhere('event:7'); // another process can acquire the expired lock
   work.open();
   expect(await slow).toBeInstanceOf(LockLostError);
 });

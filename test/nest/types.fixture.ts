@@ -223,19 +223,19 @@ export class Refused {
     yield 1;
   }
 
-  // @ts-expect-error a key function of another type
+  // @ts-expect-error a key function with the wrong parameter type
   @DistributedLock((id: number) => String(id))
   async wrongType(id: string) {
     return id;
   }
 
-  // @ts-expect-error a key function of more parameters
+  // @ts-expect-error a key function with more parameters than the method
   @DistributedLock((a: string, b: string) => a + b)
   async tooMany(a: string) {
     return a;
   }
 
-  // @ts-expect-error a key function that does not know that the parameter may be left out
+  // @ts-expect-error a key function that requires a parameter that is optional in the method
   @DistributedLock((id: string) => id)
   async optional(id?: string) {
     return id;
@@ -253,19 +253,19 @@ export class Refused {
     return id;
   }
 
-  // @ts-expect-error in the object form, too
+  // @ts-expect-error the wrong parameter type, in the object form
   @DistributedLock({ key: (id: number) => String(id) })
   async wrongInObject(id: string) {
     return id;
   }
 
-  // @ts-expect-error 'skip' where undefined is no result
+  // @ts-expect-error 'skip' on a method whose return type excludes undefined
   @DistributedLock('k', { onBusy: 'skip' })
   async skipping(): Promise<string> {
     return 'x';
   }
 
-  // @ts-expect-error 'once' where undefined is no result
+  // @ts-expect-error 'once' on a method whose return type excludes undefined
   @DistributedLock('k', { once: '1d' })
   async repeated(): Promise<string> {
     return 'x';
@@ -283,13 +283,13 @@ export class Refused {
     return null as never;
   }
 
-  // @ts-expect-error an answer of another type
+  // @ts-expect-error onBusy returns the wrong type
   @DistributedLock('k', { onBusy: () => 1 })
   async answering(): Promise<string> {
     return 'x';
   }
 
-  // @ts-expect-error a promised answer of another type
+  // @ts-expect-error onBusy resolves to the wrong type
   @DistributedLock('k', { onBusy: async () => 1 })
   async answeringLater(): Promise<string> {
     return 'x';
@@ -301,19 +301,19 @@ export class Refused {
     return 'x';
   }
 
-  // @ts-expect-error an answer of another type in one of two cases
+  // @ts-expect-error onBusy returns the wrong type in one of two cases
   @DistributedLock('k', { onBusy: inProduction ? () => 1 : 'throw' })
   async sometimesAnswering(): Promise<string> {
     return 'x';
   }
 
-  // @ts-expect-error answers of two types, of which one is wrong
+  // @ts-expect-error one of two onBusy callbacks returns the wrong type
   @DistributedLock('k', { onBusy: inProduction ? () => 'x' : () => 1 })
   async answeringTwice(): Promise<string> {
     return 'x';
   }
 
-  // @ts-expect-error options of which nobody knows what onBusy is
+  // @ts-expect-error options whose type allows any onBusy
   @DistributedLock('k', shared)
   async sharedOptions(): Promise<string> {
     return 'x';
@@ -325,7 +325,7 @@ export class Refused {
     return 'x';
   }
 
-  // @ts-expect-error an answer where only undefined is right
+  // @ts-expect-error onBusy returns a value, but the method returns undefined
   @DistributedLock('k', { onBusy: () => 1 })
   async answeringUndefined(): Promise<undefined> {}
 
@@ -337,7 +337,7 @@ export class Refused {
   @DistributedLock('k', { timeout: 1 })
   async noSuchOption() {}
 
-  // @ts-expect-error no such option beside one that there is
+  // @ts-expect-error an unknown option next to a valid one
   @DistributedLock('k', { waitTimout: 1, ttl: 5 })
   async misspelled() {}
 
@@ -345,7 +345,7 @@ export class Refused {
   @DistributedLock({ key: 'k', waitTimout: 1 })
   async misspelledInObject() {}
 
-  // @ts-expect-error the key stands in one place only
+  // @ts-expect-error the key is given twice
   @DistributedLock('k', { key: 'k', ttl: 5 })
   async twoKeys() {}
 
@@ -357,7 +357,7 @@ export class Refused {
   @DistributedLock({ ttl: 1 })
   async noKeyAtAll() {}
 
-  // @ts-expect-error a number is no key
+  // @ts-expect-error a number is not a key
   @DistributedLock(7)
   async numberAsKey() {}
 
@@ -373,7 +373,7 @@ export async function handles(locks: LockService) {
   const maybe: Lock | null = await locks.tryAcquire(['a', 'b']);
   // @ts-expect-error tryAcquire never waits
   await locks.tryAcquire('k', { waitTimeout: 1 });
-  // @ts-expect-error only run knows re-entry
+  // @ts-expect-error only run() supports re-entry
   await locks.acquire('k', { reentrant: true });
   return { result, maybe };
 }

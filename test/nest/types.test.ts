@@ -6,7 +6,7 @@ const root = join(__dirname, '../..');
 const fixture = join(__dirname, 'types.fixture.ts');
 const exactFixture = join(__dirname, 'exact-types.fixture.ts');
 
-/** What the compiler says about a text in the place of the fixture, with the options of the repository and these. */
+/** Returns the compiler errors for `text`, used as the content of `file`. `others` overrides the repository's compiler options. */
 function diagnose(text: string, file = fixture, others: ts.CompilerOptions = {}): string[] {
   const { config } = ts.readConfigFile(join(root, 'tsconfig.json'), (path) => ts.sys.readFile(path)) as {
     config: object;

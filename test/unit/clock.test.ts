@@ -21,7 +21,7 @@ function machine() {
     setWall(by: number) {
       time.wall += by;
     },
-    /** How far the clock moves while `body` runs. */
+    /** Returns how far the clock advances while `body` runs, in ms. */
     elapsed(body: () => void) {
       const before = clock.now();
       body();

@@ -51,7 +51,7 @@ test.each([
   ['86400', '"86400" is read as "86.4s". Write that, or "86400s".'],
   ['30000', '"30000" is read as "30s". Write that, or "30000s".'],
   ['"45"', String.raw`"\"45\"" is read as "45ms". Write that, or "45s".`],
-  ['3600000', '"3600000" is read as "1h". Write that.'], // as many seconds would be refused
+  ['3600000', '"3600000" is read as "1h". Write that.'], // "3600000s" would exceed the maximum
   ['1M', '"1M" is read as "1m". Write that, or "30d".'],
 ])('the text %p causes a warning, once for each option', (text, message) => {
   const check = duration(0, 40 * 86_400_000);

@@ -213,7 +213,7 @@ test('events are neither published nor computed while nobody subscribes', async 
     return reads;
   }
   const quiet = await fencesRead();
-  expect(quiet).toBe(2); // once for each lock's own token
+  expect(quiet).toBe(2); // one read per lock, for its own fencing token
   for (const spy of publish) {
     expect(spy).not.toHaveBeenCalled();
     spy.mockRestore();

@@ -4,8 +4,8 @@ import { begin, recordEvents, type Section, TTL, withMemory, withScript } from '
 type Script = ReturnType<typeof withScript>;
 
 /**
- * `count` sections of which the first has a grant with tokens for all: they come while another process holds the lock,
- * so that the claim that is granted knew them all.
+ * Queues `count` critical sections while another process holds the lock, so that one claim covers all of them.
+ * Then grants that claim with a fencing token for each section, which starts the first section.
  */
 async function line(script: Script, count: number, options?: RunOptions): Promise<Section[]> {
   const { clock, backend, locks } = script;
@@ -67,7 +67,7 @@ test('a grant is handed off maxLocalHandoffs times at most, then the next caller
   await clock.advance(0);
   for (const section of sections) await pass(script, section);
   expect(sections.every(({ state }) => state === 'fulfilled')).toBe(true);
-  // twice 3 in a row
+  // Two grants, each used by three consecutive sections.
   const releases = backend.commands.filter((command) => command.startsWith('release'));
   expect(releases).toHaveLength(2);
 });
@@ -117,7 +117,7 @@ test.each([
   const late = withScript();
   const [early, next] = await line(late, 2, { ttl });
   await late.clock.advance(window);
-  expect(late.backend.commands).toEqual(['acquire nestlock:k', 'acquire nestlock:k']); // not only when the section ends
+  expect(late.backend.commands).toEqual(['acquire nestlock:k', 'acquire nestlock:k']); // sent before the section ends
   await pass(late, early!);
   expect(next!.isRunning).toBe(false);
   expect(late.backend.commands.at(-1)).toBe('release nestlock:k');
@@ -194,7 +194,7 @@ test('a stolen lock is not handed off', async () => {
   await clock.advance(10);
   lost.abort();
   expect(first!.lock.held).toBe(false);
-  expect(backend.claims).toHaveLength(2); // the next in line asks at once
+  expect(backend.claims).toHaveLength(2); // the next waiter sends a claim immediately
   await pass(script, first!);
   expect(second!.state).toBe('pending');
   expect(second!.isRunning).toBe(false);
@@ -320,7 +320,7 @@ test('no timer limits hand-offs while nobody waits', async () => {
   controller.abort();
   await clock.advance(0);
   expect(holder.isRunning).toBe(true);
-  expect(clock.pending).toBe(1); // the keeper's
+  expect(clock.pending).toBe(1); // the LeaseKeeper's timer
 });
 
 test('no timer is left after the last hand-off', async () => {

@@ -3,7 +3,7 @@ import { sleep } from '../../lib/core/runtime/clock';
 import { LockTimeoutError } from '../../lib/core/errors';
 import { begin, track, withMemory } from './support';
 
-/** Locks in memory whose store counts how often it is asked who holds a lock, and may answer otherwise. */
+/** Creates a service with the memory backend and a spy on the backend's `inspect()`, optionally with a mock implementation. */
 function withInspect(inspect?: () => Promise<LockState>) {
   const service = withMemory();
   const asked = jest.spyOn(service.backend as Required<LockBackend>, 'inspect');

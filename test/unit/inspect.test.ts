@@ -11,7 +11,7 @@ test('inspect returns the holders with label, token and remaining time, and the 
   const { clock, locks } = withMemory();
   const section = begin(locks, 'k');
   track(locks.acquire('k'));
-  track(locks.acquire('k')); // waits in the same claim
+  track(locks.acquire('k')); // shares the claim of the previous call
   await clock.advance(1_000);
   const { fencingToken } = section.body.lock!;
   const state = await locks.inspect('k');

@@ -5,7 +5,7 @@ let emitWarning: jest.SpiedFunction<typeof process.emitWarning>;
 beforeEach(() => (emitWarning = jest.spyOn(process, 'emitWarning').mockReturnValue()));
 afterEach(() => emitWarning.mockRestore());
 
-/** What a template literal makes of a value that is not there, or not a text. */
+/** Keys that result from interpolating a missing or non-string value, or from an unresolved placeholder. */
 const MISTAKES = [
   ...[
     'basket:undefined',
@@ -79,7 +79,7 @@ test('who asks for a lock that nobody can have is told so', async () => {
   await locks.free('basket:undefined');
   await locks.forget('basket:undefined');
   expect(emitWarning).toHaveBeenCalledTimes(3);
-  await locks.inspect('nestlock:basket'); // as in the store, and in events
+  await locks.inspect('nestlock:basket'); // the prefixed key, as it appears in the store and in events
   expect(emitWarning).toHaveBeenLastCalledWith(expect.stringContaining('begins with the "prefix"'), expect.anything());
 });
 

@@ -193,7 +193,7 @@ test('callers that time out while the store answers out of order do not break th
   await clock.advance(0);
   expect(first!.isRunning).toBe(true);
   expect(second!.error).toMatchObject({ code: 'LOCK_TIMEOUT' });
-  expect(third!.state).toBe('pending'); // the store has not said anything about the one claim that is left
+  expect(third!.state).toBe('pending'); // the store has not yet replied to the remaining claim
   backend.claims[1]!.contended();
   await clock.advance(0);
   expect(third!.error).toMatchObject({ code: 'LOCK_TIMEOUT' });
@@ -221,7 +221,7 @@ describe('a key that is in use keeps its queue, however many other keys come and
     holder.finish();
     await clock.advance(0);
     expect(next.value).toBe('next');
-    expect(asked()).toBe(1); // from hand to hand
+    expect(asked()).toBe(1); // the lock was handed off locally
   });
 
   test('while it is waited for', async () => {
@@ -234,7 +234,7 @@ describe('a key that is in use keeps its queue, however many other keys come and
     await others();
     const second = locks.run('k', () => void order.push(2));
     await clock.advance(0);
-    expect(asked()).toBe(2); // one claim for all who wait here
+    expect(asked()).toBe(2); // one claim for all local waiters
     await held.release();
     await Promise.all([first, second]);
     expect(order).toEqual([1, 2]);
@@ -251,7 +251,7 @@ describe('a key that is in use keeps its queue, however many other keys come and
     open();
     const lock = (await trying)!;
     expect(await locks.tryAcquire('k')).toBeNull();
-    expect(asked()).toBe(1); // it is known to be held here
+    expect(asked()).toBe(1); // the service knows that it holds the lock itself
     await lock.release();
   });
 });
@@ -260,13 +260,13 @@ test('reading an expired lock reports its loss, but sends no claim for the waite
   const { clock, backend, locks } = withScript();
   backend.grantAll();
   const lock = await locks.acquire('k');
-  const waiting = track(locks.acquire('k')); // is to take the grant over
+  const waiting = track(locks.acquire('k')); // waits for a local hand-off
   clock.stall(TTL);
   const before = backend.claims.length;
   expect(lock.held).toBe(false);
   expect(lock.signal.aborted).toBe(true);
   expect(backend.claims).toHaveLength(before);
-  await clock.advance(0); // now the timers notice it
+  await clock.advance(0); // now the timers detect the expiry
   expect(backend.claims).toHaveLength(before + 1);
   expect(waiting.state).toBe('fulfilled');
 });

@@ -4,7 +4,7 @@ import type { Leadership } from '../../lib/core/leadership';
 import type { Lock } from '../../lib/core/lock';
 import { TTL, gate, track, withMemory, withScript } from './support';
 
-/** Work that ends when its signal aborts, and notes what happens. */
+/** Returns a leader task that runs until its signal aborts, and records its progress in `notes`. */
 function work(notes: string[], name: string) {
   return async ({ signal }: Lock): Promise<void> => {
     notes.push(`${name} leads`);
@@ -96,7 +96,7 @@ test('a warning is logged if the work fails as it ends, unless it fails because 
   };
   await lead((signal) => signal.reason);
   await lead(() => new DOMException('', 'AbortError'));
-  await lead(() => Object.assign(new Error('canceled'), { name: 'CanceledError' })); // of axios
+  await lead(() => Object.assign(new Error('canceled'), { name: 'CanceledError' })); // as thrown by axios
   expect(warnings).toEqual([]);
   await lead(() => new Error('not saved'));
   expect(warnings).toEqual([expect.stringMatching(/^The work of the leader failed for "k": Error: not saved/)]);

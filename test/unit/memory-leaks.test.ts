@@ -11,7 +11,7 @@ import { TTL, begin, countingController, track, withMemory, withScript } from '.
 v8.setFlagsFromString('--expose-gc');
 const collectGarbage = vm.runInNewContext('gc') as () => void;
 
-/** What is reachable, in bytes. */
+/** Returns the size of the heap after garbage collection, in bytes. */
 async function heap(): Promise<number> {
   for (let i = 0; i < 3; i++) {
     await new Promise((resolve) => setImmediate(resolve));
@@ -22,12 +22,12 @@ async function heap(): Promise<number> {
 
 const KEYS = 1_000;
 
-/** Long, so that whatever is left of each of them shows. */
+/** Returns a long key, so that leaked keys are measurable. */
 const keyOf = (i: number): string => `${'k'.repeat(1_000)}:${i}`;
 
 /**
- * By how much the heap grows in a round of so many keys, after a first one that warms up. A leak shows in each round; what
- * tests before this one have left in the process, and V8 compiles, in some: so the least of three counts.
+ * Returns the heap growth in bytes per round of `KEYS` keys, after a warm-up round. Takes the minimum of three rounds:
+ * a leak shows in every round, but noise from earlier tests and from V8's compiler only in some.
  */
 async function growth(round: (from: number, to: number) => Promise<number>, first: number): Promise<number> {
   let before = await round(0, first);
@@ -123,7 +123,7 @@ test('memory that many keys needed at the same time is freed when all are releas
   const before = await crowd(0, 100);
   const grown = (await crowd(100, 100 + 4 * KEYS)) - before;
   expect(grown).toBeLessThan(4 * KEYS * 300);
-  await locks.run('one more', () => {}); // so that all of it is reachable until here
+  await locks.run('one more', () => {}); // keeps the service reachable until here
 });
 
 test.each([
@@ -154,9 +154,9 @@ test('a request that has ended is not kept in memory by the timers of locks that
     void request.run(context, () => locks.run('a', () => {}));
     return new WeakRef(context);
   };
-  const context = holdOnce(); // the first to need the timer
-  const lock = await locks.acquire('b'); // is renewed for as long as it takes
-  while (context.deref() !== undefined) await heap(); // ends the test by its time-out, if it is
+  const context = holdOnce(); // the first call that needs the timer
+  const lock = await locks.acquire('b'); // keeps being renewed during the loop
+  while (context.deref() !== undefined) await heap(); // the test times out if the context is retained
   await lock.release();
 });
 
@@ -167,8 +167,8 @@ test('copies of nestlock that a test runner has loaded and dropped can be garbag
     return new WeakRef(copy.LockService);
   };
   const copy = load();
-  load(); // jest keeps the newest
-  while (copy.deref() !== undefined) await heap(); // ends the test by its time-out, if it is not
+  load(); // Jest retains the most recent copy
+  while (copy.deref() !== undefined) await heap(); // the test times out if the copy is retained
 });
 
 test('sections that join an outer one leave no listener on its signal', async () => {

@@ -109,7 +109,7 @@ describe('once', () => {
     ]);
   });
 
-  // `lose` tells the holder; `expire` does not, so only the store knows.
+  // `lose` notifies the holder; `expire` does not, so only the store knows of the loss.
   test.each(['lose', 'expire'] as const)('does not count work whose lock was lost, and says so: %s', async (how) => {
     const backend = new TestLockBackend({ clock: new FakeClock() });
     const locks = new LockService({ backend });

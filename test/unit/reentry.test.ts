@@ -78,7 +78,7 @@ test('a call without waiting is told that the lock is held, also by its own sect
   });
   const { backend, locks: optimistic } = withScript({ attempts: 3 });
   backend.grantAll();
-  const inner = optimistic.run('k', () => optimistic.run('k', () => 'ran', { waitTimeout: 0 })); // excludes nobody
+  const inner = optimistic.run('k', () => optimistic.run('k', () => 'ran', { waitTimeout: 0 })); // an optimistic lock blocks no caller
   await expect(inner).rejects.toThrow(LockReentryError);
 });
 

@@ -199,11 +199,11 @@ test('timers for renewals, minHold and maxHold do not keep the process alive', a
   const locks = new LockService({ backend: memoryBackend({ clock }) });
   const section = begin(locks, 'k', { maxHold: '1h', minHold: '10m' });
   await clock.advance(2 * TTL);
-  expect(clock.pending).toBe(2); // the keeper's, and maxHold
+  expect(clock.pending).toBe(2); // the timers of the LeaseKeeper and of maxHold
   expect(referenced.size).toBe(0);
   section.finish();
   await clock.advance(0);
-  expect(clock.pending).toBe(2); // the keeper's, and minHold
+  expect(clock.pending).toBe(2); // the timers of the LeaseKeeper and of minHold
   expect(referenced.size).toBe(0);
 });
 

@@ -2,12 +2,12 @@ import type { Claim, Grant, LockBackend, Loss, Outcome, ReleaseAnswer } from '..
 import { provableUntil } from '../../lib/core/backend';
 import type { FakeClock } from '../../lib/testing/fake-clock';
 
-/** What the test says of a grant. `lost`: the session that it is lost with. */
+/** The grant properties that a test can set. Aborting `lost` simulates the loss of the grant's session. */
 type Details = Pick<Grant, 'fence' | 'fences' | 'validUntil' | 'keptUntil'> & { lost?: AbortSignal };
 
 type RenewAnswers = readonly (number | null | undefined)[];
 
-/** A store that answers when and what the test says, and writes down what it was asked. */
+/** A backend that records all requests, and lets the test decide when and how to reply. */
 export class ScriptedBackend implements LockBackend {
   readonly name = 'scripted';
   readonly attempts?: number;
@@ -15,10 +15,10 @@ export class ScriptedBackend implements LockBackend {
   readonly claims: ScriptedClaim[] = [];
   readonly renewals: Renewal[] = [];
   readonly grants: ScriptedGrant[] = [];
-  /** Every command in its order: `acquire k`, `release k`. */
+  /** All acquire and release commands, in order: `acquire k`, `release k`. */
   readonly commands: string[] = [];
   closed = 0;
-  /** Whether an aborted claim rejects, as the contract demands; else the test may still grant it. */
+  /** Whether an aborted claim rejects, as the backend contract requires. If false, the test can still grant it. */
   rejectsAborted = true;
   onAcquire: (claim: ScriptedClaim) => void = () => {};
   onRenew: (renewal: Renewal) => void = () => {};
@@ -40,7 +40,7 @@ export class ScriptedBackend implements LockBackend {
     return this.grants.at(-1)!;
   }
 
-  /** Grants every claim at once, with as many tokens as it wants. */
+  /** Grants every claim immediately, with as many fencing tokens as the claim requests. */
   grantAll(): this {
     this.onAcquire = (claim) => claim.grant();
     return this;
@@ -117,7 +117,7 @@ export class ScriptedClaim {
     return grant;
   }
 
-  /** `null`: held by another. */
+  /** Resolves the claim with `null`, which means that another holder has the lock. */
   refuse(): void {
     this.#resolve(null);
   }
@@ -137,7 +137,7 @@ export class ScriptedGrant implements Grant {
   readonly fences: number;
   readonly validUntil: number;
   readonly outcomes: Outcome[] = [];
-  /** Who wants to hear of a loss: once at most. */
+  /** The listeners registered with `whenLost()`: at most one is expected. */
   readonly listeners: ((loss: Loss) => void)[] = [];
   #loss: Loss | undefined;
   readonly #backend: ScriptedBackend;
@@ -162,7 +162,7 @@ export class ScriptedGrant implements Grant {
     if (this.#loss) listener(this.#loss);
   }
 
-  /** The store learns that it is lost, whether it was released or not. */
+  /** Reports the grant as lost, even if it has already been released. */
   lose(loss: Loss): void {
     this.#loss = loss;
     for (const listener of this.listeners) listener(loss);
@@ -192,7 +192,7 @@ export class Renewal {
     });
   }
 
-  /** All of them for their full ttl, counted from when the renewal was sent. */
+  /** Renews all grants for their full ttl, counted from when the renewal was sent. */
   confirm(): void {
     this.#resolve(this.grants.map(({ claim }) => provableUntil(this.sentAt, claim.ttl)));
   }

@@ -370,7 +370,7 @@ describe('close', () => {
     expect(backend.lastGrant.outcomes).toHaveLength(1);
     expect(closed.state).toBe('fulfilled');
     await clock.advance(0);
-    expect(clock.pending).toBeLessThanOrEqual(1); // the keeper's
+    expect(clock.pending).toBeLessThanOrEqual(1); // the LeaseKeeper's timer
     await clock.advance(3_600_000);
     expect(clock.pending).toBe(0);
   });
@@ -518,7 +518,7 @@ describe('a backend that several services share', () => {
 
     test('is closed by a later service that could open it, even if the others never close', async () => {
       const { backend, locks, other } = refusing();
-      await Promise.allSettled([locks.open(), other.open()]); // the one waits for the answer to the other
+      await Promise.allSettled([locks.open(), other.open()]); // both calls wait for the same `open()` of the backend
       const { locks: next } = withScript({ backend });
       Object.assign(backend, { open: () => Promise.resolve() });
       await next.open();
@@ -558,7 +558,7 @@ test('thousands of handles that expire together during a shutdown do not overflo
   await clock.advance(TTL / 2);
   expect(closed.state).toBe('pending');
   clock.stall(TTL);
-  await clock.advance(1_000); // one timer finds all of them
+  await clock.advance(1_000); // a single timer detects all the expired leases
   expect(closed.state).toBe('fulfilled');
 });
 

@@ -9,22 +9,22 @@ import { memoryBackend } from '../../lib/backends/memory/memory.backend';
 import { FakeClock } from '../../lib/testing/fake-clock';
 import { ScriptedBackend } from './scripted-backend';
 
-/** What the services of these tests use unless a test says otherwise, in ms. */
+/** The default ttl of the services in these tests, in ms. */
 export const TTL = 30_000;
 
-/** How long a lease of this ttl is provably ours. */
+/** Returns how long a lease with this ttl is provably held, in ms. */
 export const validity = (ttl = TTL): number => provableUntil(0, ttl);
 
 type Init = Partial<LockServiceInit>;
 
-/** A service over the memory backend. */
+/** Creates a service with the memory backend and a fake clock. */
 export function withMemory(init: Init = {}) {
   const clock = new FakeClock();
   const backend = memoryBackend({ clock });
   return { clock, backend, ...service({ backend, ...init }) };
 }
 
-/** A service over a backend that answers as the test says. */
+/** Creates a service with a `ScriptedBackend` and a fake clock. */
 export function withScript({ attempts, ...init }: Init & { attempts?: number } = {}) {
   const clock = new FakeClock();
   const backend = new ScriptedBackend(clock, attempts === undefined ? {} : { attempts });
@@ -36,7 +36,7 @@ function service(init: Init & Pick<LockServiceInit, 'backend'>) {
   return { warnings, locks: new LockService({ warn: (message) => warnings.push(message), ...init }) };
 }
 
-/** A promise whose state can be looked at. */
+/** Exposes the state and the result of a promise synchronously. */
 export class Tracked<T> {
   state: 'pending' | 'fulfilled' | 'rejected' = 'pending';
   value: T | undefined;
@@ -60,7 +60,7 @@ export function track<T>(promise: Promise<T>): Tracked<T> {
   return new Tracked(promise);
 }
 
-/** A `run` whose body ends when the test says so. */
+/** A `run()` call whose critical section lasts until the test calls `finish()` or `fail()`. */
 export class Section extends Tracked<unknown> {
   readonly body: { lock: Lock | undefined; finish: (value: unknown) => void; fail: (error: unknown) => void };
 
@@ -106,7 +106,7 @@ export function begin(locks: LockService, key: LockKey, options?: RunOptions): S
   return new Section(locks, key, options);
 }
 
-/** Something to wait for that the test opens. */
+/** Returns a promise, `opened`, that resolves when the test calls `open()`. */
 export function gate(): { readonly opened: Promise<void>; open: () => void } {
   let open!: () => void;
   const opened = new Promise<void>((resolve) => (open = resolve));
@@ -117,12 +117,12 @@ export type Published = LockEvent & { channel: string };
 
 const CHANNELS = ['acquire', 'contended', 'renew', 'lost', 'release', 'release-failed'];
 
-/** Runs `body` while everything that is published is written down. */
+/** Runs `body` and records the lock events that are published on the diagnostics channels meanwhile. */
 export async function recordEvents(body: (events: Published[]) => Promise<void>): Promise<void> {
   const events: Published[] = [];
   const listeners = CHANNELS.map((channel) => {
     const listener = (event: unknown) => {
-      if (!(event instanceof Object)) return; // of another test file: they share the channels of the process
+      if (!(event instanceof Object)) return; // comes from another test file: channels are shared by the whole process
       const { fence } = event as LockEvent; // not copied by the spread
       events.push({ channel, ...(event as LockEvent), ...(fence !== undefined && { fence }) });
     };
@@ -136,7 +136,7 @@ export async function recordEvents(body: (events: Published[]) => Promise<void>)
   }
 }
 
-/** An AbortController that counts who listens to its signal. */
+/** Returns an AbortController that counts the listeners of its signal. */
 export function countingController(): AbortController & { readonly listeners: number } {
   const controller = new AbortController() as AbortController & { listeners: number };
   const { signal } = controller;

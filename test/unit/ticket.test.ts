@@ -5,7 +5,7 @@ import { LockService } from '../../lib/core/lock-service';
 import { type BackendFaults, FakeClock, faultyBackend, TestLockBackend } from '../../lib/testing';
 import { begin, track, TTL, withMemory, withScript } from './support';
 
-/** Two services that share a store, like two processes. */
+/** Creates two services that share a store, like two processes. */
 function twoServices() {
   const { clock, backend, locks } = withMemory();
   return { clock, here: locks, there: new LockService({ backend }) };
@@ -19,12 +19,12 @@ test('a lock that one process has detached is held until another has resumed and
   expect(typeof ticket).toBe('string');
   expect(lock.held).toBe(false);
   await lock.release(); // does nothing
-  await here.close(); // neither does this
+  await here.close(); // does not release the lock either
   await clock.advance(599_000);
   const resumed = await there.resume(ticket);
   expect(resumed).toMatchObject({ held: true, keys: ['export'] });
   expect(resumed.fencingToken).toBeGreaterThan(lock.fencingTokens.get('export')!);
-  await clock.advance(10 * TTL); // it is renewed
+  await clock.advance(10 * TTL); // the resumed lock is renewed
   expect([resumed.held, waiting.isRunning]).toEqual([true, false]);
   await resumed.release();
   await clock.advance(0);
@@ -69,11 +69,11 @@ test('several keys are detached and resumed together', async () => {
 test('a ticket is good for its whole time, whatever happens to those who resume it', async () => {
   const { clock, here, there } = twoServices();
   const ticket = await here.detach(await here.acquire('export'), { ttl: '10m' });
-  await there.resume(ticket, { maxHold: 1 }); // this try hangs, and is renewed no more
+  await there.resume(ticket, { maxHold: 1 }); // this attempt hangs, and its lock is no longer renewed
   await clock.advance(599_000);
   await expect(here.tryAcquire('export')).resolves.toBeNull();
   const retry = await here.resume(ticket);
-  await here.detach(retry, { ttl: '1m' }); // it has failed, and leaves the lock to the next one
+  await here.detach(retry, { ttl: '1m' }); // the retry failed, and leaves the lock to the next attempt
   await expect(there.resume(ticket)).resolves.toMatchObject({ held: true });
 });
 
@@ -111,7 +111,7 @@ test('a fault at a later key leaves the ticket as it was', async () => {
   isDown = true;
   await expect(locks.detach(lock)).rejects.toThrow(LockUnavailableError);
   await clock.advance(10 * TTL);
-  expect(lock.held).toBe(true); // both are renewed again
+  expect(lock.held).toBe(true); // both keys are renewed again
   isDown = false;
   const ticket = await locks.detach(lock);
   isDown = true;
@@ -169,7 +169,7 @@ test('a lock that is released while it is being detached goes to the next caller
     expect(detaching.error).toMatchObject({ constructor: LockLostError, reason: 'released' });
     expect(next.lock.held).toBe(true);
     await clock.advance(10 * TTL);
-    expect(next.lock.held).toBe(true); // it is renewed
+    expect(next.lock.held).toBe(true); // the lock is renewed
     next.finish(undefined);
     await clock.advance(100);
   }

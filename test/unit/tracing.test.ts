@@ -6,7 +6,7 @@ import { begin, track, withMemory, withScript } from './support';
 
 const NAMES = ['acquire', 'hold'] as const;
 
-/** Runs the test with a subscriber, which sees `acquire start`, `hold asyncEnd` … and its context. */
+/** Runs the test with a subscriber that records each tracing event (`acquire start`, `hold asyncEnd` …) and its context. */
 async function traced(test: (seen: [string, LockTrace][]) => Promise<void>): Promise<void> {
   const seen: [string, LockTrace][] = [];
   const stops = NAMES.map((name) => {

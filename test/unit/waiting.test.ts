@@ -22,7 +22,7 @@ describe('a lock that another process holds', () => {
     backend.onAcquire = (claim) => claim.contended();
     const waiting = begin(locks, 'k', { waitTimeout: Infinity });
     await clock.advance(0);
-    clock.stall(2 * TTL); // the process was stopped
+    clock.stall(2 * TTL); // simulates a paused process
     backend.lastClaim.grant();
     await clock.advance(0);
     expect(waiting.state).toBe('pending');
@@ -236,7 +236,7 @@ describe('LockTimeoutError only if the lock is known to be held', () => {
     begin(locks, 'k');
     begin(other, 'k', { waitTimeout: Infinity });
     await clock.advance(0);
-    const caller = track(locks.acquire('k', { waitTimeout: 500 })); // no claim is sent for it: it may be handed the lease
+    const caller = track(locks.acquire('k', { waitTimeout: 500 })); // sends no claim, because a local hand-off is possible
     await clock.advance(0);
     clock.stall(2 * TTL);
     await clock.advance(1);
@@ -263,7 +263,7 @@ describe('LockTimeoutError only if the lock is known to be held', () => {
     backend.lastClaim.grant();
     await clock.advance(0);
     first.finish();
-    await clock.advance(10_000); // the store has died: the second claim has no answer
+    await clock.advance(10_000); // the store is down: the second claim gets no reply
     expect(second.state).toBe('pending');
     for (const claim of backend.claims) claim.fail(down());
     await clock.advance(0);
@@ -317,7 +317,7 @@ describe('LockUnavailableError', () => {
     }
     expect(new Set(waiting.map((each) => each.error)).size).toBe(waiting.length);
     expect(backend.claims.map(({ claim }) => claim.key)).toEqual(['nestlock:k', 'nestlock:a']);
-    expect(clock.pending).toBeLessThanOrEqual(1); // the keeper's
+    expect(clock.pending).toBeLessThanOrEqual(1); // the LeaseKeeper's timer
   });
 
   test('does not replace the error of a claim that the backend does not support, which only its callers get', async () => {
@@ -412,7 +412,7 @@ test('any number of calls can wait with one signal without a warning of Node', a
     const { signal } = new AbortController();
     track<unknown>(locks[call]('k', { signal }));
     await clock.advance(0);
-    // What events.getMaxListeners reads, which throws when it is 0.
+    // Reads the limit directly, because events.getMaxListeners() throws if the limit is 0.
     const limit = Object.getOwnPropertySymbols(signal).find(({ description }) => description?.includes('maxEvent'))!;
     expect(Reflect.get(signal, limit)).toBe(0);
   }

@@ -2,7 +2,7 @@ import { LockService } from '../../lib/core/lock-service';
 import { FakeClock, TestLockBackend } from '../../lib/testing';
 import { track } from './support';
 
-/** The tests with real transactions are in test/backends/sql. */
+/** Creates a service and fake transactions. The tests with real transactions are in test/backends/sql/within.test.ts. */
 function withTransactions() {
   const clock = new FakeClock();
   const backend = new TestLockBackend({ clock });

@@ -8,7 +8,7 @@ import { startRedis, type RedisServer } from '../../support/servers/redis';
 import { startZooKeeper, type ZooKeeperServer } from '../../support/servers/zookeeper';
 import { present, releases, type Version } from '../versions';
 import { Member } from './member';
-import type { Places, HeldInterval } from './member.fixture';
+import type { StoreAddresses, HeldInterval } from './member.fixture';
 import { SECTIONS } from './section-count';
 import { violationsOf } from './violations';
 
@@ -36,8 +36,8 @@ afterAll(() => Promise.all([redis, zookeeper, postgres, mariadb].map((server) =>
 const STORES = ['redis', 'zookeeper', 'postgres lease', 'postgres transaction', 'mysql lease', 'mysql transaction'];
 let fleets = 0;
 
-/** New databases for a fleet: the version that starts first makes the tables. */
-async function newPlaces(): Promise<Places> {
+/** Creates empty databases for one test. The version that starts first creates the lock tables. */
+async function newPlaces(): Promise<StoreAddresses> {
   const name = `fleet${++fleets}`;
   const files = await mkdtemp(join(tmpdir(), 'nestlock-fleet-'));
   folders.push(files);
@@ -63,8 +63,8 @@ async function onPostgres(url: string, sql: string): Promise<unknown[]> {
   return (await client.query<object>(sql).finally(() => client.end())).rows;
 }
 
-/** If it is the first one, the present version uses `grace` of Redis, which the others do not know. */
-async function start(versions: readonly Version[], places: Places): Promise<Member[]> {
+/** Starts one process per entry. If the present version starts first, it uses the Redis option `grace`, which the releases lack. */
+async function start(versions: readonly Version[], places: StoreAddresses): Promise<Member[]> {
   const grace = versions[0] === present ? '30s' : undefined;
   for (const version of versions) {
     const own = version === present && grace !== undefined ? { ...places, grace } : places;
@@ -73,7 +73,7 @@ async function start(versions: readonly Version[], places: Places): Promise<Memb
   return members;
 }
 
-/** Each release once: before the present version, as in a deployment, and the last one after it, as on the way back. */
+/** Each release starts before the present version, as in an upgrade. Only the last release starts after it, as in a rollback. */
 const orders = releases.map((release) =>
   release === releases.at(-1) ? ([present, release] as const) : ([release, present] as const),
 );
@@ -84,9 +84,12 @@ describe('a fleet of two versions on all stores', () => {
     async (_first, _second, versions) => {
       const places = await newPlaces();
       const all = await start(versions, places);
-      const stays = (await Promise.all(all.map((member) => member.ask('load')))) as Record<string, HeldInterval[]>[];
+      const intervals = (await Promise.all(all.map((member) => member.ask('load')))) as Record<
+        string,
+        HeldInterval[]
+      >[];
       for (const store of STORES) {
-        const ofStore = stays.flatMap((byStore) => byStore[store]!);
+        const ofStore = intervals.flatMap((byStore) => byStore[store]!);
         const updates = ofStore.filter(({ mode }) => mode === 'exclusive').length;
         expect([store, ...violationsOf(ofStore)].join('\n')).toBe(store);
         expect([store, await readFile(join(places.files, store), 'utf8')]).toEqual([store, String(updates)]);

@@ -1,4 +1,4 @@
-// Run by member.ts in a process of its own, in a project with one version of nestlock: works with locks on all stores at once.
+// Run by member.ts in a child process, with one version of nestlock. Uses locks on all stores concurrently.
 import { readFile, writeFile } from 'node:fs/promises';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { LockService, type Lock, type LockBackend, type RunOptions } from 'nestlock';
@@ -8,20 +8,20 @@ import { redisBackend } from 'nestlock/redis';
 import { zookeeperBackend } from 'nestlock/zookeeper';
 import { SECTIONS } from './section-count';
 
-/** Where the fleet has its locks. */
-export interface Places {
+/** The addresses of the stores that all processes of a test share. */
+export interface StoreAddresses {
   readonly redis: string;
   readonly grace?: string;
   readonly zookeeper: string;
-  /** The node of ZooKeeper that has them. */
+  /** The ZooKeeper node that contains the locks. */
   readonly root: string;
   readonly postgres: string;
   readonly mysql: string;
-  /** A folder with a file for each thing that exclusive locks protect. */
+  /** A folder with one counter file per store. Exclusive locks protect the counters. */
   readonly files: string;
 }
 
-/** One section: who was in it from when to when, on the clock that all processes share, in ns. */
+/** One critical section: its process, and its start and end in ns, on the clock that all processes share. */
 export interface HeldInterval {
   readonly member: string;
   readonly mode: 'exclusive' | 'shared';
@@ -31,29 +31,34 @@ export interface HeldInterval {
   readonly to: string;
 }
 
-const [member, places] = JSON.parse(process.argv[2]!) as [string, Places];
-const PATIENT = { commandTimeout: '30s' };
+const [member, places] = JSON.parse(process.argv[2]!) as [string, StoreAddresses];
+const LONG_TIMEOUT = { commandTimeout: '30s' };
 
-/** Sections of these kinds take turns. */
+/** The lock modes that the critical sections cycle through. */
 const EXCLUSIVE: RunOptions = {};
 const SHARED: RunOptions = { mode: 'shared' };
 const PERMITTED: RunOptions = { permits: 2 };
 
 const postgres = (strategy: 'lease' | 'transaction' | 'optimistic'): LockBackend =>
-  postgresBackend({ ...PATIENT, url: places.postgres, strategy, ...(strategy === 'optimistic' && { attempts: 100 }) });
+  postgresBackend({
+    ...LONG_TIMEOUT,
+    url: places.postgres,
+    strategy,
+    ...(strategy === 'optimistic' && { attempts: 100 }),
+  });
 const mysql = (strategy: 'lease' | 'transaction' | 'optimistic'): LockBackend =>
-  mysqlBackend({ ...PATIENT, url: places.mysql, strategy, ...(strategy === 'optimistic' && { attempts: 100 }) });
+  mysqlBackend({ ...LONG_TIMEOUT, url: places.mysql, strategy, ...(strategy === 'optimistic' && { attempts: 100 }) });
 
-/** What each store can do. */
+/** The backend of each store, followed by the lock modes to test with it. */
 const stores: Readonly<Record<string, readonly [LockBackend, ...RunOptions[]]>> = {
   redis: [
-    redisBackend({ ...PATIENT, url: places.redis, ...(places.grace !== undefined && { grace: places.grace }) }),
+    redisBackend({ ...LONG_TIMEOUT, url: places.redis, ...(places.grace !== undefined && { grace: places.grace }) }),
     EXCLUSIVE,
     SHARED,
     PERMITTED,
   ],
   zookeeper: [
-    zookeeperBackend({ ...PATIENT, connect: places.zookeeper, root: places.root, sessionTimeout: '15s' }),
+    zookeeperBackend({ ...LONG_TIMEOUT, connect: places.zookeeper, root: places.root, sessionTimeout: '15s' }),
     ...[EXCLUSIVE, SHARED, PERMITTED],
   ],
   'postgres lease': [postgres('lease'), EXCLUSIVE, SHARED, PERMITTED],
@@ -68,11 +73,11 @@ const services = Object.entries(stores).map(([store, [backend, ...kinds]]) => {
   const locks = new LockService({ backend, ttl: '1m', waitTimeout: '2m', warn: () => {} });
   return { store, locks, kinds };
 });
-const exclusiveOnes = services.filter(({ kinds }) => kinds.length > 0);
+const blockingServices = services.filter(({ kinds }) => kinds.length > 0);
 
 const stamp = (): string => String(process.hrtime.bigint());
 
-async function stayIn(lock: Lock, { permits, mode = permits ? 'shared' : 'exclusive' }: RunOptions, file: string) {
+async function runSection(lock: Lock, { permits, mode = permits ? 'shared' : 'exclusive' }: RunOptions, file: string) {
   const from = stamp();
   if (mode === 'exclusive') await writeFile(file, String(Number(await readFile(file, 'utf8')) + 1));
   else await nextTurn();
@@ -80,7 +85,7 @@ async function stayIn(lock: Lock, { permits, mode = permits ? 'shared' : 'exclus
   return { member, mode, permits, token: String(lock.fencingToken), from, to: stamp() };
 }
 
-/** Counts up through the transaction of the lock, which is all that this strategy protects. */
+/** Increments the counter in the lock's transaction. The optimistic strategy protects only that transaction. */
 async function countUp(lock: Lock, store: string): Promise<void> {
   if (store.startsWith('postgres')) {
     const client = transactionOf(lock);
@@ -94,22 +99,23 @@ async function countUp(lock: Lock, store: string): Promise<void> {
 }
 
 const commands = {
-  /** Many short sections on each store. */
+  /** Runs many short critical sections on each store. */
   async load(): Promise<Record<string, HeldInterval[]>> {
     const all = services.map(async ({ store, locks, kinds }) => {
-      const stays: HeldInterval[] = [];
+      const intervals: HeldInterval[] = [];
       for (let i = 0; i < SECTIONS; i++) {
         const kind = kinds[i % kinds.length];
-        if (kind) stays.push(await locks.run('hot', (lock) => stayIn(lock, kind, `${places.files}/${store}`), kind));
+        if (kind)
+          intervals.push(await locks.run('hot', (lock) => runSection(lock, kind, `${places.files}/${store}`), kind));
         else await locks.run('hot', (lock) => countUp(lock, store));
       }
-      return [store, stays] as const;
+      return [store, intervals] as const;
     });
     return Object.fromEntries(await Promise.all(all));
   },
   /** Takes the lock on each store, and keeps it. */
   async hold(key: string): Promise<void> {
-    const all = exclusiveOnes.map(({ locks }) => {
+    const all = blockingServices.map(({ locks }) => {
       return new Promise<void>((resolve, reject) => {
         locks.run(key, () => new Promise(() => resolve()), { ttl: '5s' }).catch(reject);
       });
@@ -118,7 +124,7 @@ const commands = {
   },
   /** Waits for the lock on each store. */
   async take(key: string): Promise<void> {
-    await Promise.all(exclusiveOnes.map(({ locks }) => locks.run(key, () => undefined)));
+    await Promise.all(blockingServices.map(({ locks }) => locks.run(key, () => undefined)));
   },
 };
 

@@ -3,9 +3,9 @@ import { once } from 'node:events';
 import { text } from 'node:stream/consumers';
 import { spawnIn } from '../spawn';
 import type { Version } from '../versions';
-import type { Commands, Places } from './member.fixture';
+import type { Commands, StoreAddresses } from './member.fixture';
 
-/** A process that works with locks of one version. */
+/** A child process that uses locks with one version of nestlock. */
 export class Member {
   private readonly ended: Promise<never>;
 
@@ -20,14 +20,14 @@ export class Member {
     this.ended.catch(() => undefined);
   }
 
-  static async start(version: Version, name: string, places: Places): Promise<Member> {
+  static async start(version: Version, name: string, places: StoreAddresses): Promise<Member> {
     const args = [JSON.stringify([`${name} (${version.name})`, places])];
     const member = new Member(version, await spawnIn(version, 'fleets/member.fixture.ts', args));
     await member.answer();
     return member;
   }
 
-  /** One command at a time. */
+  /** Sends a command and returns the reply. Send only one command at a time. */
   async ask<Name extends keyof Commands>(name: Name, ...args: Parameters<Commands[Name]>): Promise<unknown> {
     this.child.send([name, ...args]);
     return this.answer();

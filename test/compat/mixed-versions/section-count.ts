@@ -1,2 +1,2 @@
-/** How many a process does on each store. */
+/** The number of critical sections that each process runs on each store. */
 export const SECTIONS = 20;

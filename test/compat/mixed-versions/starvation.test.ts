@@ -2,7 +2,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { startMariaDb } from '../../support/servers/mariadb';
 import { startPostgres } from '../../support/servers/postgres';
 import { load } from '../load';
-import { PATIENT } from '../program';
+import { LONG_TIMEOUT } from '../program';
 import { closeAll, join } from '../service';
 import { present, releases, type Version } from '../versions';
 
@@ -11,13 +11,13 @@ const stores = [
     store: 'PostgreSQL',
     startServer: startPostgres,
     connect: async (version: Version, url: string) =>
-      (await load(version, 'nestlock/postgres')).postgresBackend({ url, ...PATIENT }),
+      (await load(version, 'nestlock/postgres')).postgresBackend({ url, ...LONG_TIMEOUT }),
   },
   {
     store: 'MariaDB',
     startServer: startMariaDb,
     connect: async (version: Version, url: string) =>
-      (await load(version, 'nestlock/mysql')).mysqlBackend({ url, ...PATIENT }),
+      (await load(version, 'nestlock/mysql')).mysqlBackend({ url, ...LONG_TIMEOUT }),
   },
 ];
 
@@ -40,7 +40,7 @@ describe.each(stores)('leases in $store', ({ startServer, connect }) => {
     const writing = writer.locks.run('k', () => 'written').finally(() => (isOver = true));
     for (let i = 1; !isOver; i++) {
       const next = read(i);
-      await Promise.race([next, sleep(200)]); // the next one comes before this one goes, unless it has to wait
+      await Promise.race([next, sleep(200)]); // the readers overlap, unless the next reader has to wait
       await holding!();
       holding = await next;
     }

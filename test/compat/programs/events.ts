@@ -4,7 +4,7 @@ import { LockService, type LockEvent } from 'nestlock';
 import { TestLockBackend } from 'nestlock/testing';
 import { outcome, type Questions } from '../program';
 
-/** What is heard of a lock while one waits for it, it is lost, and it is given back. */
+/** Returns the first event on each channel while a lock is acquired, contended, released and lost. */
 async function messages(): Promise<Map<string, LockEvent>> {
   const heard = new Map<string, LockEvent>();
   const contended = new Promise<void>((resolve) => {

@@ -1,4 +1,4 @@
-// The names that JavaScript finds in each entry point of its nestlock.
+// The runtime exports of each entry point of nestlock.
 import { createRequire } from 'node:module';
 
 const require = createRequire(__filename);

@@ -1,4 +1,4 @@
-// What clients of an application get: with `@DistributedLock` on routes and providers, and LockModule set up from its configuration.
+// The HTTP responses of an application with `@DistributedLock` on routes and providers, and LockModule set up from its configuration.
 import { Controller, Get, Injectable, Module, Param } from '@nestjs/common';
 import { NestFactory } from '@nestjs/core';
 import { DistributedLock, InjectLockService, LockModule, LockService } from 'nestlock';
@@ -64,7 +64,7 @@ class Routes {
 })
 class AppModule {}
 
-/** All in one question, since they share a store. */
+/** Sends all requests in one question, because they share a store. */
 async function talk(): Promise<unknown> {
   const app = await NestFactory.create(AppModule, { logger: false, forceCloseConnections: true });
   await app.listen(0, '127.0.0.1');

@@ -1,4 +1,4 @@
-// Pools of mysql2, as applications have them.
+// mysql2 pools, configured as in typical applications.
 import { randomBytes } from 'node:crypto';
 import { createPool as createCallbackPool, type PoolConnection as CallbackConnection } from 'mysql2';
 import {
@@ -9,9 +9,9 @@ import {
   type RowDataPacket,
 } from 'mysql2/promise';
 import { mysqlBackend, mysqlTable, transactionOf, updateVersioned, type MysqlBackendOptions } from 'nestlock/mysql';
-import { lockWith, PATIENT, type Questions } from '../program';
+import { lockWith, LONG_TIMEOUT, type Questions } from '../program';
 
-/** For connections of the application, which by default may take 10 s to come about. */
+/** In ms, for the application's connections. The default is 10 s. */
 const connectTimeout = 60_000;
 
 async function newDatabase(...statements: readonly string[]): Promise<string> {
@@ -27,14 +27,14 @@ async function newDatabase(...statements: readonly string[]): Promise<string> {
 
 const STRATEGIES = ['lease', 'transaction', 'optimistic'] as const;
 
-/** A lock by each strategy with a pool that has these options. */
+/** Acquires a lock with each strategy, through a pool with these options. */
 async function withPool(options: PoolOptions): Promise<unknown> {
   const pool = createPool({ uri: await newDatabase(), connectTimeout, ...options });
-  return Promise.all(STRATEGIES.map((strategy) => lockWith(mysqlBackend({ ...PATIENT, pool, strategy }))));
+  return Promise.all(STRATEGIES.map((strategy) => lockWith(mysqlBackend({ ...LONG_TIMEOUT, pool, strategy }))));
 }
 
 async function write(options: MysqlBackendOptions): Promise<unknown> {
-  const backend = mysqlBackend({ ...PATIENT, strategy: 'transaction', ...options });
+  const backend = mysqlBackend({ ...LONG_TIMEOUT, strategy: 'transaction', ...options });
   return lockWith(backend, async (lock) => {
     const connection = transactionOf<PoolConnection>(lock);
     await updateVersioned(connection, { table: 'account', id: 1, version: 1, set: { balance: 7 } });
@@ -56,14 +56,14 @@ export const questions: Questions = {
   'a pool with namedPlaceholders': () => withPool({ namedPlaceholders: true }),
   'a pool of one connection for leases': async () => {
     const pool = createPool({ uri: await newDatabase(), connectTimeout, connectionLimit: 1 });
-    return lockWith(mysqlBackend({ ...PATIENT, pool }));
+    return lockWith(mysqlBackend({ ...LONG_TIMEOUT, pool }));
   },
   'what the work writes, with a URL': async () => write({ url: await newDatabase(...ACCOUNT) }),
   'what the work writes, with a pool': async () =>
     write({ pool: createPool({ uri: await newDatabase(...ACCOUNT), connectTimeout }) }),
   'what the work writes, with a pool with callbacks': async () => {
     const pool = createCallbackPool({ uri: await newDatabase(...ACCOUNT), connectTimeout });
-    return lockWith(mysqlBackend({ ...PATIENT, pool, strategy: 'transaction' }), (lock) => {
+    return lockWith(mysqlBackend({ ...LONG_TIMEOUT, pool, strategy: 'transaction' }), (lock) => {
       const connection = transactionOf<CallbackConnection>(lock);
       return new Promise((resolve, reject) => {
         connection.query('SELECT * FROM account', (error, rows) => (error ? reject(error) : resolve(rows)));
@@ -73,6 +73,6 @@ export const questions: Questions = {
   'the table of a migration': async () => {
     const url = await newDatabase(mysqlTable(), mysqlTable('own_locks'));
     const tables = [undefined, 'own_locks'].map((table) => ({ url, createTable: false, ...(table && { table }) }));
-    return Promise.all(tables.map((options) => lockWith(mysqlBackend({ ...PATIENT, ...options }))));
+    return Promise.all(tables.map((options) => lockWith(mysqlBackend({ ...LONG_TIMEOUT, ...options }))));
   },
 };

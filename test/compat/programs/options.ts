@@ -1,4 +1,4 @@
-// Values that options take.
+// The values that options accept.
 import { LockService, memoryBackend } from 'nestlock';
 import { mysqlBackend } from 'nestlock/mysql';
 import { postgresBackend } from 'nestlock/postgres';
@@ -68,7 +68,7 @@ const KEYS = [
 
 export const questions: Record<string, () => unknown> = {};
 
-/** Asks whether each value is accepted. */
+/** Adds one question per value, which checks that the value is accepted. */
 function ask(name: string, values: readonly unknown[], accept: (value: never) => unknown): void {
   for (const value of values) {
     const text = typeof value === 'object' ? JSON.stringify(value) : String(value);

@@ -1,4 +1,4 @@
-// A backend of a third party, by the contract: a map that waiters poll, without `whenLost`, `open` and `close`.
+// A third-party backend that implements the contract: a map that waiters poll, without `whenLost`, `open` and `close`.
 import { setTimeout as sleep } from 'node:timers/promises';
 import {
   LockConfigError,
@@ -19,7 +19,7 @@ interface Row {
   until: number;
 }
 
-/** What all processes share. */
+/** The state that all simulated processes share. */
 class Store extends Map<string, Row> {
   token = 0n;
 }
@@ -115,7 +115,7 @@ const [a, b] = [1, 2].map(() => new LockService({ backend, ttl: '1m', waitTimeou
   LockService,
 ];
 
-/** The cases of the conformance kit that the backend fails. */
+/** Returns the cases of the conformance kit that the backend fails. */
 async function conformance(): Promise<string[]> {
   const failed: string[] = [];
   for (const { name, run } of lockBackendCases(['acquire', 'leases'])) {
@@ -153,7 +153,7 @@ export const questions: Questions = {
     return answers;
   },
   'renews beyond the ttl': async () => {
-    const clock = new FakeClock(); // the other programs keep this process busy
+    const clock = new FakeClock(); // not real time: the other programs keep this process busy
     const locks = new LockService({ backend: new MapBackend(new Store(), clock), ttl: 5_000 });
     return locks.run('renews', async (lock) => {
       await clock.advance(5_500);

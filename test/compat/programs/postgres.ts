@@ -1,13 +1,13 @@
-// Pools, users and migrations of PostgreSQL, as applications have them.
+// PostgreSQL pools, users and migrations, configured as in typical applications.
 import { randomBytes } from 'node:crypto';
 import { LockService } from 'nestlock';
 import { postgresBackend, postgresTable, transactionOf, updateVersioned } from 'nestlock/postgres';
 import { Client, Pool, type PoolClient, type PoolConfig } from 'pg';
-import { lockWith, outcome, PATIENT, type Questions } from '../program';
+import { lockWith, outcome, LONG_TIMEOUT, type Questions } from '../program';
 
 interface Database {
   readonly url: string;
-  /** Of a user who may create in `public`, and nothing else. */
+  /** The URL for a user whose only granted privilege is CREATE on the schema `public`. */
   readonly urlOfApp: string;
   readonly app: string;
   query(...statements: readonly string[]): Promise<Record<string, unknown>[]>;
@@ -35,22 +35,22 @@ async function newDatabase(): Promise<Database> {
   return { url, urlOfApp, app: name, query: (...statements) => query(url, ...statements) };
 }
 
-/** A lock whose transaction tells the setting that the application makes when its pool emits the event. */
+/** Sets `app.tenant` in a listener of the pool event, and returns the value that the lock's transaction sees. */
 async function tenantBy(event: 'connect' | 'acquire'): Promise<unknown> {
   const pool = new Pool({ connectionString: (await newDatabase()).url });
   pool.on(event, (client) => void client.query("SET app.tenant = 'acme'"));
-  return lockWith(postgresBackend({ ...PATIENT, pool, strategy: 'transaction' }), async (lock) => {
+  return lockWith(postgresBackend({ ...LONG_TIMEOUT, pool, strategy: 'transaction' }), async (lock) => {
     const client = transactionOf<PoolClient>(lock);
     const { rows } = await client.query<object>("SELECT current_setting('app.tenant', true) AS tenant");
     return rows;
   });
 }
 
-/** The table of a migration, used by a user who got his rights in another one. */
+/** Creates the lock table as a migration would, and acquires a lock as a user with the given grants. */
 async function migrated(grants: (app: string) => readonly string[]): Promise<unknown> {
   const { urlOfApp, app, query } = await newDatabase();
   await query(postgresTable(), ...grants(app));
-  return lockWith(postgresBackend({ ...PATIENT, url: urlOfApp, createTable: false }));
+  return lockWith(postgresBackend({ ...LONG_TIMEOUT, url: urlOfApp, createTable: false }));
 }
 
 export const questions: Questions = {
@@ -59,7 +59,7 @@ export const questions: Questions = {
     await query(`ALTER ROLE ${app} CONNECTION LIMIT 3`);
     const pool = new Pool({ connectionString: urlOfApp, max: 3, idleTimeoutMillis: 0 });
     await Promise.all([1, 2, 3].map(() => pool.query('SELECT pg_sleep(0.1)')));
-    return lockWith(postgresBackend({ ...PATIENT, pool }));
+    return lockWith(postgresBackend({ ...LONG_TIMEOUT, pool }));
   },
   'an object that passes on what we call': async () => {
     const pool = new Pool({ connectionString: (await newDatabase()).url });
@@ -70,7 +70,7 @@ export const questions: Questions = {
       removeListener: pool.removeListener.bind(pool),
       totalCount: 0,
     };
-    return lockWith(postgresBackend({ ...PATIENT, pool: own }));
+    return lockWith(postgresBackend({ ...LONG_TIMEOUT, pool: own }));
   },
   'a subclass of Pool with a constructor of its own': async () => {
     class AppPool extends Pool {
@@ -78,7 +78,7 @@ export const questions: Questions = {
         super({ connectionString: config.address } satisfies PoolConfig);
       }
     }
-    return lockWith(postgresBackend({ ...PATIENT, pool: new AppPool({ address: (await newDatabase()).url }) }));
+    return lockWith(postgresBackend({ ...LONG_TIMEOUT, pool: new AppPool({ address: (await newDatabase()).url }) }));
   },
   'a setting made on connect': () => tenantBy('connect'),
   'a setting made on acquire': () => tenantBy('acquire'),
@@ -88,7 +88,7 @@ export const questions: Questions = {
       'CREATE TABLE account (id int PRIMARY KEY, version int, balance int)',
       'INSERT INTO account VALUES (1, 1, 0)',
     );
-    const locks = new LockService({ backend: postgresBackend({ ...PATIENT, url, strategy: 'transaction' }) });
+    const locks = new LockService({ backend: postgresBackend({ ...LONG_TIMEOUT, url, strategy: 'transaction' }) });
     const add = (balance: number, end: () => unknown): Promise<unknown> =>
       outcome(() =>
         locks.run('account:1', async (lock) => {
@@ -116,6 +116,8 @@ export const questions: Questions = {
     ]),
   'an operator who looks at the held locks': async () => {
     const { url, query } = await newDatabase();
-    return lockWith(postgresBackend({ ...PATIENT, url }), () => query('SELECT key FROM nestlock WHERE expires_at > 0'));
+    return lockWith(postgresBackend({ ...LONG_TIMEOUT, url }), () =>
+      query('SELECT key FROM nestlock WHERE expires_at > 0'),
+    );
   },
 };

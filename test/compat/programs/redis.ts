@@ -1,27 +1,27 @@
-// Clients of ioredis that an application has prepared, and users with few rights: where are the locks, and do they work?
+// Checks where locks are stored and whether they work, with preconfigured ioredis clients and with restricted ACL users.
 import { once } from 'node:events';
 import { Redis } from 'ioredis';
 import { LockService } from 'nestlock';
 import { redisBackend, type RedisBackendOptions, type RedisClient } from 'nestlock/redis';
 import { RIGHTS } from '../../backends/redis/first-release-acl';
-import { lockWith, outcome, PATIENT, type Questions } from '../program';
+import { lockWith, outcome, LONG_TIMEOUT, type Questions } from '../program';
 
 const url = process.env['REDIS_URL']!;
 const admin = new Redis(url);
 const user = (name: string): string => Object.assign(new URL(url), { username: name, password: 'secret' }).href;
 
-/** Where the lock is while it is held. */
+/** Returns the database number and Redis key of the lock while it is held. */
 async function placesOf(name: string, options: RedisBackendOptions): Promise<unknown> {
   const look = async (): Promise<string[]> => {
     const places: string[] = [];
     for (const db of [0, 3]) {
-      const eye = new Redis(url, { db });
-      for (const key of await eye.keys(`*{${name}:order:7}`)) places.push(`${db}/${key}`);
-      eye.disconnect();
+      const observer = new Redis(url, { db });
+      for (const key of await observer.keys(`*{${name}:order:7}`)) places.push(`${db}/${key}`);
+      observer.disconnect();
     }
     return places;
   };
-  return lockWith(redisBackend({ ...options, ...PATIENT }), look, { prefix: `${name}:` });
+  return lockWith(redisBackend({ ...options, ...LONG_TIMEOUT }), look, { prefix: `${name}:` });
 }
 
 async function connected(client = new Redis(url)): Promise<Redis> {
@@ -29,7 +29,7 @@ async function connected(client = new Redis(url)): Promise<Redis> {
   return client;
 }
 
-/** Passes on what the type of our option names, and nothing else. */
+/** Returns a client wrapper that exposes only the members of the type `RedisClient`. */
 async function wrapper(): Promise<RedisClient> {
   const client = await connected();
   const names = ['evalsha', 'eval', 'info', 'publish', 'pipeline', 'duplicate', 'on', 'removeListener'] as const;
@@ -42,7 +42,7 @@ async function withFewRights(): Promise<unknown> {
   const warnings: string[] = [];
   const make = (): LockService =>
     new LockService({
-      backend: redisBackend({ url: user('few'), ...PATIENT }),
+      backend: redisBackend({ url: user('few'), ...LONG_TIMEOUT }),
       warn: (text) => warnings.push(text),
     });
   const [a, b] = [make(), make()];

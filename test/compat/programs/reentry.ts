@@ -1,4 +1,4 @@
-// Calls for a key within its own section.
+// Calls that request a key from inside the critical section of the same key.
 import { setTimeout as sleep } from 'node:timers/promises';
 import { LockService, memoryBackend } from 'nestlock';
 import { outcome, type Meant, type Questions } from '../program';

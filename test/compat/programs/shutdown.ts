@@ -1,9 +1,9 @@
-// What a program relies on while its service is drained and closed, as the module for Nest does it.
+// The behaviour that programs rely on while a service is drained and closed, as `LockModule` does on shutdown.
 import { setTimeout as sleep } from 'node:timers/promises';
 import { LockService, memoryBackend, type Lock } from 'nestlock';
 import { outcome, type Meant, type Questions } from '../program';
 
-/** Begins the shutdown while the lock is at work. Whether it was held to the end, and another process came only then. */
+/** Shuts down during a critical section. Returns whether the lock was held to the end, and whether another holder overlapped. */
 async function excludes(begin: (locks: LockService, work: (lock: Lock) => Promise<unknown>) => Promise<unknown>) {
   const backend = memoryBackend();
   const leaving = new LockService({ backend, shutdownTimeout: '1m' });
@@ -24,7 +24,7 @@ async function excludes(begin: (locks: LockService, work: (lock: Lock) => Promis
   return answers;
 }
 
-/** Another process has the lock when the shutdown begins, and gives it back then. */
+/** Returns the outcome for a waiter whose service starts to shut down just before another process releases the lock. */
 async function waiter() {
   const backend = memoryBackend();
   const [leaving, other] = [1, 2].map(() => new LockService({ backend })) as [LockService, LockService];

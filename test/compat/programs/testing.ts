@@ -1,4 +1,4 @@
-// Tests of an application, with the doubles of nestlock/testing.
+// An application's tests that use the test doubles of nestlock/testing.
 import { Injectable } from '@nestjs/common';
 import { Test } from '@nestjs/testing';
 import {

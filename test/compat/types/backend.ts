@@ -1,4 +1,4 @@
-// A backend of a third party, by the contract, and its tests with the conformance kit.
+// A third-party backend that implements the contract, and its tests with the conformance kit.
 import type { Claim, Clock, Grant, LockBackend, Loss, Outcome, ReleaseAnswer } from 'nestlock';
 import { LockConfigError, LockUnavailableError, memoryBackend, provableUntil, systemClock } from 'nestlock';
 import { faultyBackend, lockBackendCases, type LockBackendCapability, type LockBackendHarness } from 'nestlock/testing';

@@ -1,4 +1,4 @@
-// Doubles of the service in tests, typed by the public classes.
+// Test doubles of `LockService`, typed with the public classes.
 import { LockService, type AcquireOptions, type Lock, type LockKey, type RunOptions } from 'nestlock';
 import { attachLocks } from 'nestlock/testing';
 

@@ -1,4 +1,4 @@
-// Clients and pools of drivers, and our types for them.
+// The clients and pools of database drivers must be assignable to nestlock's types.
 import { Redis } from 'ioredis';
 import { createPool as createCallbackPool } from 'mysql2';
 import { createPool } from 'mysql2/promise';

@@ -1,4 +1,4 @@
-// The classes for Nest, extended and called.
+// User code that extends and calls the Nest integration classes.
 import { Catch, type ArgumentsHost } from '@nestjs/common';
 import { LockExceptionFilter, LockModule, LockTimeoutError, LockUnavailableError } from 'nestlock';
 

@@ -1,4 +1,4 @@
-// Options that are passed on, extended and read.
+// User code that forwards, extends and reads options.
 import {
   LockModule,
   memoryBackend,
@@ -36,7 +36,7 @@ export const settings: LockModuleOptions = {
 };
 export const module = LockModule.forRoot({ ...settings, instance: 'ledger', isGlobal: false });
 
-/** With `exactOptionalPropertyTypes`, `undefined` is not one of its values. */
+/** With `exactOptionalPropertyTypes`, these properties do not accept `undefined`. */
 interface OwnOptions {
   ttl?: number | string;
   waitTimeout?: number | string;

@@ -1,7 +1,7 @@
 // Exhaustive tables and switches over the unions that the package exports.
 import type { LockErrorCode, LockLostReason, LockMode } from 'nestlock';
 
-// @ts-expect-error meant: the reason 'stopped' is new, and a table of all reasons must say something about it.
+// @ts-expect-error meant: the reason 'stopped' is new, and an exhaustive table needs an entry for it.
 export const texts: Record<LockLostReason, string> = {
   expired: 'too late',
   stolen: 'deleted',
@@ -11,7 +11,7 @@ export const texts: Record<LockLostReason, string> = {
   released: 'given back',
 };
 
-// @ts-expect-error meant: the same.
+// @ts-expect-error meant: the reason 'stopped' is new, and an exhaustive switch needs a case for it.
 export function textOf(reason: LockLostReason): string {
   // eslint-disable-next-line @typescript-eslint/switch-exhaustiveness-check
   switch (reason) {

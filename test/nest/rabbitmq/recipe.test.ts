@@ -76,7 +76,7 @@ const skipped = (service = 'ShippingService'): number =>
 const requeued = (cause: RegExp): number =>
   log.warnings.filter((text) => /requeued/.test(text) && cause.test(text)).length;
 
-/** Checks that the consumer still works, and has settled all earlier messages. Those would return to the queue when it closes. */
+/** Checks that the consumer still works and has settled all earlier messages. Unsettled messages are requeued when it closes. */
 async function expectAllSettled(app: { close(): Promise<void> }): Promise<void> {
   const last = Array.from({ length: 2 * PREFETCH }, (_, i) => `last-${i}`);
   publish(...last);

@@ -8,15 +8,15 @@ import { wrap } from './wrap-backend';
 
 const never = (): AbortSignal => new AbortController().signal;
 
-/** Looks for each key up under another one. */
+/** Rewrites the key of each claim. */
 const renamed = (rename: (key: string) => string): Change =>
   wrap(() => ({ acquire: (claim, next) => next(deriveClaim(claim, { key: rename(claim.key) })) }));
 
-/** Sends each claim with other terms. */
+/** Overrides properties of each claim. */
 const claiming = (terms: (claim: Claim) => Partial<Claim>): Change =>
   wrap(() => ({ acquire: (claim, next) => next(deriveClaim(claim, terms(claim))) }));
 
-/** Every mistake that the kit must see, with a case that sees it: one table, as long as there are mistakes. */
+/** The backend bugs that the conformance kit must detect. `seenBy` names a test case that detects the bug. */
 export const BROKEN: Readonly<Record<string, { change: Change; seenBy: string }>> = {
   'does not exclude other claims': {
     change: claiming((claim) => ({ key: claim.key + randomUUID() })),

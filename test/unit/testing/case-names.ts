@@ -1,4 +1,4 @@
-/** Cases that backends elsewhere may leave out by their names. Never rename one, only add new ones. */
+/** Names of the conformance cases. Third-party backends may skip cases by name, so never rename one: only add new names. */
 export const CASE_NAMES: readonly string[] = [
   'a shared claim is refused with LockConfigError before anything is asked',
   'a claim with permits is refused with LockConfigError before anything is asked',

@@ -59,7 +59,7 @@ describe('faultyBackend', () => {
     faults.acquire = { delayRequest: 10, delayReply: 20 };
     const call = acquire();
     await clock.advance(9);
-    expect((await acquire(others)).held).toBe(true); // ours has not arrived yet
+    expect((await acquire(others)).held).toBe(true); // the delayed request has not arrived yet
     await held[0]!.release();
     await clock.advance(20);
     expect(held).toHaveLength(1);
@@ -99,7 +99,7 @@ describe('faultyBackend', () => {
     faults.renew = { lose: 'reply' };
     await clock.advance(ttl);
     expect(lock.held).toBe(false);
-    expect(await others.tryAcquire(`k${key}`)).toBeNull(); // the store has renewed all the same
+    expect(await others.tryAcquire(`k${key}`)).toBeNull(); // the store did renew the lock
     faults.renew = { lose: 'request' };
     await clock.advance(ttl);
     expect((await acquire(others)).held).toBe(true);

@@ -8,8 +8,8 @@ import { deriveClaim } from '../../../lib/testing/derive-claim';
 import { DOWN, EVERYTHING, harnessOf, memoryHarness } from '../../backends/memory/harness';
 import { wrap } from './wrap-backend';
 
-/** A sound backend that cannot do everything. */
-export interface Lesser {
+/** A correct backend that lacks some capabilities. */
+export interface LimitedBackend {
   readonly can: readonly LockBackendCapability[];
   harness(): LockBackendHarness;
 }
@@ -17,7 +17,7 @@ export interface Lesser {
 const allBut = (...missing: readonly LockBackendCapability[]): readonly LockBackendCapability[] =>
   EVERYTHING.filter((capability) => !missing.includes(capability));
 
-export const LIMITED: Readonly<Record<string, Lesser>> = {
+export const LIMITED: Readonly<Record<string, LimitedBackend>> = {
   'supports exclusive claims only': {
     can: allBut('shared', 'permits'),
     harness: () => memoryHarness(exclusiveOnly),
@@ -57,11 +57,11 @@ export const LIMITED: Readonly<Record<string, Lesser>> = {
   },
   'polls instead of queueing': {
     can: allBut('fifo', 'shared', 'permits'),
-    harness: () => memoryHarness((store, clock) => exclusiveOnly(probing(store, clock), clock)),
+    harness: () => memoryHarness((store, clock) => exclusiveOnly(polling(store, clock), clock)),
   },
   'polls, and gives a holder that asks again the same grant': {
     can: allBut('fifo', 'fair', 'reacquire'),
-    harness: () => memoryHarness((store, clock) => remembering(probing(store, clock), clock)),
+    harness: () => memoryHarness((store, clock) => reusingGrants(polling(store, clock), clock)),
   },
   'has sessions instead of leases': { can: allBut('leases'), harness: sessionHarness },
   'detects conflicts instead of excluding': { can: [], harness: optimisticHarness },
@@ -74,8 +74,8 @@ const exclusiveOnly = wrap(() => ({
   },
 }));
 
-/** No queue in the store: whoever waits asks again and again. */
-const probing = wrap((_, clock) => ({
+/** Simulates a store without a queue: waiters poll. */
+const polling = wrap((_, clock) => ({
   async acquire(claim, next) {
     for (;;) {
       const grant = await next(deriveClaim(claim, { wait: false }));
@@ -97,8 +97,8 @@ const probing = wrap((_, clock) => ({
   },
 }));
 
-/** The same grant for the same holder, whatever it asks for. */
-const remembering = wrap(() => {
+/** Returns the same grant to the same holder, whatever the claim requests. */
+const reusingGrants = wrap(() => {
   const grants = new Map<string, Grant | null>();
   return {
     async acquire(claim, next) {
@@ -109,7 +109,7 @@ const remembering = wrap(() => {
   };
 });
 
-/** Whatever a process holds or waits for ends with its session, and with nothing else. */
+/** Creates a harness for a backend with sessions: locks and waiting claims have no ttl, and expire only with their session. */
 function sessionHarness(): LockBackendHarness {
   const clock = new FakeClock();
   const store = memoryBackend({ clock });
@@ -151,7 +151,7 @@ function optimisticHarness(): LockBackendHarness {
   return harnessOf(clock, { backend, unreachable: exclusiveOnly(faultyBackend(backend, DOWN), clock) });
 }
 
-/** A version per key: whoever finds at the end that another was first must do it again. */
+/** Creates an optimistic backend with a version per key. A release reports a conflict if another holder committed first. */
 function optimistic(clock: FakeClock): LockBackend {
   const versions = new Map<string, number>();
   return {

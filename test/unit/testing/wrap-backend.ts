@@ -5,20 +5,20 @@ import type { Change } from '../../backends/memory/harness';
 export type Acquire = LockBackend['acquire'];
 export type Renew = LockBackend['renew'];
 
-/** A grant of a changed backend. */
+/** A grant of a wrapped backend. */
 export interface Wrapped extends Grant {
   readonly inner: Grant;
   readonly claim: Claim;
 }
 
-/** What a changed backend does instead; `next` is what it would have done. */
+/** Overrides for a wrapped backend. `next` calls the original implementation. */
 export interface Changes {
   acquire?(claim: Claim, next: Acquire): Promise<Grant | null>;
   renew?(grants: readonly Wrapped[], next: Renew): ReturnType<Renew>;
   grant?(inner: Grant, claim: Claim): Partial<Grant>;
 }
 
-/** A backend that is changed in some respect. `make` is called once for each backend. */
+/** Returns a function that wraps a backend with the overrides from `make`. `make` is called once per backend. */
 export function wrap(make: (store: LockBackend, clock: FakeClock) => Changes): Change {
   return (store, clock) => {
     const changes = make(store, clock);
