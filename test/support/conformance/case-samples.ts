@@ -1,10 +1,10 @@
 import type { LockBackendCase } from '../../../lib/testing';
 
-// Each store plays the whole kit once. With another driver, topology or option, most cases would prove the same again.
+// Each store runs the full conformance suite once. With another driver, topology or option, most cases would be redundant.
 
 type Cases = readonly LockBackendCase[];
 
-/** Together, they make each call of a backend, and meet each of its answers. */
+/** The names of a subset of cases that covers every backend method and every kind of result. */
 export const ESSENTIAL: readonly string[] = [
   'a held lock is refused with null to a claim that does not wait',
   'acquire is idempotent for the holder: asked again it has the same lock, once',

@@ -1,8 +1,8 @@
-// How long the stores of the conformance tests may take to answer, by what their cases wait for.
+// The `commandTimeout` values of the conformance tests.
 
-/** All must be answered, however busy the machine is. */
+/** For cases in which every request must get a reply, however busy the machine is. */
 export const PATIENT = '60s';
-/** Answered at first, then cut off: cases wait for this time to pass, and for no more than ten ttls. */
+/** For connections that work at first and are then cut. Cases wait for this timeout to expire, but for no more than ten ttls. */
 export const CUTTABLE = '20s';
-/** Never answered: cases wait for just this time to pass. */
+/** For a store that never replies. Cases only wait for this timeout to expire. */
 export const UNREACHABLE = '2s';

@@ -8,17 +8,17 @@ const HOUR = 3_600_000;
 const LOST = { held: false, remaining: 0, error: 'LockLostError' };
 const UNAVAILABLE = { name: 'LockUnavailableError' };
 
-/** Faults of callers and of their connections. They do no harm to the server, so all are played at the same time. */
+/** Faults of callers and their connections. They do not affect the server, so these cases run concurrently. */
 export const CALLER_FAULTS: readonly Case[] = [
   {
     name: 'the holder is killed: the next waiter gets the lock, with a greater token',
-    async play(scene) {
-      const { key, store } = scene;
-      const ttl = store.endsWithHolder ? LONG : SHORT; // the one ends at once, the other with its ttl
-      const [holder, next] = await Promise.all([scene.worker({ ttl }), scene.service()]);
+    async play(scenario) {
+      const { key, store } = scenario;
+      const ttl = store.endsWithHolder ? LONG : SHORT; // so that only the expected mechanism can release the lock
+      const [holder, next] = await Promise.all([scenario.worker({ ttl }), scenario.service()]);
       const token = await until('a lock', () => holder.ask('acquire', key, {}));
       const waiting = next.acquire(key);
-      await scene.waiting();
+      await scenario.waiting();
       await holder.kill();
       const lock = await waiting;
       expect(lock.fencingToken).toBeGreaterThan(BigInt(token));
@@ -27,12 +27,12 @@ export const CALLER_FAULTS: readonly Case[] = [
   },
   {
     name: 'the application of the holder shuts down: the next waiter gets its lock at once',
-    async play(scene) {
-      const { key } = scene;
-      const [holder, next] = await Promise.all([scene.service(), scene.service()]);
+    async play(scenario) {
+      const { key } = scenario;
+      const [holder, next] = await Promise.all([scenario.service(), scenario.service()]);
       const lock = await holder.acquire(key, { onShutdown: 'release' });
       const waiting = next.acquire(key);
-      await scene.waiting();
+      await scenario.waiting();
       await holder.close();
       expect(lock.held).toBe(false);
       await (await waiting).release();
@@ -40,19 +40,19 @@ export const CALLER_FAULTS: readonly Case[] = [
   },
   {
     name: 'the holder is stopped beyond its ttl: its lock is lost, and ended before another holder got it',
-    async play(scene) {
-      const { key } = scene;
-      const [holder, next] = await Promise.all([scene.worker({ ttl: SHORT }), scene.worker()]);
+    async play(scenario) {
+      const { key } = scenario;
+      const [holder, next] = await Promise.all([scenario.worker({ ttl: SHORT }), scenario.worker()]);
       const token = await until('a lock', () => holder.ask('acquire', key, {}));
       const observed = holder.ask('observed', key);
       const firstStep = holder.ask('stall', key, SHORT / 2);
-      await holder.ask('find', key); // it has begun to watch for the stop
+      await holder.ask('find', key); // after this reply, `stall` has started
       holder.signal('SIGSTOP');
       const nextToken = await next.ask('acquire', key, {});
       expect(BigInt(nextToken)).toBeGreaterThan(BigInt(token));
       holder.signal('SIGCONT');
       expect(await firstStep).toMatchObject(LOST);
-      await holder.ask('release', key); // of a lock that it has no more
+      await holder.ask('release', key); // releases the lost lock
       expect(await next.ask('find', key)).toMatchObject({ held: true });
       await next.ask('release', key);
       expectNoOverlap(await observed, (await next.ask('observed', key)).since);
@@ -62,12 +62,12 @@ export const CALLER_FAULTS: readonly Case[] = [
   },
   {
     name: 'the event loop of the holder is blocked beyond its ttl: its lock is lost as soon as it looks',
-    async play(scene) {
-      const { key } = scene;
-      const [holder, next] = await Promise.all([scene.worker({ ttl: SHORT }), scene.service()]);
+    async play(scenario) {
+      const { key } = scenario;
+      const [holder, next] = await Promise.all([scenario.worker({ ttl: SHORT }), scenario.service()]);
       await until('a lock', () => holder.ask('acquire', key, {}));
       const waiting = next.acquire(key);
-      await scene.waiting();
+      await scenario.waiting();
       expect(await holder.ask('block', key, SHORT + 500)).toMatchObject({ ...LOST, aborted: true });
       await (await waiting).release();
       await holder.ask('release', key);
@@ -76,10 +76,10 @@ export const CALLER_FAULTS: readonly Case[] = [
   {
     name: 'the connection of the holder goes silent: its lock ends before the next waiter gets it',
     needsServer: true,
-    async play(scene) {
-      const { key } = scene;
-      const proxy = await scene.proxy();
-      const [holder, next] = await Promise.all([scene.worker({ ttl: SHORT, at: proxy }), scene.worker()]);
+    async play(scenario) {
+      const { key } = scenario;
+      const proxy = await scenario.proxy();
+      const [holder, next] = await Promise.all([scenario.worker({ ttl: SHORT, at: proxy }), scenario.worker()]);
       const token = await until('a lock', () => holder.ask('acquire', key, {}));
       const observed = holder.ask('observed', key);
       proxy.drop('both');
@@ -94,18 +94,18 @@ export const CALLER_FAULTS: readonly Case[] = [
   },
   {
     name: 'a waiter is killed: the next one gets the lock',
-    async play(scene) {
-      const { key } = scene;
+    async play(scenario) {
+      const { key } = scenario;
       const [holder, dying, behind] = await Promise.all([
-        scene.service(),
-        scene.worker({ ttl: SHORT }),
-        scene.service(),
+        scenario.service(),
+        scenario.worker({ ttl: SHORT }),
+        scenario.service(),
       ]);
       const lock = await holder.acquire(key);
       void dying.ask('acquire', key, {});
       await dying.ask('waiting', key);
       const waiting = behind.acquire(key);
-      await scene.waiting();
+      await scenario.waiting();
       await dying.kill();
       await lock.release();
       const next = await waiting;
@@ -115,18 +115,18 @@ export const CALLER_FAULTS: readonly Case[] = [
   },
   {
     name: 'a waiter is stopped: the next one gets the lock, and the stopped one works again',
-    async play(scene) {
-      const { key } = scene;
+    async play(scenario) {
+      const { key } = scenario;
       const [holder, stopped, behind] = await Promise.all([
-        scene.service(),
-        scene.worker({ ttl: SHORT }),
-        scene.service(),
+        scenario.service(),
+        scenario.worker({ ttl: SHORT }),
+        scenario.service(),
       ]);
       const lock = await holder.acquire(key);
       const late = stopped.ask('acquire', key, {});
       await stopped.ask('waiting', key);
       const waiting = behind.acquire(key);
-      await scene.waiting();
+      await scenario.waiting();
       stopped.signal('SIGSTOP');
       await lock.release();
       const next = await waiting;
@@ -142,10 +142,10 @@ export const CALLER_FAULTS: readonly Case[] = [
   {
     name: 'the connection of a waiter breaks: it still gets the lock',
     needsServer: true,
-    async play(scene) {
-      const { key } = scene;
-      const proxy = await scene.proxy();
-      const [holder, waiter] = await Promise.all([scene.service(), scene.worker({ at: proxy })]);
+    async play(scenario) {
+      const { key } = scenario;
+      const proxy = await scenario.proxy();
+      const [holder, waiter] = await Promise.all([scenario.service(), scenario.worker({ at: proxy })]);
       const lock = await holder.acquire(key);
       const waiting = waiter.ask('acquire', key, {});
       await waiter.ask('waiting', key);
@@ -159,10 +159,10 @@ export const CALLER_FAULTS: readonly Case[] = [
   {
     name: 'a process is frozen while its connections are closed: its next call works',
     needsServer: true,
-    async play(scene) {
-      const { key } = scene;
-      const proxy = await scene.proxy();
-      const frozen = await scene.worker({ at: proxy });
+    async play(scenario) {
+      const { key } = scenario;
+      const proxy = await scenario.proxy();
+      const frozen = await scenario.worker({ at: proxy });
       await frozen.ask('acquire', key, {});
       await frozen.ask('release', key);
       frozen.signal('SIGSTOP');
@@ -177,14 +177,17 @@ export const CALLER_FAULTS: readonly Case[] = [
   {
     name: 'the reply to a claim is lost: the caller gets LockUnavailableError, and the lock is free before its ttl ends',
     needsServer: true,
-    async play(scene) {
-      const { key } = scene;
-      const proxy = await scene.proxy();
-      const [unlucky, next] = await Promise.all([scene.worker({ at: proxy, commandTimeout: 4_000 }), scene.service()]);
-      await until('a connection', () => unlucky.ask('acquire', key, {}));
-      await unlucky.ask('release', key); // from now on the store knows the lock
+    async play(scenario) {
+      const { key } = scenario;
+      const proxy = await scenario.proxy();
+      const [faulty, next] = await Promise.all([
+        scenario.worker({ at: proxy, commandTimeout: 4_000 }),
+        scenario.service(),
+      ]);
+      await until('a connection', () => faulty.ask('acquire', key, {}));
+      await faulty.ask('release', key); // the key is now initialized in the store
       proxy.drop('replies');
-      await expect(unlucky.ask('acquire', key, {})).rejects.toMatchObject(UNAVAILABLE);
+      await expect(faulty.ask('acquire', key, {})).rejects.toMatchObject(UNAVAILABLE);
       proxy.cut();
       await proxy.restore();
       await (await next.acquire(key)).release();
@@ -193,13 +196,13 @@ export const CALLER_FAULTS: readonly Case[] = [
   {
     name: 'a release is lost with its connection: the lock is free before its ttl ends',
     needsServer: true,
-    async play(scene) {
-      const { key } = scene;
-      const proxy = await scene.proxy();
-      const [unlucky, next] = await Promise.all([scene.worker({ at: proxy }), scene.service()]);
-      await unlucky.ask('acquire', key, {});
+    async play(scenario) {
+      const { key } = scenario;
+      const proxy = await scenario.proxy();
+      const [faulty, next] = await Promise.all([scenario.worker({ at: proxy }), scenario.service()]);
+      await faulty.ask('acquire', key, {});
       proxy.drop('requests');
-      const releasing = unlucky.ask('release', key).catch(() => undefined);
+      const releasing = faulty.ask('release', key).catch(() => undefined);
       await until('a request that is lost', () => proxy.dropped > 0);
       proxy.cut();
       await proxy.restore();
@@ -209,23 +212,23 @@ export const CALLER_FAULTS: readonly Case[] = [
   },
   {
     name: 'the wall clock of a process is wrong by an hour: locks still exclude, and tokens increase',
-    async play(scene) {
-      const { key } = scene;
+    async play(scenario) {
+      const { key } = scenario;
       const [here, ...wrong] = await Promise.all([
-        scene.service(),
-        ...[HOUR, -HOUR].map(async (offset) => scene.worker({}, await wrongClock(offset))),
+        scenario.service(),
+        ...[HOUR, -HOUR].map(async (offset) => scenario.worker({}, await wrongClock(offset))),
       ]);
       let newest = 0n;
-      const grows = (token: bigint): void => {
+      const expectGreaterToken = (token: bigint): void => {
         expect(token).toBeGreaterThan(newest);
         newest = token;
       };
       for (const worker of wrong) {
         const lock = await here.acquire(key);
-        grows(lock.fencingToken);
+        expectGreaterToken(lock.fencingToken);
         expect(await worker.ask('tryAcquire', key)).toBeUndefined();
         await lock.release();
-        grows(BigInt(await worker.ask('acquire', key, {})));
+        expectGreaterToken(BigInt(await worker.ask('acquire', key, {})));
         expect(await here.tryAcquire(key)).toBeNull();
         expect(await worker.ask('find', key)).toMatchObject({ held: true });
         await worker.ask('release', key);
@@ -234,17 +237,17 @@ export const CALLER_FAULTS: readonly Case[] = [
   },
   {
     name: 'three processes are under load: no holders overlap, tokens increase, and all callers are served',
-    async play(scene) {
-      const workers = await Promise.all([0, 0, 32].map((maxLocalHandoffs) => scene.worker({ maxLocalHandoffs })));
-      const keys = ['a', 'b'].map((name) => `${scene.key} ${name}`);
+    async play(scenario) {
+      const workers = await Promise.all([0, 0, 32].map((maxLocalHandoffs) => scenario.worker({ maxLocalHandoffs })));
+      const keys = ['a', 'b'].map((name) => `${scenario.key} ${name}`);
       const sections = 10;
-      const terms = scene.store.hasShared === false ? [{}] : [{}, { mode: 'shared', permits: 2 } as const];
+      const terms = scenario.store.hasShared === false ? [{}] : [{}, { mode: 'shared', permits: 2 } as const];
       const jobs = keys.flatMap((key) => terms.flatMap((options) => [1, 2].map(() => ({ key, sections, options }))));
-      const stays = (await Promise.all(workers.map((worker) => worker.ask('load', jobs)))).flat();
-      expect(stays).toHaveLength(workers.length * jobs.length * sections);
+      const intervals = (await Promise.all(workers.map((worker) => worker.ask('load', jobs)))).flat();
+      expect(intervals).toHaveLength(workers.length * jobs.length * sections);
       for (const key of keys) {
         checkExclusion(
-          stays.filter((stay) => stay.key === key),
+          intervals.filter((interval) => interval.key === key),
           2,
         );
       }
@@ -252,16 +255,16 @@ export const CALLER_FAULTS: readonly Case[] = [
   },
 ];
 
-/** Faults of the server: played one after the other, when all others are over. */
+/** Faults of the server. These cases run one at a time, after all other cases. */
 export const SERVER_FAULTS: readonly Case[] = [
   {
     name: 'the server is killed and started again: locks are unavailable, then exclusive, with greater tokens',
     needsServer: true,
-    async play(scene) {
-      const { key, server } = scene;
+    async play(scenario) {
+      const { key, server } = scenario;
       const [holder, other] = await Promise.all([
-        scene.service({ commandTimeout: 1_000 }),
-        scene.service({ commandTimeout: 1_000 }),
+        scenario.service({ commandTimeout: 1_000 }),
+        scenario.service({ commandTimeout: 1_000 }),
       ]);
       const lock = await until('a lock', () => holder.acquire(key));
       await server.kill();
@@ -281,22 +284,22 @@ export const SERVER_FAULTS: readonly Case[] = [
   },
   {
     name: 'the server does not answer for longer than the ttl: the lock is lost at its deadline, not earlier, not later',
-    async play(scene) {
-      const { key, place } = scene;
-      const locks = await scene.service({ ttl: SHORT, commandTimeout: 1_000 });
+    async play(scenario) {
+      const { key, place } = scenario;
+      const locks = await scenario.service({ ttl: SHORT, commandTimeout: 1_000 });
       const lock = await until('a lock', () => locks.acquire(key));
       place.pause();
       try {
-        const { now } = systemClock; // that of the lease: another one may differ by a correction of the wall clock
+        const { now } = systemClock; // the lease's clock: another clock may differ after a wall clock adjustment
         const [start, left] = [now(), lock.remainingTime()];
         let heldFor = 0;
         await until('the loss', () => {
-          const since = now() - start; // before it is asked: the process may have to wait for the processor in between
+          const since = now() - start; // read before `lock.held`, because the process may be preempted in between
           if (lock.held) heldFor = since;
           return lock.signal.aborted;
         });
         expect(now() - start).toBeGreaterThanOrEqual(left);
-        expect(heldFor).toBeLessThan(SHORT); // the last renewal that was answered was sent before the start
+        expect(heldFor).toBeLessThan(SHORT); // the last confirmed renewal was sent before `start`
         await expect(locks.tryAcquire(`${key} free`)).rejects.toMatchObject(UNAVAILABLE);
       } finally {
         place.resume();
@@ -308,11 +311,11 @@ export const SERVER_FAULTS: readonly Case[] = [
   {
     name: 'the application starts before the server: it warns, and locks work as soon as the server is there',
     needsServer: true,
-    async play(scene) {
-      const { key, server } = scene;
+    async play(scenario) {
+      const { key, server } = scenario;
       await server.kill();
       const warn = jest.fn();
-      const locks = await scene.service({ commandTimeout: 1_000, warn });
+      const locks = await scenario.service({ commandTimeout: 1_000, warn });
       expect(warn).toHaveBeenCalledWith(expect.stringContaining('not available yet'));
       await expect(locks.tryAcquire(key)).rejects.toMatchObject(UNAVAILABLE);
       await server.start();

@@ -9,23 +9,23 @@ import { Server } from '../servers/server';
 import { until } from '../servers/until';
 import type { Place, Store } from './stores';
 
-/** The ttl of locks that must end within a test, in ms. */
+/** The ttl of locks that must expire during a test, in ms. */
 export const SHORT = 6_000;
-/** The ttl of locks that must not end by themselves, however busy the machine is, in ms. */
+/** The ttl of locks that must not expire, however busy the machine is, in ms. */
 export const LONG = 60_000;
-/** How long callers wait: less than `LONG`, so that a lock which only its ttl frees is a failure. */
+/** The `waitTimeout`, in ms. It is less than `LONG`, so a case fails if a lock is only released by expiry. */
 const WAIT = 40_000;
 
-interface Terms {
+interface CallerOptions {
   /** Default: `LONG`. */
   readonly ttl?: number;
   readonly commandTimeout?: number;
   readonly maxLocalHandoffs?: number;
-  /** Default: the server itself, or the file. */
+  /** The address to connect to, such as a proxy. Default: the server itself, or the SQLite file. */
   readonly at?: Partial<Target>;
 }
 
-/** One case: a key of its own, and the callers that want it. The place of the locks is shared with other cases. */
+/** The context of one test case: its own lock key, and the callers that compete for that key. Cases share the server or file. */
 export class Scenario {
   readonly key: string;
   private readonly closers: (() => Promise<unknown>)[] = [];
@@ -39,26 +39,26 @@ export class Scenario {
     this.key = name.replaceAll(' ', '-');
   }
 
-  /** Plays a case, and closes whatever it has opened. */
+  /** Runs a case, then closes everything that the case opened. */
   static async play(store: Store, place: Place, { name, play }: Case): Promise<void> {
-    const scene = new Scenario(store, place, name);
-    subscribe('nestlock:contended', scene.onContended);
+    const scenario = new Scenario(store, place, name);
+    subscribe('nestlock:contended', scenario.onContended);
     try {
-      await play(scene);
+      await play(scenario);
     } finally {
-      unsubscribe('nestlock:contended', scene.onContended);
-      for (const close of scene.closers.reverse()) await close();
+      unsubscribe('nestlock:contended', scenario.onContended);
+      for (const close of scenario.closers.reverse()) await close();
     }
   }
 
-  /** Only for cases with `needsServer`. */
+  /** The store's server. Only available in cases with `needsServer`. */
   get server(): Server {
     if (this.place instanceof Server) return this.place;
     throw new Error(`Mark the case ${this.key} with "needsServer"`);
   }
 
-  /** A caller in this process. */
-  async service({ warn, ...terms }: Terms & Pick<LockServiceInit, 'warn'> = {}): Promise<LockService> {
+  /** Opens a `LockService` in this process. */
+  async service({ warn, ...terms }: CallerOptions & Pick<LockServiceInit, 'warn'> = {}): Promise<LockService> {
     const { choice, options } = this.optionsFor(terms);
     const service = new LockService({ backend: makeBackend(choice), ...options, ...(warn && { warn }) });
     this.closers.push(() => service.close());
@@ -66,8 +66,8 @@ export class Scenario {
     return service;
   }
 
-  /** A caller in a process of its own. */
-  async worker(terms: Terms = {}, env: NodeJS.ProcessEnv = {}): Promise<Worker> {
+  /** Starts a `LockService` in a child process. */
+  async worker(terms: CallerOptions = {}, env: NodeJS.ProcessEnv = {}): Promise<Worker> {
     const { choice, options } = this.optionsFor(terms);
     const worker = await Worker.start(choice, options, env);
     this.closers.push(async () => {
@@ -78,14 +78,14 @@ export class Scenario {
     return worker;
   }
 
-  /** A connection to the server that can be broken. Only for workers: a client for ZooKeeper blocks its process. */
+  /** Starts a fault-injecting proxy in front of the server. Use it only with workers: the ZooKeeper client can block its process. */
   async proxy(): Promise<TcpProxy> {
     const proxy = await startProxy(this.server);
     this.closers.push(() => proxy.close());
     return proxy;
   }
 
-  /** Resolves when so many callers in this process have had to wait for the key. */
+  /** Waits until `count` callers in this process have had to wait for the key. */
   async waiting(count = 1): Promise<void> {
     await until(`${count} waiters`, () => this.contentions >= count);
   }
@@ -94,8 +94,8 @@ export class Scenario {
     if ((event as LockEvent).key === `nestlock:${this.key}`) this.contentions++;
   };
 
-  private optionsFor({ ttl = LONG, at = this.place, maxLocalHandoffs = 0, ...terms }: Terms) {
-    // Through a proxy, an answer may never come.
+  private optionsFor({ ttl = LONG, at = this.place, maxLocalHandoffs = 0, ...terms }: CallerOptions) {
+    // Through a proxy, a reply may never arrive, so the default timeout is shorter.
     const { commandTimeout = at === this.place ? LONG : 15_000 } = terms;
     const choice = this.store.connect(at, { ttl, commandTimeout });
     return { choice, options: { ttl, waitTimeout: WAIT, maxLocalHandoffs } };
@@ -104,12 +104,12 @@ export class Scenario {
 
 export interface Case {
   readonly name: string;
-  /** It ends the server or its connections, so it does not apply to a file. */
+  /** Whether the case kills the server or breaks connections, and so does not apply to a file-based store. */
   readonly needsServer?: boolean;
-  play(scene: Scenario): Promise<void>;
+  play(scenario: Scenario): Promise<void>;
 }
 
-/** Fails unless the holder has neither said nor promised that it held the lock when the next one got it. */
+/** Asserts that the previous holder's `held` and `remainingTime()` never claimed the lock at or after `since`, the next grant. */
 export function expectNoOverlap(before: Observation, since: string): void {
   const ms = (stamp: string): number => Number(BigInt(stamp) - BigInt(since)) / 1e6;
   expect(ms(before.heldAt!)).toBeLessThan(0);

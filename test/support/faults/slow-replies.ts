@@ -4,18 +4,18 @@ import type { LockService } from '../../../lib/core/lock-service';
 import type { TcpProxy } from '../servers/proxy';
 import { until } from '../servers/until';
 
-/** In ms: the ttl, and how long each request and each answer is on its way. Together they take much longer than the margin for clocks. */
+/** The ttl, and the delay of each request and each reply, in ms. A round trip takes much longer than the clock drift margin. */
 const TTL = 6_000;
 const DELAY = 200;
 
 /**
- * The store may have begun the lease at any moment between the request and the answer, so all that time is gone: after the grant, and after
- * a renewal. A busy machine only leaves less.
+ * Asserts that a lock's deadline counts from when the request was sent, both after the grant and after a renewal. The store may have
+ * started the lease at any moment of the round trip. A busy machine only reduces the remaining time.
  *
- * @param locks - reaches its store through the proxy
+ * @param locks - a service that connects to its store through `proxy`
  */
 export async function expectDeadlinesFromRequests(locks: LockService, proxy: TcpProxy): Promise<void> {
-  await locks.run('slow', () => undefined); // connects, and makes what the key needs
+  await locks.run('slow', () => undefined); // connects, and initializes the key in the store
   proxy.delay(DELAY);
   let lock: Lock | undefined;
   const left: number[] = [];

@@ -10,26 +10,26 @@ import { startRedis } from '../servers/redis';
 import type { Server } from '../servers/server';
 import { startZooKeeper } from '../servers/zookeeper';
 
-/** Where the locks are: a server, or a file that can be blocked. */
+/** Where the locks are stored: a server, or an SQLite file. Both can be paused. */
 export type Place = Server | LockDatabase;
 
-/** How a backend reaches the place, or a proxy in front of the server. */
+/** Builds the backend configuration for the address of a server, a file or a proxy. */
 export type Connect = (
   at: Partial<Target>,
   terms: { readonly ttl: number; readonly commandTimeout: number },
 ) => BackendChoice;
 
-/** A kind of store, as the faults see it. */
+/** Describes a kind of store for the fault tests. */
 export interface Store {
   start(): Promise<Place>;
   readonly connect: Connect;
-  /** Its locks end with the process of their holder, not with their ttl. */
+  /** Whether a lock is released as soon as its holder's process dies, rather than when its ttl expires. */
   readonly endsWithHolder?: boolean;
-  /** Nothing can end it, and there are no connections to it. */
+  /** Whether the store is a file, which has no server to kill and no connections to break. */
   readonly isFile?: boolean;
-  /** Its server is not available on this machine. */
+  /** Whether the tests are skipped because the server is not available on this machine. */
   readonly isLeftOut?: boolean;
-  /** Default: true. */
+  /** Whether the store supports shared locks. Default: true. */
   readonly hasShared?: boolean;
 }
 
@@ -39,7 +39,7 @@ const sql = (kind: 'postgres' | 'mysql', strategy: SqlStrategy, start: Store['st
   ...(strategy === 'transaction' && { endsWithHolder: true, hasShared: false }),
 });
 
-/** Each keeps what it has granted when it is killed and started again. */
+/** Each store is configured to keep its granted locks when it is killed and restarted. */
 export const STORES = {
   redis: {
     start: () => startRedis({ conf: ['appendonly yes', 'appendfsync always'] }),

@@ -2,7 +2,7 @@ import { CALLER_FAULTS, SERVER_FAULTS } from './cases';
 import { type Case, Scenario } from './scenario';
 import { type Place, type Store, STORES } from './stores';
 
-/** Plays all faults on a real server of this kind, or on a file those that can happen to it. */
+/** Defines a test for each fault, against a real server of this store. For a file-based store, omits the cases that need a server. */
 export function describeFaults(name: keyof typeof STORES): void {
   const store: Store = STORES[name];
   let place: Place;

@@ -2,8 +2,8 @@ import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
 
 /**
- * The last step makes the folder that says that all is there. Prisma would download its engine for migrations, which is not needed:
- * tests need no other server than the registry.
+ * Generates the Prisma clients. The last step creates the folder that marks the generation as complete. The environment stops Prisma from
+ * downloading its migration engine, which is not needed: tests must need no server other than the package registry.
  */
 const GENERATE = `
   export PRISMA_SCHEMA_ENGINE_BINARY=/bin/true CHECKPOINT_DISABLE=1
@@ -12,11 +12,11 @@ const GENERATE = `
     npx prisma generate --schema prisma/mysql.prisma
   }`;
 
-/** Makes the clients of Prisma. One test file does it, and the others wait. */
+/** Generates the Prisma clients under a file lock, so that one test file does the work while the others wait. */
 export async function installOrms(): Promise<void> {
   await promisify(execFile)('flock', ['prisma', 'sh', '-c', GENERATE], { cwd: __dirname });
 }
 
-/** One of them, without its types, which differ too much. */
+/** Loads an ORM or a driver without its types, which differ too much between the packages. */
 // eslint-disable-next-line @typescript-eslint/no-require-imports
 export const load = (id: string): any => require(id);

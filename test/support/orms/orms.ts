@@ -1,17 +1,17 @@
 import { MYSQL_PRODUCT } from '../servers/mariadb';
 import { load } from './install';
 
-/** Something that the application writes with. */
+/** An ORM or a driver that the application uses for its own transactions. */
 export interface Orm {
-  /** Commits when the work has ended, and rolls back when it has failed. */
+  /** Runs `work` in a transaction. Commits if `work` resolves, and rolls back if it rejects. */
   transaction<T>(work: (tx: unknown) => Promise<T>): Promise<T>;
   close(): Promise<unknown>;
 }
 
 type Open = (url: string) => Orm | Promise<Orm>;
 
-/** For clients that leave it to their users to begin and end transactions. */
-function byHand<Client>(
+/** Implements `transaction` for drivers whose users must begin and end transactions themselves. */
+function manualTransaction<Client>(
   connect: () => Promise<Client>,
   query: (client: Client, sql: string) => Promise<unknown>,
   release: (client: Client) => void,
@@ -34,7 +34,7 @@ function byHand<Client>(
 
 const pg: Open = (url) => {
   const pool = new (load('pg').Pool)({ connectionString: url });
-  const transaction = byHand<any>(
+  const transaction = manualTransaction<any>(
     () => pool.connect(),
     (client, sql) => client.query(sql),
     (client) => client.release(),
@@ -49,7 +49,7 @@ const postgresJs: Open = (url) => {
 
 const mysql2: Open = (url) => {
   const pool = load('mysql2/promise').createPool(url);
-  const transaction = byHand<any>(
+  const transaction = manualTransaction<any>(
     () => pool.getConnection(),
     (connection, sql) => connection.query(sql),
     (connection) => connection.release(),
@@ -59,7 +59,7 @@ const mysql2: Open = (url) => {
 
 const mysql2WithCallbacks: Open = (url) => {
   const pool = load('mysql2').createPool(url);
-  const transaction = byHand<any>(
+  const transaction = manualTransaction<any>(
     () =>
       new Promise((resolve, reject) =>
         pool.getConnection((error: unknown, c: unknown) => (error ? reject(error) : resolve(c))),
@@ -81,8 +81,8 @@ const prisma =
   (provider: string, adapterFor: (url: string) => unknown): Open =>
   (url) => {
     const client = new (load(`.prisma/${provider}`).PrismaClient)({ adapter: adapterFor(url) });
-    const patient = { maxWait: 120_000, timeout: 120_000 };
-    return { transaction: (work) => client.$transaction(work, patient), close: () => client.$disconnect() };
+    const longTimeouts = { maxWait: 120_000, timeout: 120_000 };
+    return { transaction: (work) => client.$transaction(work, longTimeouts), close: () => client.$disconnect() };
   };
 
 const drizzle =
@@ -95,8 +95,8 @@ const drizzle =
 const kysely =
   (dialect: string, pool: (url: string) => unknown): Open =>
   (url) => {
-    const packageOf = load('kysely');
-    const db = new packageOf.Kysely({ dialect: new packageOf[dialect]({ pool: pool(url) }) });
+    const kyselyModule = load('kysely');
+    const db = new kyselyModule.Kysely({ dialect: new kyselyModule[dialect]({ pool: pool(url) }) });
     return { transaction: (work) => db.transaction().execute(work), close: () => db.destroy() };
   };
 
@@ -121,7 +121,7 @@ const mikroOrm =
     return { transaction: (work) => orm.em.fork().transactional(work), close: () => orm.close() };
   };
 
-/** By the name of the database. */
+/** The functions that open each ORM, by database name and ORM name. */
 export const ORMS: Readonly<Record<string, Readonly<Record<string, Open>>>> = {
   PostgreSQL: {
     pg,

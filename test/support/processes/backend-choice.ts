@@ -9,7 +9,7 @@ import { zookeeperBackend, type ZooKeeperBackendOptions } from '../../../lib/bac
 import type { LockBackend } from '../../../lib/core/backend';
 import type { Lock } from '../../../lib/core/lock';
 
-/** A backend, as it can be told to another process. */
+/** A serializable backend configuration, which can be sent to a child process. */
 export type BackendChoice =
   | ['redis', RedisBackendOptions]
   | ['zookeeper', ZooKeeperBackendOptions]
@@ -18,7 +18,7 @@ export type BackendChoice =
   | ['mongodb', MongoBackendOptions]
   | ['sqlite', SqliteBackendOptions];
 
-/** Servers may need longer than by default, since tests share the machine. */
+/** A longer timeout than the default, because tests share the machine and servers may reply slowly. */
 export const PATIENT = { commandTimeout: '10s' } as const;
 
 export function makeBackend([kind, options]: BackendChoice): LockBackend {
@@ -38,7 +38,7 @@ export function makeBackend([kind, options]: BackendChoice): LockBackend {
   }
 }
 
-/** What the clients of both drivers have in common. */
+/** The common interface of the pg and mysql2 clients. */
 export interface Transaction {
   query(sql: string): Promise<unknown>;
 }

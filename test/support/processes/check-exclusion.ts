@@ -1,24 +1,27 @@
 import type { HeldInterval } from './worker.fixture';
 
-/** Fails if two were in at once of whom one was exclusive, more than `permits` shared ones, or tokens did not increase. */
-export function checkExclusion(stays: readonly HeldInterval[], permits: number): void {
+/**
+ * Asserts that no exclusive holder overlapped another holder, that at most `permits` shared holders overlapped, and that each fencing token
+ * exceeds those of all earlier exclusive holders.
+ */
+export function checkExclusion(intervals: readonly HeldInterval[], permits: number): void {
   const inside = new Set<HeldInterval>();
-  const moments = stays.flatMap((stay) => [
-    { at: BigInt(stay.from), stay, comes: true },
-    { at: BigInt(stay.to), stay, comes: false },
+  const events = intervals.flatMap((interval) => [
+    { at: BigInt(interval.from), interval, isStart: true },
+    { at: BigInt(interval.to), interval, isStart: false },
   ]);
-  moments.sort((a, b) => (a.at < b.at ? -1 : a.at > b.at ? 1 : Number(a.comes) - Number(b.comes)));
+  events.sort((a, b) => (a.at < b.at ? -1 : a.at > b.at ? 1 : Number(a.isStart) - Number(b.isStart)));
   let newest = 0n;
-  for (const { stay, comes } of moments) {
-    if (!comes) {
-      inside.delete(stay);
+  for (const { interval, isStart } of events) {
+    if (!isStart) {
+      inside.delete(interval);
       continue;
     }
-    inside.add(stay);
+    inside.add(interval);
     const shared = [...inside].filter((each) => each.shared).length;
     expect(inside.size === 1 || shared === inside.size).toBe(true);
     expect(shared).toBeLessThanOrEqual(permits);
-    expect(BigInt(stay.token)).toBeGreaterThan(newest);
-    if (!stay.shared) newest = BigInt(stay.token);
+    expect(BigInt(interval.token)).toBeGreaterThan(newest);
+    if (!interval.shared) newest = BigInt(interval.token);
   }
 }

@@ -1,4 +1,4 @@
-// Run by alone.test.ts in a process of its own, which has nothing else to do.
+// Runs as a child process of tests such as backends/all/process-exit.test.ts. Only nestlock can keep this process alive.
 import { subscribe } from 'node:diagnostics_channel';
 import { createRequire } from 'node:module';
 import type * as IoRedis from 'ioredis';
@@ -11,7 +11,7 @@ import { type BackendChoice, makeBackend, PATIENT } from './backend-choice';
 type ClientWay = 'node-redis' | 'node-redis-cluster' | 'client' | 'cluster client';
 export type Way = BackendChoice | [ClientWay, url: string, options?: RedisBackendOptions];
 
-// Only when they are needed: to load them takes longer than all else.
+// Load the drivers lazily, because loading them takes longer than everything else.
 const load = createRequire(__filename);
 const ioredis = () => load('ioredis') as typeof IoRedis;
 const nodeRedis = () => load('redis') as typeof NodeRedis;
@@ -33,7 +33,7 @@ function backendOf(way: Way): LockBackend {
 
 const KEY = String(process.pid);
 
-/** What the process does before it ends. Its exit code is 0 if that was done. */
+/** The scenarios that the process can run before it exits. The exit code is 0 if the scenario completed. */
 const WORK = {
   async nothing(locks: LockService) {
     const lock = await locks.acquire(KEY);
@@ -65,7 +65,7 @@ const WORK = {
     await locks.run(KEY, wait, { maxHold: 1_500 }).catch(() => undefined);
     process.exitCode = 0;
   },
-  /** `close` waits for the claim of a call that has not ended. */
+  /** `close` waits for the pending acquisition of an unfinished call. */
   async 'the end'(locks: LockService) {
     process.exitCode = 1;
     locks.run(KEY, () => undefined).catch(() => undefined);
@@ -81,12 +81,12 @@ const WORK = {
       process.exitCode = 0;
       void lock.release();
     };
-    setTimeout(release, 1_500).unref(); // which alone would not keep the process alive
+    setTimeout(release, 1_500).unref(); // the timer alone does not keep the process alive
   },
 };
 
 export type Work = keyof typeof WORK;
 
 const [way, work] = JSON.parse(process.argv[2]!) as [Way, Work];
-process.disconnect(); // from the test, which only looks at the end
+process.disconnect(); // closes the IPC channel: the test only observes the exit
 void WORK[work](new LockService({ backend: backendOf(way), ttl: 60_000 }));

@@ -3,10 +3,10 @@ import { createServer, get } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
 
-/** How long a request may take that takes no time, in ms. */
-const DEAF = 8_000;
+/** The timeout after which a request counts as unanswered, in ms. Replies normally arrive almost at once. */
+const REQUEST_TIMEOUT = 8_000;
 
-/** Opens and closes many sockets for so many ms. Resolves with how many requests were answered, and how many never were. */
+/** Opens and closes many sockets for `ms` milliseconds. Resolves with the numbers of answered and unanswered HTTP requests. */
 export async function churnSockets(ms: number): Promise<{ readonly answered: number; readonly unanswered: number }> {
   const server = createServer((_, response) => {
     response.write('begun');
@@ -16,13 +16,13 @@ export async function churnSockets(ms: number): Promise<{ readonly answered: num
   const { port } = server.address() as AddressInfo;
   const counts = { answered: 0, unanswered: 0 };
   const ask = async (): Promise<void> => {
-    const request = get({ port, host: '127.0.0.1', agent: false, timeout: DEAF });
+    const request = get({ port, host: '127.0.0.1', agent: false, timeout: REQUEST_TIMEOUT });
     request.on('timeout', () => request.destroy(new Error('deaf')));
     try {
       const [response] = await once(request, 'response');
-      let said = '';
-      for await (const chunk of response) said += String(chunk);
-      if (said !== 'begun and done') throw new Error(said);
+      let body = '';
+      for await (const chunk of response) body += String(chunk);
+      if (body !== 'begun and done') throw new Error(body);
       counts.answered++;
     } catch {
       counts.unanswered++;

@@ -4,10 +4,10 @@ import { closeInheritedFds } from '../servers/close-inherited-fds';
 import { childEnv } from './child-env';
 
 /**
- * Runs a file in TypeScript in a process of its own, which has a channel to us and nothing else of ours.
+ * Runs a TypeScript file in a child process that has an IPC channel and inherits no other file descriptors.
  *
- * @param flags - of Node.js
- * @param before - what goes before the command
+ * @param flags - Node.js command-line flags
+ * @param before - a command prefix, such as `nsenter` with its arguments
  */
 export function spawnScript(
   file: string,
@@ -26,6 +26,6 @@ export function spawnScript(
     file,
     ...args,
   ];
-  const become = `${closeInheritedFds(4)}; exec "$0" "$@"`; // 3 is the way to us
-  return spawn('/bin/bash', ['-c', become, ...command], { env, stdio: ['ignore', 'ignore', 'pipe', 'ipc'] });
+  const script = `${closeInheritedFds(4)}; exec "$0" "$@"`; // descriptor 3 is the IPC channel
+  return spawn('/bin/bash', ['-c', script, ...command], { env, stdio: ['ignore', 'ignore', 'pipe', 'ipc'] });
 }

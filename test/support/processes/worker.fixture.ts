@@ -1,4 +1,4 @@
-// Run by worker.ts in a process of its own: a LockService that does what the test says.
+// The child process of worker.ts: a LockService that executes the test's commands.
 import { subscribe } from 'node:diagnostics_channel';
 import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises';
 import type { LockEvent } from '../../../lib/core/holding/events';
@@ -8,28 +8,28 @@ import type { AcquireOptions, LockServiceOptions } from '../../../lib/core/optio
 import { type BackendChoice, makeBackend, transactionOf } from './backend-choice';
 import { churnSockets } from './socket-churn';
 
-/** What became of a lock: the state in which a process found it. */
-export interface Findings {
+/** A snapshot of a lock's state, as seen by its holder. */
+export interface LockState {
   readonly held: boolean;
   readonly remaining: number;
   readonly error: string | undefined;
   readonly aborted: boolean;
 }
 
-/** How long a lock was held, as its process saw it, on the clock that all processes share, in ns. */
+/** When a lock was held, as seen by its holder. Timestamps are in ns, on the monotonic clock that all processes share. */
 export interface Observation {
-  /** When it was got. */
+  /** When the lock was acquired. */
   readonly since: string;
-  /** The last moment at which it said that it is held; undefined if it was over when it was got. */
+  /** The last time that `lock.held` was true. Undefined if the lock was already lost when it was acquired. */
   readonly heldAt: string | undefined;
-  /** The latest end that it has ever promised, by its remaining time. */
+  /** The latest deadline that `remainingTime()` ever implied. */
   readonly promised: string;
-  /** When its signal aborted; undefined if it was given back. */
+  /** When the lock's signal was aborted. Undefined if the lock was released. */
   readonly abortedAt: string | undefined;
   readonly error: string | undefined;
 }
 
-/** One section of the load: who was in it from when to when, on the clock that all processes share, in ns. */
+/** One critical section of a load test. `from` and `to` are in ns, on the monotonic clock that all processes share. */
 export interface HeldInterval {
   readonly key: string;
   readonly shared: boolean;
@@ -44,17 +44,17 @@ export interface Job {
   readonly options: AcquireOptions;
 }
 
-/** A section that has been entered: does the rest of its statements, and ends as `run` does. */
-type Inside = (statements: readonly string[]) => Promise<void>;
+/** Continues an open critical section: sends the remaining statements, and settles with the outcome of `run`. */
+type FinishSection = (statements: readonly string[]) => Promise<void>;
 
 const [backend, options] = JSON.parse(process.argv[2]!) as [BackendChoice, LockServiceOptions];
 const locks = new LockService({ backend: makeBackend(backend), ...options });
 const held = new Map<string, Lock>();
-const sections = new Map<string, Inside>();
+const sections = new Map<string, FinishSection>();
 const observations = new Map<string, Promise<Observation>>();
 const contended = new Set<string>();
 subscribe('nestlock:contended', (event) => void contended.add((event as LockEvent).key));
-/** So that a worker ends at once, whatever its test has not released. */
+/** Lets the worker exit at once, even if the test has not released its locks. */
 const onShutdown = 'release';
 const stamp = (): string => String(process.hrtime.bigint());
 
@@ -79,8 +79,8 @@ const commands = {
   async waiting(key: string): Promise<void> {
     while (!contended.has(`nestlock:${key}`)) await sleep(5);
   },
-  /** Resolves when the process was stopped for more than so many ms, with what it finds at its first step after that. */
-  async stall(key: string, ms: number): Promise<Findings> {
+  /** Waits until the process has been suspended for more than `ms` milliseconds. Resolves with the lock's state right after that. */
+  async stall(key: string, ms: number): Promise<LockState> {
     for (let last = performance.now(); ;) {
       await nextTurn();
       const now = performance.now();
@@ -88,19 +88,19 @@ const commands = {
       last = now;
     }
   },
-  async find(key: string): Promise<Findings> {
+  async find(key: string): Promise<LockState> {
     return find(held.get(key)!);
   },
-  /** Lets nothing else run for so many ms. Resolves with what is found right after that. */
-  async block(key: string, ms: number): Promise<Findings> {
+  /** Blocks the event loop for `ms` milliseconds. Resolves with the lock's state right after that. */
+  async block(key: string, ms: number): Promise<LockState> {
     Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, ms);
     return find(held.get(key)!);
   },
-  /** Resolves when the lock is not held any more. Every lock is observed from the moment that it is got. */
+  /** Resolves when the lock is no longer held. Observation starts when the lock is acquired. */
   async observed(key: string): Promise<Observation> {
     return observations.get(key)!;
   },
-  /** Takes the lock again and again for so many ms, whatever happens; a section ends when its lock does. */
+  /** Acquires the lock repeatedly for `ms` milliseconds, and records errors. A critical section ends early if its lock is lost. */
   async strive(key: string, ms: number): Promise<{ readonly stays: HeldInterval[]; readonly errors: string[] }> {
     const stays: HeldInterval[] = [];
     const errors: string[] = [];
@@ -114,7 +114,7 @@ const commands = {
     }
     return { stays, errors };
   },
-  /** Callers at work one after the other, all jobs at once. */
+  /** Runs all jobs concurrently. Each job runs its critical sections one after another. */
   async load(jobs: readonly Job[]): Promise<HeldInterval[]> {
     const stays: HeldInterval[] = [];
     const work = async ({ key, sections, options: terms }: Job): Promise<void> => {
@@ -134,7 +134,7 @@ const commands = {
     await Promise.all(jobs.map(work));
     return stays;
   },
-  /** Enters a section, and sends statements through the transaction of its lock. It stays until `leave`. */
+  /** Enters a critical section, and sends statements in the lock's transaction. The critical section stays open until `leave`. */
   enter(key: string, statements: readonly string[]): Promise<void> {
     return new Promise((resolve, reject) => {
       const ended = locks.run(key, async (lock) => {
@@ -151,16 +151,16 @@ const commands = {
   async leave(key: string, statements: readonly string[]): Promise<void> {
     await sections.get(key)!(statements);
   },
-  /** Resolves with whether the work was done by this call. It does nothing. */
+  /** Calls `once` with an empty callback. Resolves with whether this call ran the callback. */
   async once(key: string): Promise<boolean> {
     return (await locks.once(key, () => undefined, { remember: '1d' })).ran;
   },
-  /** Ends without `close`, and without an answer. */
+  /** Exits without calling `close` and without replying. */
   async exit(): Promise<void> {
     process.exit();
   },
   churnSockets,
-  /** The process ends by itself then, if nothing is left. */
+  /** Closes the service and the IPC channel. The process then exits by itself, unless a handle has leaked. */
   async close(): Promise<void> {
     await locks.close();
     process.disconnect();
@@ -179,7 +179,7 @@ function keep(key: string, lock: Lock): string {
   return String(lock.fencingToken);
 }
 
-/** Looks at a lock until it is not held any more, or so many ms have passed. */
+/** Polls a lock until it is no longer held, or until `ms` milliseconds have passed. */
 async function observe(lock: Lock, ms = Infinity): Promise<Observation> {
   const since = stamp();
   const end = performance.now() + ms;
@@ -188,7 +188,7 @@ async function observe(lock: Lock, ms = Infinity): Promise<Observation> {
   let abortedAt: string | undefined;
   lock.signal.addEventListener('abort', () => (abortedAt = stamp()));
   for (;;) {
-    const now = stamp(); // before it is asked: the process may be stopped in between
+    const now = stamp(); // read before the lock's state, because the process may be suspended in between
     const remaining = BigInt(Math.floor(lock.remainingTime() * 1e6));
     if (!lock.held || performance.now() > end) break;
     heldAt = now;
@@ -198,7 +198,7 @@ async function observe(lock: Lock, ms = Infinity): Promise<Observation> {
   return { since, heldAt, promised: String(promised), abortedAt, error: find(lock).error };
 }
 
-function find(lock: Lock): Findings {
+function find(lock: Lock): LockState {
   const { held: isHeld, signal } = lock;
   let error: string | undefined;
   try {

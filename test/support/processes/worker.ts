@@ -13,21 +13,21 @@ interface Answer {
   readonly warning?: string;
 }
 
-interface Question {
+interface PendingRequest {
   resolve(value: unknown): void;
   reject(error: Error): void;
 }
 
-/** Node.js 22 says of its SQLite that it is experimental. */
+/** Node.js 22 warns that `node:sqlite` is experimental. */
 const FLAGS = ['--disable-warning=ExperimentalWarning'];
 
-/** A LockService in a process of its own. */
+/** Controls a LockService in a child process. See worker.fixture.ts for the commands. */
 export class Worker {
   readonly warnings: string[] = [];
-  /** What nobody has caught. */
+  /** The child's uncaught exceptions, unhandled rejections and stderr output. */
   readonly uncaught: string[] = [];
   private readonly child: ChildProcess;
-  private readonly questions = new Map<number, Question>();
+  private readonly pending = new Map<number, PendingRequest>();
   private readonly ended: Promise<unknown>;
   private count = 0;
 
@@ -45,15 +45,15 @@ export class Worker {
       const text = data.toString().replace(/^Warning: got packets out of order.*\n/gm, '');
       if (text !== '') this.uncaught.push(text);
     });
-    this.child.on('message', (answer: Answer) => this.hear(answer));
+    this.child.on('message', (answer: Answer) => this.onMessage(answer));
     this.child.on('exit', () => {
-      for (const { reject } of this.questions.values()) reject(new Error('the process has ended'));
+      for (const { reject } of this.pending.values()) reject(new Error('the process has ended'));
     });
   }
 
   /**
-   * @param env - further variables of its environment
-   * @param before - what goes before its command
+   * @param env - additional environment variables
+   * @param before - a command prefix, such as `nsenter` with its arguments
    */
   static async start(
     backend: BackendChoice,
@@ -62,19 +62,19 @@ export class Worker {
     before: readonly string[] = [],
   ): Promise<Worker> {
     const worker = new Worker(backend, options, env, before);
-    await worker.answerTo(0);
+    await worker.replyTo(0);
     return worker;
   }
 
   ask<Name extends keyof Commands>(name: Name, ...args: Parameters<Commands[Name]>): ReturnType<Commands[Name]> {
     const id = ++this.count;
-    const answer = this.answerTo(id);
+    const answer = this.replyTo(id);
     answer.catch(() => undefined);
     this.child.send({ id, name, args });
     return answer as ReturnType<Commands[Name]>;
   }
 
-  /** `SIGSTOP`, `SIGCONT`. */
+  /** Sends a signal to the child process, such as `SIGSTOP` or `SIGCONT`. */
   signal(signal: NodeJS.Signals): void {
     this.child.kill(signal);
   }
@@ -84,14 +84,14 @@ export class Worker {
     await this.ended;
   }
 
-  /** Has it end without `close`. Resolves with its exit code. */
+  /** Makes the child process exit without calling `close`. Resolves with the exit code. */
   async exit(): Promise<number | null> {
     void this.ask('exit');
     await this.ended;
     return this.child.exitCode;
   }
 
-  /** Resolves when it has ended by itself, because nothing was left. */
+  /** Closes the service and waits for the child to exit by itself. After 30 s, kills the child and records that in `uncaught`. */
   async close(): Promise<void> {
     if (this.child.exitCode !== null || this.child.signalCode !== null) return;
     this.child.kill('SIGCONT');
@@ -102,19 +102,19 @@ export class Worker {
     if (this.child.signalCode !== null) this.uncaught.push('it did not end by itself');
   }
 
-  private answerTo(id: number): Promise<unknown> {
-    return new Promise((resolve, reject) => this.questions.set(id, { resolve, reject }));
+  private replyTo(id: number): Promise<unknown> {
+    return new Promise((resolve, reject) => this.pending.set(id, { resolve, reject }));
   }
 
-  private hear({ id, value, error, warning, ...uncaught }: Answer): void {
+  private onMessage({ id, value, error, warning, ...uncaught }: Answer): void {
     if (warning !== undefined) this.warnings.push(warning);
     if (id === undefined) {
       if (warning === undefined) this.uncaught.push(JSON.stringify(uncaught));
       return;
     }
-    const question = this.questions.get(id);
-    this.questions.delete(id);
-    if (error) question?.reject(Object.assign(new Error(error.message), { name: error.kind }));
-    else question?.resolve(value);
+    const request = this.pending.get(id);
+    this.pending.delete(id);
+    if (error) request?.reject(Object.assign(new Error(error.message), { name: error.kind }));
+    else request?.resolve(value);
   }
 }

@@ -2,12 +2,12 @@ import { existsSync, readdirSync, renameSync, rmSync, writeFileSync } from 'node
 import { dirname, join } from 'node:path';
 import { program } from './program';
 
-/** What goes before the command of a server so that `setClock` moves its clock. */
+/** Returns a function that builds a command prefix for a server, so that `setClock` can change the server's clock. */
 export async function movableClock(): Promise<(folder: string) => readonly string[]> {
   const library = await libfaketime();
   return (folder) => [
     'env',
-    // With a malloc that asks for the time, such as Redis' own, libfaketime would wait for itself while it starts.
+    // Preload libc too: libfaketime deadlocks at startup with a malloc that reads the time, such as the one in Redis.
     `LD_PRELOAD=${library}:libc.so.6`,
     `FAKETIME_TIMESTAMP_FILE=${join(folder, 'clock')}`,
     'FAKETIME_NO_CACHE=1',
@@ -15,7 +15,7 @@ export async function movableClock(): Promise<(folder: string) => readonly strin
   ];
 }
 
-/** The environment of a process whose clock is ahead, or behind with a negative `offset`, by so many ms. */
+/** Returns the environment variables that shift a process's wall clock by `offset` ms. A negative offset sets the clock back. */
 export async function wrongClock(offset: number): Promise<NodeJS.ProcessEnv> {
   return {
     LD_PRELOAD: await libfaketime(),
@@ -24,7 +24,7 @@ export async function wrongClock(offset: number): Promise<NodeJS.ProcessEnv> {
   };
 }
 
-/** The environment of a process of Node whose clock `setClock` moves, for the folder; it may take a second to do so. */
+/** Returns the environment variables that let `setClock(folder, …)` change a Node.js process's clock, with up to 1 s of delay. */
 export async function movableClientClock(folder: string): Promise<NodeJS.ProcessEnv> {
   return {
     LD_PRELOAD: await libfaketime(),
@@ -34,7 +34,7 @@ export async function movableClientClock(folder: string): Promise<NodeJS.Process
   };
 }
 
-/** Found without running `faketime`, which fails where a killed process of the same number left its semaphore behind. */
+/** Finds libfaketime without running `faketime`, which fails if a killed process with the same pid left its semaphore behind. */
 async function libfaketime(): Promise<string> {
   const prefix = dirname(dirname(await program('faketime', 'faketime')));
   const folders = ['lib', 'lib64'].map((name) => join(prefix, name)).filter(existsSync);
@@ -44,15 +44,15 @@ async function libfaketime(): Promise<string> {
   return library;
 }
 
-/** Sets the clock of the server in this folder ahead, or back with a negative `offset`, in ms. */
+/** Shifts the wall clock of the server in `folder` by `offset` ms from the real time. A negative offset sets the clock back. */
 export function setClock(folder: string, offset: number): void {
   const file = join(folder, 'clock');
-  // Renamed, since the server may read it at any moment.
+  // Replace the file atomically, because the server may read it at any moment.
   writeFileSync(`${file}.new`, `${offset < 0 ? '-' : '+'}${Math.abs(offset) / 1_000}`);
   renameSync(`${file}.new`, file);
 }
 
-/** Removes what libfaketime makes for child processes and leaves behind when it is killed. */
+/** Removes the shared memory and semaphore that libfaketime creates for child processes, which leak if the process is killed. */
 export function removeClockFiles(pid: number): void {
   for (const name of [`faketime_shm_${pid}`, `sem.faketime_sem_${pid}`])
     rmSync(join('/dev/shm', name), { force: true });

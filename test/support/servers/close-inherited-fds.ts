@@ -1,7 +1,8 @@
 /**
- * For bash, before it becomes another program: lets go of what libraries of this process have left open to its children, from
- * the given number on. The client of ZooKeeper does so with its connections. If it loses one that a child still has, libuv hears
- * of that without end, and takes it for news of whatever has the same number next.
+ * Returns a bash command that closes the inherited file descriptors numbered `from` and higher. Run it before `exec`.
+ *
+ * Native libraries can leak descriptors to child processes, as the ZooKeeper client does with its sockets. If the client closes a socket
+ * that a child still has open, libuv receives events for it forever and attributes them to the next descriptor with the same number.
  */
 export function closeInheritedFds(from: number): string {
   return `for fd in /proc/$$/fd/*; do fd=\${fd##*/}; ((fd < ${from})) || eval "exec $fd>&-"; done`;

@@ -2,7 +2,7 @@ import { type RedisServer, startRedis } from './redis';
 import { until } from './until';
 
 export interface ClusterOptions {
-  /** Further lines of each redis.conf: `'cluster-require-full-coverage no'`. */
+  /** Additional lines for each redis.conf, such as `'cluster-require-full-coverage no'`. */
   readonly conf?: readonly string[];
   /** How many replicas each primary has. Default: 0. */
   readonly replicas?: 0 | 1;
@@ -10,11 +10,11 @@ export interface ClusterOptions {
 
 export interface RedisCluster {
   /**
-   * At first three primaries with a third of the slots each, then their replicas. A node that is killed knows its place when
-   * it is started again.
+   * The three initial primaries, each with a third of the slots, followed by their replicas. A killed node keeps its cluster configuration
+   * when it is restarted.
    */
   readonly nodes: readonly RedisServer[];
-  /** Kills a primary that has a replica. Resolves to it when the replica has taken its place, or cannot. */
+  /** Kills a primary that has a replica. Resolves with the killed node after the failover, or after 30 s without one. */
   killPrimary(): Promise<RedisServer>;
   stop(): Promise<void>;
 }
@@ -24,7 +24,7 @@ const NODES = 3;
 
 /** Starts a Redis Cluster of three primaries. */
 export async function startCluster({ conf = [], replicas = 0 }: ClusterOptions = {}): Promise<RedisCluster> {
-  // Where nobody could take a node's place, none is to be given up because the machine is busy.
+  // Without replicas there is no failover, so use a long timeout: a busy machine must not cause a node to be marked as failed.
   const timeout = replicas > 0 ? 2_000 : 30_000;
   const lines = [
     'cluster-enabled yes',
@@ -55,7 +55,7 @@ async function join(nodes: readonly RedisServer[]): Promise<void> {
     if (primaries.includes(node)) await node.command('cluster', 'addslots', ...slots);
     await node.command('cluster', 'meet', nodes[0]!.host, nodes[0]!.port);
   }
-  await Promise.all(nodes.map((node) => until('a node that knows all', async () => knowsAll(node, nodes))));
+  await Promise.all(nodes.map((node) => until('a node that knows all', async () => knowsAllNodes(node, nodes))));
   for (const [i, replica] of nodes.slice(NODES).entries()) {
     const id = await primaries[i]!.command('cluster', 'myid');
     await replica.command('cluster', 'replicate', String(id));
@@ -68,12 +68,12 @@ async function join(nodes: readonly RedisServer[]): Promise<void> {
   }
 }
 
-async function knowsAll(node: RedisServer, nodes: readonly RedisServer[]): Promise<boolean> {
+async function knowsAllNodes(node: RedisServer, nodes: readonly RedisServer[]): Promise<boolean> {
   const info = (await node.command('cluster', 'info')) as string;
   return info.includes(`cluster_known_nodes:${nodes.length}`);
 }
 
-/** What a node is, and whether it is as it should be: a replica that is in sync. */
+/** Returns a node's role and whether the node is ready. A replica is ready when it is in sync. */
 async function roleOf(
   node: RedisServer,
 ): Promise<{ readonly isPrimary: boolean; readonly isReady: boolean; readonly replicas: number }> {

@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { type Database, openDatabase } from '../../../lib/backends/sqlite/database';
 
-/** A file for `sqliteBackend`, which can be blocked as by a process that was stopped while it wrote. */
+/** A database file for `sqliteBackend`. `pause()` blocks it, like a process that was suspended during a write transaction. */
 export class LockDatabase {
   readonly folder = mkdtempSync(join(tmpdir(), 'nestlock-sqlite-'));
   readonly url = join(this.folder, 'locks.db');
@@ -17,7 +17,7 @@ export class LockDatabase {
     this.#database.exec('ROLLBACK');
   }
 
-  /** The keys of the locks that are held or waited for, as the file has them. */
+  /** Reads from the file the keys of the locks that are held or have waiters. */
   keys(): string[] {
     const rows = this.#database.prepare("SELECT key FROM lock WHERE key <> ''").all() as { key: string }[];
     return Array.from(rows, ({ key }) => key);

@@ -12,11 +12,11 @@ import { ServerWithClock } from './server-with-clock';
 import { unprivilegedUser } from './unprivileged-user';
 
 export interface MariaDbOptions {
-  /** Further options, as in its my.cnf: `'innodb_lock_wait_timeout=5'`, `'skip-log-bin'`. */
+  /** Additional server options in my.cnf syntax, such as `'innodb_lock_wait_timeout=5'` or `'skip-log-bin'`. */
   readonly conf?: readonly string[];
-  /** Has it wait for the disk at each commit. Default: no; what is committed outlives its process all the same. */
+  /** Flushes each commit to disk. Default: false. Committed data survives a killed process either way. */
   readonly durable?: boolean;
-  /** Lets `setClock` move its clock. */
+  /** Lets `setClock` change the server's clock. */
   readonly movableClock?: boolean;
 }
 
@@ -43,13 +43,13 @@ const EXTRA_ARGUMENTS = (process.env['NESTLOCK_TEST_MYSQL'] ?? '').split(' ').fi
 const USER = 'nestlock';
 const PASSWORD = 'secret';
 
-/** Creating a table would still wait for the disk, for seconds if that is busy. */
-const WITHOUT_DISK = [
+/** Disables all disk syncs. Otherwise, creating a table would still wait for the disk, which takes seconds if the disk is busy. */
+const NO_DISK_SYNC = [
   ...['--innodb-flush-log-at-trx-commit=2', '--innodb-doublewrite=OFF'],
   ...['--loose-innodb-flush-method=nosync', IS_MYSQL ? '--sync-binlog=0' : '--loose-debug-no-sync'],
 ];
 
-/** MySQL knows this option from 8.0.30. */
+/** MySQL supports this option since 8.0.30. */
 const SMALL_REDO_LOG = '--loose-innodb-redo-log-capacity=16M';
 
 const SETUP = `
@@ -58,7 +58,7 @@ const SETUP = `
   GRANT ALL ON *.* TO ${USER}@'%' WITH GRANT OPTION;
 `;
 
-/** Without the package "mariadb-server", which would start a server of its own. */
+/** Finds or installs the server programs. Avoids the package "mariadb-server", which would start a system-wide server. */
 export async function mariaDbPrograms(): Promise<{ readonly binary: string; readonly installer: string }> {
   if (MYSQLD) return { binary: MYSQLD, installer: MYSQLD };
   const binary = await program('mariadbd', 'mariadb-server-core', OTHERWISE);
@@ -74,7 +74,7 @@ export async function startMariaDb(options: MariaDbOptions = {}): Promise<MariaD
   return startOnFreePort((port) => new MariaDbServer(port, options, { ...programs, before }));
 }
 
-/** For tests that need no faults: the server at MYSQL_URL, which may be a MySQL, or a new one. */
+/** Returns the server at MYSQL_URL (MariaDB or MySQL), or starts a new one. Use it for tests that inject no faults. */
 export async function anyMariaDb(): Promise<{ readonly url: string; stop(): Promise<void> }> {
   const url = process.env['MYSQL_URL'];
   return url ? { url, stop: () => Promise.resolve() } : startMariaDb();
@@ -83,7 +83,7 @@ export async function anyMariaDb(): Promise<{ readonly url: string; stop(): Prom
 interface Programs {
   readonly binary: string;
   readonly installer: string;
-  /** What goes before the command. */
+  /** Builds the command prefix for a server in `folder`. */
   readonly before: (folder: string) => readonly string[];
 }
 
@@ -96,7 +96,7 @@ export class MariaDbServer extends ServerWithClock {
     { conf = [], durable, movableClock }: MariaDbOptions,
     { binary, installer, before }: Programs,
   ) {
-    // For root, the installer would change the owners of files of Debian's package.
+    // If run as root, the installer would change the owners of files in Debian's package.
     const user = unprivilegedUser('nobody');
     super(
       {
@@ -116,15 +116,15 @@ export class MariaDbServer extends ServerWithClock {
           ...[...before(folder), binary, '--no-defaults', `--datadir=${join(folder, 'data')}`],
           ...[`--bind-address=${host}`, `--port=${port}`, '--skip-name-resolve', '--max-connections=300'],
           ...[`--socket=${join(folder, 'socket')}`, `--pid-file=${join(folder, 'mariadb.pid')}`],
-          // When it starts it removes the temporary tables of all others there.
+          // Use a private tmpdir: at startup, the server deletes all temporary tables there, including those of other servers.
           `--tmpdir=${folder}`,
           ...[
             '--innodb-buffer-pool-size=32M',
             ...(IS_MYSQL ? [SMALL_REDO_LOG, '--mysqlx=OFF'] : ['--innodb-log-file-size=16M']),
             `--init-file=${join(folder, 'setup.sql')}`,
           ],
-          // Still written to the system's cache at each commit, so only a power cut could lose it.
-          ...(durable ? [] : WITHOUT_DISK),
+          // Each commit still reaches the operating system's cache, so only a power failure could lose it.
+          ...(durable ? [] : NO_DISK_SYNC),
           ...EXTRA_ARGUMENTS,
           ...conf.map((line) => `--${line}`),
         ],
@@ -136,7 +136,7 @@ export class MariaDbServer extends ServerWithClock {
     this.url = `mysql://${USER}:${PASSWORD}@${this.host}:${port}/test${URL_QUERY}`;
   }
 
-  /** Again if the server was so busy that the system gave the connection up. */
+  /** Connects, and retries if the server was so busy that the operating system reset the connection. */
   private async connect(): Promise<Connection> {
     for (;;) {
       try {
@@ -148,7 +148,7 @@ export class MariaDbServer extends ServerWithClock {
     }
   }
 
-  /** Sends one statement on a connection of its own. Resolves to the rows. */
+  /** Sends one statement on a new connection, and resolves with the rows. */
   async query<Row = Record<string, unknown>>(sql: string, values: readonly unknown[] = []): Promise<Row[]> {
     const connection = await this.connect();
     try {

@@ -6,7 +6,7 @@ import { CLIENT_OPTIONS, formReplicaSet, MEMBER_ARGS, MongoServer, type ReplicaS
 import { mongoProgram } from './mongodb-program';
 import type { Host } from './network';
 
-/** Each host has ports of its own. */
+/** A fixed port is safe, because each host is a separate network namespace. */
 const PORT = 27_017;
 
 /** Starts a replica set with MongoDB's default settings and one member on each host, and resolves when it is healthy. */

@@ -6,17 +6,20 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { closeInheritedFds } from './close-inherited-fds';
 
-/** Mounts a file system on `$0` that only its own namespace sees. It ends with its input, so at the latest with this process. */
+/**
+ * Builds a script that mounts a file system on `$0` in a private mount namespace. The script unmounts it and exits when stdin closes, at
+ * the latest when this process exits.
+ */
 const hold = (mount: string): string => `
   ${closeInheritedFds(3)}
   exec unshare --mount /bin/bash --norc -c '${mount} && echo && { read -r _; umount --lazy "$0"; }' "$0"`;
 
-/** A file system in memory. */
+/** Builds the command that mounts a tmpfs. */
 const inMemory = (size: string): string => `mount -t tmpfs -o size=${size} none "$0"`;
 
-/** A file system that only those see who enter it. */
+/** A file system that is mounted only for processes that enter its mount namespace. */
 export class Mount {
-  /** Where those who have entered find it. */
+  /** The mount point, as seen inside the namespace. */
   readonly folder = mkdtempSync(join(tmpdir(), 'nestlock-mount-'));
   readonly #holder: ChildProcessWithoutNullStreams;
 
@@ -26,14 +29,14 @@ export class Mount {
     this.#holder.unref();
   }
 
-  /** @param mount - for the shell: mounts something on `$0` */
+  /** @param mount - a shell command that mounts a file system on `$0` */
   static async start(mount: string): Promise<Mount> {
     const made = new Mount(mount);
     const stdout = made.#holder.stdout;
     (stdout as unknown as Socket).ref();
-    const [word] = (await Promise.race([once(stdout, 'data'), once(stdout, 'end')])) as [Buffer?];
+    const [output] = (await Promise.race([once(stdout, 'data'), once(stdout, 'end')])) as [Buffer?];
     (stdout as unknown as Socket).unref();
-    if (word) return made;
+    if (output) return made;
     await made.stop();
     throw new Error(`This could not be mounted: ${mount}`);
   }
@@ -42,12 +45,12 @@ export class Mount {
     return Mount.start(inMemory(size));
   }
 
-  /** What goes before the command of a program that is to see it. */
+  /** The command prefix that runs a program inside the namespace. */
   get enter(): readonly string[] {
     return ['nsenter', `--mount=/proc/${this.#holder.pid}/ns/mnt`, '--'];
   }
 
-  /** The folder for those who have not entered. */
+  /** The path of the mounted folder for processes outside the namespace. */
   get outside(): string {
     return `/proc/${this.#holder.pid}/root${this.folder}`;
   }
@@ -63,7 +66,7 @@ export class Mount {
   }
 }
 
-/** `test` where file systems can be mounted, which takes root on Linux, else `test.skip`. Says why. */
+/** Returns `test` if file systems can be mounted, which requires root on Linux. Otherwise prints why and returns `test.skip`. */
 export function whereMountsWork<T>(test: T & { readonly skip: T }): T {
   const folder = mkdtempSync(join(tmpdir(), 'nestlock-mount-'));
   const args = ['--norc', '-c', hold(inMemory('64k')), folder];

@@ -15,9 +15,9 @@ describe('a network', () => {
   let far: Host;
   let redis: RedisServer;
   let connection: Duplex;
-  let heard: string;
+  let received: string;
 
-  /** From one host to the server on the other: adds one, and hears the sum. */
+  /** Sends INCR from `near` to the server on `far`. The reply is appended to `received`. */
   const add = (): boolean => connection.write('INCR sum\r\n');
   const sum = async (): Promise<number> => Number(await redis.command('get', 'sum'));
 
@@ -25,10 +25,10 @@ describe('a network', () => {
     network = await startNetwork();
     [near, far] = [await network.addHost(), await network.addHost()];
     redis = await startRedis({ on: far });
-    heard = '';
-    connection = near.connect(redis.port, far).on('data', (data) => (heard += String(data)));
+    received = '';
+    connection = near.connect(redis.port, far).on('data', (data) => (received += String(data)));
     add();
-    await until('an answer', () => heard === ':1\r\n');
+    await until('an answer', () => received === ':1\r\n');
   }
 
   async function stop(): Promise<void> {
@@ -44,7 +44,7 @@ describe('a network', () => {
     add();
     await expect(until('a request', async () => (await sum()) > 1, 1_000)).rejects.toThrow('in vain');
     await heal();
-    await until('an answer', () => heard === ':1\r\n:2\r\n');
+    await until('an answer', () => received === ':1\r\n:2\r\n');
     expect(networkInterfaces()).toEqual(interfaces);
     await stop();
   });
@@ -54,9 +54,9 @@ describe('a network', () => {
     const heal = await network.lose([far], [near]);
     add();
     await until('a request', async () => (await sum()) === 2);
-    await expect(until('an answer', () => heard !== ':1\r\n', 1_000)).rejects.toThrow('in vain');
+    await expect(until('an answer', () => received !== ':1\r\n', 1_000)).rejects.toThrow('in vain');
     await heal();
-    await until('an answer', () => heard === ':1\r\n:2\r\n');
+    await until('an answer', () => received === ':1\r\n:2\r\n');
     await stop();
   });
 
@@ -67,7 +67,7 @@ describe('a network', () => {
     add();
     await expect(until('a request', async () => (await sum()) > 1, 1_000)).rejects.toThrow('in vain');
     await cuts[1]!();
-    await until('an answer', () => heard === ':1\r\n:2\r\n');
+    await until('an answer', () => received === ':1\r\n:2\r\n');
     await stop();
   });
 

@@ -8,29 +8,33 @@ import { closeInheritedFds } from './close-inherited-fds';
 import { program } from './program';
 import type { User } from './unprivileged-user';
 
-/** Ends what a cut has begun. */
+/** Ends a network partition. */
 export type Heal = () => Promise<void>;
 
 /**
- * Becomes `ip`, which does what it is told on its input, in a namespace of its own. It ends with that input, so at the latest with this
- * process, and the namespace with the last process in it. Without early demux, rules apply to packets of open connections as well.
+ * A script that runs `ip` in a new network namespace, reading commands from stdin. `ip` exits when stdin closes, at the latest when this
+ * process exits, and the namespace disappears with its last process. Early demux is disabled so that routing rules also apply to packets of
+ * established connections.
  */
-const HOLD = `
+const NAMESPACE_SCRIPT = `
   ${closeInheritedFds(3)}
   exec unshare --net /bin/bash --norc -c 'echo 0 >/proc/sys/net/ipv4/ip_early_demux && exec ip -oneline -batch -'`;
 
-/** What of `ip` may be refused even where there are namespaces. */
-const NEEDED = ['link add bridge type bridge', 'link add one type veth peer name other', 'rule add blackhole', ''].join(
-  '\n',
-);
+/** The `ip` commands that may be denied even where network namespaces are available. */
+const REQUIRED_COMMANDS = [
+  'link add bridge type bridge',
+  'link add one type veth peer name other',
+  'rule add blackhole',
+  '',
+].join('\n');
 
-/** Passes on what is said to a port, and the answers. */
-const CALL = 'exec 3<>"/dev/tcp/$0/$1" 4<&0 && { cat <&4 >&3 & exec cat <&3 4<&-; }';
+/** A script that relays stdin and stdout to the TCP port `$1` of the host `$0`. */
+const RELAY_SCRIPT = 'exec 3<>"/dev/tcp/$0/$1" 4<&0 && { cat <&4 >&3 & exec cat <&3 4<&-; }';
 
-/** How many hosts a network can have. */
-const MOST = 100;
-/** The place of the usual first rule, which finds what is for the host itself. Rules before it lose packets. */
-const LOCAL = 30_000;
+/** The maximum number of hosts in a network. */
+const MAX_HOSTS = 100;
+/** The new priority of the `lookup local` routing rule, which normally comes first. The rules that drop packets must precede it. */
+const LOCAL_RULE_PRIORITY = 30_000;
 
 const addressOf = (nr: number): string => `10.77.0.${nr}`;
 const hardwareAddressOf = (nr: number): string => `02:00:00:00:00:${nr.toString(16)}`;
@@ -42,13 +46,13 @@ class Namespace {
   private readonly answered: (() => void)[] = [];
 
   constructor() {
-    // Out of reach of Ctrl-C, as the servers are. Bash would read the user's .bashrc, since its input is a socket.
-    this.holder = spawn('/bin/bash', ['--norc', '-c', HOLD], { detached: true });
+    // Detached, like the servers, so that Ctrl-C does not reach it. Without --norc, bash would read .bashrc, because stdin is a socket.
+    this.holder = spawn('/bin/bash', ['--norc', '-c', NAMESPACE_SCRIPT], { detached: true });
     for (const each of this.holder.stdio) (each as Socket).unref();
-    this.holder.stdin.on('error', () => {}); // `ended` says why
+    this.holder.stdin.on('error', () => {}); // `ended` reports the cause
     createInterface(this.holder.stdout).on('line', () => this.answered.shift()?.());
-    this.ended = text(this.holder.stderr).then((said) => {
-      throw new Error(`There is no network namespace: ${said.trim() || 'it was closed'}`);
+    this.ended = text(this.holder.stderr).then((errorOutput) => {
+      throw new Error(`There is no network namespace: ${errorOutput.trim() || 'it was closed'}`);
     });
     this.ended.catch(() => {});
   }
@@ -57,10 +61,10 @@ class Namespace {
     return this.holder.pid!;
   }
 
-  /** Has `ip` do this. @throws Error with what it said, if it could not */
+  /** Runs `ip` commands in the namespace. @throws Error with the stderr of `ip` if a command fails */
   async ip(...commands: readonly string[]): Promise<void> {
     const answer = new Promise<void>((resolve) => this.answered.push(resolve));
-    // The last one has an answer of one line.
+    // `link show lo` prints one line, which signals that the preceding commands have finished.
     this.holder.stdin.write([...commands, 'link show lo', ''].join('\n'));
     this.holder.ref();
     await Promise.race([answer, this.ended]);
@@ -76,7 +80,7 @@ class Namespace {
   }
 }
 
-/** A host that reaches the others of its network, and nothing else. */
+/** A simulated host that can reach only the other hosts of its network. */
 export class Host extends Namespace {
   readonly address: string;
 
@@ -85,22 +89,30 @@ export class Host extends Namespace {
     this.address = addressOf(nr);
   }
 
-  /** What goes before the command of a program that is to run here. */
+  /** Returns the command prefix that runs a program on this host. */
   enter(user?: User): readonly string[] {
     const as = user ? ['--setuid', String(user.uid), '--setgid', String(user.gid)] : [];
     return ['nsenter', `--net=/proc/${this.pid}/ns/net`, ...as, '--'];
   }
 
-  /** Opens a connection from here, without a host to one of its own ports: no cut is in the way then. */
+  /** Opens a TCP connection from this host. Without `to`, connects to the host's own port, which no partition affects. */
   connect(port: number, to: Host = this): Duplex {
-    const [command = '', ...args] = [...this.enter(), '/bin/bash', '--norc', '-c', CALL, to.address, String(port)];
+    const [command = '', ...args] = [
+      ...this.enter(),
+      '/bin/bash',
+      '--norc',
+      '-c',
+      RELAY_SCRIPT,
+      to.address,
+      String(port),
+    ];
     const child = spawn(command, args, { stdio: ['pipe', 'pipe', 'ignore'] });
     const connection = Duplex.from({ readable: child.stdout, writable: child.stdin });
     return connection.on('error', () => {}).on('close', () => child.kill());
   }
 }
 
-/** Hosts that can be parted. The interfaces, routes and settings of the machine are left alone, and no route leads to them. */
+/** A virtual network that can be partitioned. It changes no interfaces, routes or settings of the machine, and no route leads to it. */
 export class Network {
   readonly hosts: Host[] = [];
   private readonly bridge = new Namespace();
@@ -120,33 +132,35 @@ export class Network {
       `link add host${nr} type veth peer name eth0 address ${hardwareAddressOf(nr)} netns ${host.pid}`,
       `link set host${nr} master bridge up`,
     );
-    const others = Array.from({ length: MOST }, (_, i) => i + 1).filter((each) => each !== nr);
+    const others = Array.from({ length: MAX_HOSTS }, (_, i) => i + 1).filter((each) => each !== nr);
     await host.ip(
       ...['link set lo up', `address add ${host.address}/24 dev eth0`, 'link set eth0 up'],
-      // Who looks for a host that is cut off must not be told that there is none.
+      // Static ARP entries: a failed lookup would tell the sender that a partitioned host is unreachable.
       ...others.map((each) => `neigh add ${addressOf(each)} lladdr ${hardwareAddressOf(each)} nud permanent dev eth0`),
-      ...[`rule add pref ${LOCAL} lookup local`, 'rule del pref 0'],
+      ...[`rule add pref ${LOCAL_RULE_PRIORITY} lookup local`, 'rule del pref 0'],
     );
     return host;
   }
 
-  /** Neither side hears the other any more. Connections stay open, and nobody is told. */
+  /** Drops all packets between two groups of hosts, in both directions. Connections stay open, and neither side gets an error. */
   cut(one: readonly Host[], other: readonly Host[]): Promise<Heal> {
-    return this.part([one, other], [other, one]);
+    return this.dropPackets([one, other], [other, one]);
   }
 
-  /** The second do not hear the first any more, but the first hear them. */
+  /** Drops the packets that the hosts `from` send to the hosts `to`. The opposite direction keeps working. */
   lose(from: readonly Host[], to: readonly Host[]): Promise<Heal> {
-    return this.part([from, to]);
+    return this.dropPackets([from, to]);
   }
 
-  /** Programs on the hosts must have ended, or will not hear of each other any more. */
+  /** Closes the network. Stop the programs on the hosts first, because they can no longer reach each other afterwards. */
   async close(): Promise<void> {
     await Promise.all([this.bridge, ...this.hosts].map((each) => each.close()));
   }
 
-  /** What is lost is lost where it arrives: who has sent it does not learn of that. */
-  private async part(...ways: readonly (readonly [from: readonly Host[], to: readonly Host[]])[]): Promise<Heal> {
+  /** Drops packets at the receiving host, so that the sender gets no error. */
+  private async dropPackets(
+    ...ways: readonly (readonly [from: readonly Host[], to: readonly Host[]])[]
+  ): Promise<Heal> {
     const pref = ++this.cuts;
     const change = async (action: 'add' | 'del'): Promise<void> => {
       const changes = ways.flatMap(([from, to]) => {
@@ -177,13 +191,16 @@ export async function startNetwork(): Promise<Network> {
   }
 }
 
-/** Why there can be no network here: it takes root on Linux, and not every container allows it. Undefined if there can. */
+/** Returns why no network can be created here, or undefined if one can. It requires root on Linux, and some containers forbid it. */
 export function whyNoNetwork(): string | undefined {
-  const { status, stderr, error } = spawnSync('/bin/bash', ['--norc', '-c', HOLD], { input: NEEDED, encoding: 'utf8' });
+  const { status, stderr, error } = spawnSync('/bin/bash', ['--norc', '-c', NAMESPACE_SCRIPT], {
+    input: REQUIRED_COMMANDS,
+    encoding: 'utf8',
+  });
   return status === 0 ? undefined : (error?.message ?? stderr.trim());
 }
 
-/** `test` where there can be a network, else `test.skip`. Says why. */
+/** Returns `test` if a network can be created. Otherwise prints the reason and returns `test.skip`. */
 export function whereNetworksWork<T>(test: T & { readonly skip: T }): T {
   const reason = whyNoNetwork();
   if (reason === undefined) return test;

@@ -2,20 +2,20 @@ import { execFileSync } from 'node:child_process';
 import { existsSync, mkdirSync, renameSync, rmSync, statSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
 
-/** In the repository, where all commands run. */
+/** Resolved against the working directory, which is always the repository root. */
 const CACHE = resolve('node_modules/.cache/nestlock/new-databases');
 
 /**
- * Fills the folder of a new database: the first time by its installer, which takes seconds of both cores, then by a copy of
- * what that has made.
+ * Creates the data directory of a new database. The first call runs `install`, which keeps two cores busy for seconds, and caches the
+ * result. Later calls copy the cached directory.
  *
- * @param binary - the server: another version has other files
+ * @param binary - the server executable, which is the cache key because each version creates different files
  */
 export function newDatabase(binary: string, data: string, install: () => void): void {
   const { size, mtimeMs } = statSync(binary);
   const template = join(CACHE, `${binary.split('/').at(-1)}-${size}-${Math.floor(mtimeMs)}`);
   const owner = statSync(dirname(data)).uid;
-  // A copy of the project may have lost the owners of its files.
+  // In a copy of the project, the cached files may have the wrong owner.
   if (existsSync(template) && statSync(template).uid === owner) return copy(template, data);
   install();
   mkdirSync(CACHE, { recursive: true });
@@ -23,11 +23,11 @@ export function newDatabase(binary: string, data: string, install: () => void): 
   try {
     renameSync(`${template}.${process.pid}`, template);
   } catch {
-    rmSync(`${template}.${process.pid}`, { recursive: true, force: true }); // another test file was first
+    rmSync(`${template}.${process.pid}`, { recursive: true, force: true }); // another test file filled the cache first
   }
 }
 
-/** With owners and rights, which servers insist on. */
+/** Copies a folder with its owners and permissions, which the servers check. */
 function copy(from: string, to: string): void {
   execFileSync('cp', ['-Rp', from, to]);
 }

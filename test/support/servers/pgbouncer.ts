@@ -6,9 +6,9 @@ import { Server, startOnFreePort } from './server';
 import { unprivilegedUser } from './unprivileged-user';
 
 export interface PgBouncerOptions {
-  /** How long a client keeps its connection to PostgreSQL. Default: 'transaction'. */
+  /** The pool mode: how long a client keeps its PostgreSQL connection. Default: 'transaction'. */
   readonly mode?: 'session' | 'transaction' | 'statement';
-  /** Further lines of its pgbouncer.ini: `'default_pool_size = 2'`. */
+  /** Additional lines for pgbouncer.ini, such as `'default_pool_size = 2'`. */
   readonly conf?: readonly string[];
 }
 
@@ -16,7 +16,7 @@ export function pgBouncerProgram(): Promise<string> {
   return program('pgbouncer', 'pgbouncer');
 }
 
-/** Starts a PgBouncer before this server. */
+/** Starts PgBouncer in front of the given PostgreSQL server. */
 export async function startPgBouncer(
   postgres: PostgresServer,
   options: PgBouncerOptions = {},
@@ -26,7 +26,7 @@ export async function startPgBouncer(
 }
 
 export class PgBouncerServer extends Server {
-  /** As that of the server behind it. */
+  /** The URL of the PostgreSQL server, with PgBouncer's port. */
   readonly url: string;
 
   constructor(port: number, postgres: PostgresServer, options: PgBouncerOptions, binary: string) {
@@ -49,7 +49,7 @@ export class PgBouncerServer extends Server {
         },
         command: ({ folder }) => [binary, join(folder, 'pgbouncer.ini')],
         ready: /process up: PgBouncer/,
-        // Since version 1.23 it waits for its clients after SIGTERM, but not after this.
+        // Since version 1.23, SIGTERM waits for the clients to disconnect. SIGQUIT does not.
         stopSignal: 'SIGQUIT',
       },
       port,

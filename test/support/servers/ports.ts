@@ -9,8 +9,8 @@ const FIRST = 10_000;
 const LAST = 20_000;
 
 /**
- * A port that is free now, and so is the one 10,000 above it, where a node of Redis Cluster listens as well. Both are below the ports of
- * outgoing connections, and nobody else gets them from here before this process ends: their server may be down for a moment.
+ * Returns a free port. The port 10,000 above it, which a Redis Cluster node also listens on, is free too. Both are below the ephemeral port
+ * range. The port stays reserved against other `freePort` calls until this process exits, because its server may be down for a while.
  */
 export async function freePort(): Promise<number> {
   for (;;) {
@@ -19,14 +19,14 @@ export async function freePort(): Promise<number> {
   }
 }
 
-/** So many of them, all different. */
+/** Returns `count` distinct free ports. */
 export async function freePorts(count: number): Promise<number[]> {
   const ports = new Set<number>();
   while (ports.size < count) ports.add(await freePort());
   return [...ports];
 }
 
-/** Takes the UDP port of the same number, which no server uses. Resolves with `false` if another process has it. */
+/** Reserves a port by binding the UDP port of the same number, which no server uses. Resolves with `false` if it is already taken. */
 async function reserve(port: number): Promise<boolean> {
   const socket = createSocket('udp4').unref();
   try {

@@ -11,16 +11,17 @@ import { ServerWithClock } from './server-with-clock';
 import { unprivilegedUser } from './unprivileged-user';
 
 export interface PostgresOptions {
-  /** Further lines of its postgresql.conf: `'max_connections = 20'`, `'log_statement = all'`. */
+  /** Additional lines for postgresql.conf, such as `'max_connections = 20'` or `'log_statement = all'`. */
   readonly conf?: readonly string[];
-  /** Has it wait for the disk at each commit. Default: no; what is committed outlives its processes all the same. */
+  /** Flushes each commit to disk. Default: false. Committed data survives killed processes either way. */
   readonly durable?: boolean;
   /**
-   * Lets `setClock` move its clock. As long as it is ahead of ours, the timeouts of who waits are overdue, but do not come:
-   * libfaketime tells the real time to a handler of signals that interrupts a wait. To move it ahead, begin with it set back.
+   * Lets `setClock` change the server's clock. While the clock is ahead of the real time, the timeouts of waiting sessions do not fire when
+   * due, because libfaketime gives the real time to a signal handler that interrupts a wait. To test a forward jump, start with the clock
+   * set back.
    */
   readonly movableClock?: boolean;
-  /** Where it runs. Default: this machine. */
+  /** The network namespace of the server. Default: this machine. */
   readonly on?: Host;
 }
 
@@ -41,26 +42,26 @@ export function postgresProgram(): Promise<string> {
   return program('postgres', 'postgresql', OTHERWISE);
 }
 
-/** Starts a PostgreSQL with an empty database. What is committed is still there when it is started again after `kill()`. */
+/** Starts PostgreSQL with an empty database. Committed data survives `kill()` and a restart. */
 export async function startPostgres(options: PostgresOptions = {}): Promise<PostgresServer> {
   const binary = await postgresProgram();
   const before = options.movableClock ? await movableClock() : () => [];
   return startOnFreePort((port) => new PostgresServer(port, options, binary, before));
 }
 
-/** For tests that need no faults: the server at POSTGRES_URL, or a new one. */
+/** Returns the server at POSTGRES_URL, or starts a new one. Use it for tests that inject no faults. */
 export async function anyPostgres(): Promise<{ readonly url: string; stop(): Promise<void> }> {
   const url = process.env['POSTGRES_URL'];
   return url ? { url, stop: () => Promise.resolve() } : startPostgres();
 }
 
 export class PostgresServer extends ServerWithClock {
-  /** Of a superuser. */
+  /** Connects as a superuser. */
   readonly url: string;
-  /** For `query`. A new connection costs the server 30 ms of CPU time, and many tests ask again and again. */
+  /** The pool for `query`. A new connection costs the server 30 ms of CPU time, and many tests poll. */
   private readonly pool: Pool;
 
-  /** @param before - what goes before the command */
+  /** @param before - builds the command prefix for a server in `folder` */
   constructor(
     port: number,
     { conf = [], durable, movableClock, on }: PostgresOptions,
@@ -86,7 +87,7 @@ export class PostgresServer extends ServerWithClock {
           );
           const lines = [
             ...[`listen_addresses = '${host}'`, `port = ${port}`, `unix_socket_directories = '${folder}'`],
-            // Files in its folder: nothing is left in /dev/shm when it is killed.
+            // With mmap, shared memory is in the data directory, so a killed server leaves nothing in /dev/shm.
             ...['max_connections = 200', 'dynamic_shared_memory_type = mmap'],
             ...(durable ? [] : ['fsync = off', 'full_page_writes = off']),
           ];
@@ -95,7 +96,7 @@ export class PostgresServer extends ServerWithClock {
         },
         command: ({ folder }) => [...before(folder), binary, '-D', join(folder, 'data')],
         ready: /database system is ready to accept connections/,
-        // SIGTERM would wait for the clients to leave.
+        // SIGTERM would wait for the clients to disconnect.
         stopSignal: 'SIGINT',
         tidy: REMOVE_LEFTOVERS,
       },
@@ -103,15 +104,15 @@ export class PostgresServer extends ServerWithClock {
       movableClock ?? false,
     );
     this.url = `postgres://${USER}:${PASSWORD}@${this.host}:${port}/postgres`;
-    const connectionString = on ? `${this.url}?host=${this.folder}` : this.url; // its socket is there
+    const connectionString = on ? `${this.url}?host=${this.folder}` : this.url; // the Unix socket's folder
     const allowExitOnIdle = 'unref' in Client.prototype; // the option fails before pg 8.7
     this.pool = new Pool({ connectionString, max: 50, idleTimeoutMillis: 200, allowExitOnIdle });
-    // The server may end at any moment, also while a client is in use.
+    // The server may be killed at any moment, even while a client is in use.
     this.pool.on('error', () => {});
     this.pool.on('connect', (client) => client.on('error', () => {}));
   }
 
-  /** Sends one statement on a connection that nobody else uses meanwhile, in a new session. Resolves to the rows. */
+  /** Sends one statement on a pooled connection with a clean session state, and resolves with the rows. */
   async query<Row extends QueryResultRow>(sql: string, values: readonly unknown[] = []): Promise<Row[]> {
     const client = await this.pool.connect();
     let isReusable = false;

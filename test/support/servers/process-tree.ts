@@ -1,20 +1,20 @@
 import { readdirSync, readFileSync } from 'node:fs';
 
 /**
- * A process and all that came from it, itself first. PostgreSQL has a process for each connection, each of them in a session
- * of its own: no process group has them all.
+ * Returns `pid` followed by the pids of all its descendants. A process group would not do: PostgreSQL runs each connection in a process
+ * with its own session.
  */
 export function processTree(pid: number): number[] {
   return [pid, ...children(pid).flatMap(processTree)];
 }
 
-/** How long a process may take to stop, in ms; one that waits for the disk takes the longest. */
+/** How long to wait for SIGSTOP to take effect, in ms. A process that waits for the disk takes longest. */
 const FREEZE_TIMEOUT = 1_000;
 
-/** Stops them all, from the top down: who has stopped has no more children. */
+/** Suspends a process tree and returns its pids. Parents are suspended first, so that they cannot fork new children. */
 export function freeze(pid: number): number[] {
   send('SIGSTOP', [pid]);
-  // Its threads go on for a moment.
+  // The threads keep running for a moment after the signal.
   const deadline = performance.now() + FREEZE_TIMEOUT;
   while (!hasStopped(pid) && performance.now() < deadline);
   return [pid, ...children(pid).flatMap(freeze)];
@@ -30,7 +30,7 @@ export function send(signal: NodeJS.Signals, pids: readonly number[]): void {
   }
 }
 
-/** Whether it has ended, even if nobody has asked yet how. */
+/** Returns whether the process has exited. A zombie counts as exited. */
 export function isGone(pid: number): boolean {
   return /^State:\s+[ZX]/m.test(read(`/proc/${pid}/status`) ?? 'State: X');
 }

@@ -5,10 +5,10 @@ import { promisify } from 'node:util';
 
 const exec = promisify(execFile);
 
-/** Where programs may be that only root has in its PATH. */
+/** Folders that are usually only in root's PATH. */
 const MORE_FOLDERS = ['/usr/local/sbin', '/usr/sbin'];
 
-/** Where Debian has the programs of PostgreSQL, in a folder for each version. */
+/** Debian installs the PostgreSQL programs here, in one subfolder per version. */
 const POSTGRES_FOLDER = '/usr/lib/postgresql';
 
 /** Folders with server programs that take precedence over Debian's, in the format of PATH: `/opt/mysql/bin:/opt/valkey/bin`. */
@@ -19,7 +19,7 @@ export function chosenProgram(name: string): string | undefined {
   return CHOSEN.map((folder) => join(folder, name)).find(isExecutable);
 }
 
-/** One test process at a time; whoever had to wait finds the package installed. The lock ends with its process. */
+/** Installs the package `$0` under a file lock, so that waiting test processes find it installed. The lock ends with its process. */
 const INSTALL = `
   export DEBIAN_FRONTEND=noninteractive
   exec flock /var/lib/dpkg sh -c '
@@ -29,15 +29,15 @@ const INSTALL = `
   ' "$0"`;
 
 /**
- * The path of a program. If it is missing, its Debian package is installed where that is possible.
- * @param otherwise - what else one can do when it is not
- * @throws Error that says what to install
+ * Returns the path of a program. If the program is missing, tries to install its Debian package.
+ * @param otherwise - advice to add to the error message if the installation fails
+ * @throws Error that names the package to install
  */
 export function program(name: string, packageName: string, otherwise = ''): Promise<string> {
   return provide(name, packageName, otherwise, () => findProgram(name));
 }
 
-/** Sees to it in the same way that there is a file, such as a library; returns its path. */
+/** Returns the path of a file, such as a library. If the file is missing, tries to install its package, as `program` does. */
 export function file(path: string, packageName: string, otherwise = ''): Promise<string> {
   return provide(path, packageName, otherwise, () => (existsSync(path) ? path : undefined));
 }

@@ -12,7 +12,7 @@ describe('the proxy', () => {
   let proxy: TcpProxy;
   let client: Redis;
   let subscriber: Redis;
-  let heard: string[];
+  let received: string[];
 
   beforeAll(async () => {
     redis = await startRedis({ password: 'secret' });
@@ -23,8 +23,8 @@ describe('the proxy', () => {
     proxy = await startProxy(redis);
     client = connect();
     subscriber = connect();
-    heard = [];
-    subscriber.on('message', (_, message: string) => message !== 'nothing' && heard.push(message));
+    received = [];
+    subscriber.on('message', (_, message: string) => message !== 'nothing' && received.push(message));
     subscriber.on('ready', () => subscriber.subscribe('news').catch(() => {}));
     await until('the subscription', async () => (await publish('nothing')) === 1);
     await client.flushall();
@@ -42,7 +42,7 @@ describe('the proxy', () => {
     );
   const publish = (message: string) => redis.command('publish', 'news', message);
   const stored = (key: string) => until(`${key} in the store`, () => redis.command('get', key));
-  /** Whether there is no answer for a while. */
+  /** Resolves with whether the reply is still pending after 150 ms. */
   const isSilent = async (answer: Promise<unknown>): Promise<boolean> => {
     answer.catch(() => {});
     const silence = new Promise((resolve) => setTimeout(resolve, 150, 'silence'));
@@ -55,7 +55,7 @@ describe('the proxy', () => {
     await client.set('big', big);
     expect((await client.get('big')) === big).toBe(true);
     await publish('hello');
-    await until('the message', () => heard.includes('hello'));
+    await until('the message', () => received.includes('hello'));
     client.disconnect();
     await until('the end of a connection', () => proxy.connections === 1);
   });
@@ -74,7 +74,7 @@ describe('the proxy', () => {
     proxy.cut(subscribers);
     await lost;
     expect(await client.ping()).toBe('PONG');
-    await until('a new subscription', async () => (await publish('hello')) === 1 && heard.includes('hello'));
+    await until('a new subscription', async () => (await publish('hello')) === 1 && received.includes('hello'));
   });
 
   it('delays requests and replies', async () => {
@@ -96,7 +96,7 @@ describe('the proxy', () => {
     expect(await isSilent(client.set('key', 'value'))).toBe(true);
     expect(await redis.command('get', 'key')).toBeNull();
     await publish('hello');
-    await until('the message', () => heard.includes('hello'));
+    await until('the message', () => received.includes('hello'));
   });
 
   it('holds replies back until it is restored', async () => {
@@ -119,7 +119,7 @@ describe('the proxy', () => {
     expect(await publish('hello')).toBe(1);
     await proxy.restore();
     await until('the end of the subscription', async () => (await publish('hello')) === 0);
-    expect(heard).toEqual([]);
+    expect(received).toEqual([]);
   });
 
   it('drops messages to a subscriber only', async () => {
@@ -129,8 +129,8 @@ describe('the proxy', () => {
     expect(await client.ping()).toBe('PONG');
     await proxy.restore();
     await publish('again');
-    await until('the message', () => heard.length > 0);
-    expect(heard).toEqual(['again']);
+    await until('the message', () => received.length > 0);
+    expect(received).toEqual(['again']);
   });
 
   it('drops only the next message', async () => {
@@ -138,8 +138,8 @@ describe('the proxy', () => {
     await publish('first');
     await until('a swallowed message', () => proxy.dropped === 1);
     await publish('second');
-    await until('the message', () => heard.length > 0);
-    expect(heard).toEqual(['second']);
+    await until('the message', () => received.length > 0);
+    expect(received).toEqual(['second']);
   });
 
   it('rewrites requests', async () => {

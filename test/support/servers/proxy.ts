@@ -4,18 +4,18 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { freePort, HOST } from './ports';
 import { until } from './until';
 
-/** A connection of a client through the proxy. */
+/** A client's connection through the proxy. */
 export interface Connection {
-  /** What the client has sent, as text; of a lot only the beginning. */
+  /** The first 64 KiB that the client has sent, as a string. */
   readonly sent: string;
 }
 
-/** Picks the connections that a fault is for. */
+/** Selects the connections that a fault applies to. */
 export type Which = (connection: Connection) => boolean;
 
 export type Direction = 'requests' | 'replies';
 
-/** The connections on which a Redis client has subscribed to something; faults take effect with that command already. */
+/** Selects the connections on which a Redis client has subscribed. Faults already apply to the subscribe command itself. */
 export const subscribers: Which = ({ sent }) => /^[ps]?subscribe\r$/im.test(sent);
 
 export interface Target {
@@ -25,11 +25,11 @@ export interface Target {
 }
 
 export interface ProxyOptions {
-  /** How long a server may take until it listens, in ms; a client waits for it meanwhile. Default: 0. */
+  /** How long the proxy keeps a client waiting while the target server is not listening yet, in ms. Default: 0. */
   readonly patience?: number;
-  /** Puts other words into the mouths of clients. */
+  /** Modifies the data that clients send. */
   readonly rewrite?: (request: Buffer) => Buffer;
-  /** The same for servers. */
+  /** Modifies the data that the server sends. */
   readonly rewriteReply?: (reply: Buffer) => Buffer;
 }
 
@@ -43,26 +43,29 @@ interface Link extends Connection {
   sent: string;
   readonly client: Socket;
   readonly server: Socket;
-  /** One side has left, and the other must not know. */
+  /** Whether one side has closed the connection and the proxy is hiding that from the other side. */
   halfOpen: boolean;
 }
 
-const everyone: Which = () => true;
-const KEPT = 64 * 1_024;
+const allConnections: Which = () => true;
+const MAX_RECORDED_BYTES = 64 * 1_024;
 
-/** Starts a proxy that a test can break the connection to a server with. */
+/** Starts a TCP proxy with which a test can inject faults into the connections to a server. */
 export async function startProxy(target: Target): Promise<TcpProxy> {
   const proxy = new TcpProxy(target, await freePort());
   await proxy.restore();
   return proxy;
 }
 
-/** Faults add up until `restore()`. Data is what arrives at once: on one machine a whole reply, or several short ones. */
+/**
+ * A fault-injecting TCP proxy. Faults accumulate until `restore()`. They apply to chunks of data: on one machine, a chunk is a whole reply
+ * or several short replies.
+ */
 export class TcpProxy implements Target {
   readonly host = HOST;
-  /** That of the target, with our port. */
+  /** The target's URL, with the proxy's port. */
   readonly url: string;
-  /** How many times data was swallowed. */
+  /** The number of chunks that were dropped. */
   dropped = 0;
   private readonly server: Server;
   private readonly links = new Set<Link>();
@@ -85,38 +88,38 @@ export class TcpProxy implements Target {
     });
   }
 
-  /** How many connections there are. */
+  /** The number of open connections. */
   get connections(): number {
     return this.links.size;
   }
 
-  /** Breaks connections. Without `which` it breaks all, and refuses new ones until `restore()`. */
+  /** Closes the selected connections. Without `which`, closes all connections and refuses new ones until `restore()`. */
   cut(which?: Which): void {
     if (!which) this.server.close();
     for (const link of this.links) if (which?.(link) ?? true) destroy(link);
   }
 
-  /** Swallows what is sent. With 'both', connections seem to be in order, but nothing is heard of the other side. */
-  drop(direction: Direction | 'both', which = everyone): void {
-    this.fail({ kind: 'drop', direction, which });
+  /** Silently drops data. With 'both', connections appear to be open, but neither side receives anything. */
+  drop(direction: Direction | 'both', which = allConnections): void {
+    this.addFault({ kind: 'drop', direction, which });
   }
 
-  /** Swallows data once. */
-  dropNext(direction: Direction, which = everyone): void {
-    this.fail({ kind: 'drop-next', direction, which });
+  /** Drops only the next chunk of data. */
+  dropNext(direction: Direction, which = allConnections): void {
+    this.addFault({ kind: 'drop-next', direction, which });
   }
 
-  /** Keeps what is sent until `restore()`. */
-  hold(direction: Direction | 'both', which = everyone): void {
-    this.fail({ kind: 'hold', direction, which });
+  /** Buffers data until `restore()`, which delivers it. */
+  hold(direction: Direction | 'both', which = allConnections): void {
+    this.addFault({ kind: 'hold', direction, which });
   }
 
-  /** Makes everything late by so many ms, in both directions. */
+  /** Delays all data by `ms` milliseconds in each direction. */
   delay(ms: number): void {
     this.latency = ms;
   }
 
-  /** Ends all faults. Connections that one side has left meanwhile are broken. */
+  /** Ends all faults, and closes the connections that have become half-open. */
   async restore(): Promise<void> {
     this.faults = [];
     this.latency = 0;
@@ -131,7 +134,7 @@ export class TcpProxy implements Target {
     await closed;
   }
 
-  private fail(fault: Fault): void {
+  private addFault(fault: Fault): void {
     this.faults = [...this.faults, fault];
   }
 
@@ -150,14 +153,14 @@ export class TcpProxy implements Target {
   private accept(client: Socket, server: Socket): void {
     const link = { sent: '', client, server, halfOpen: false };
     this.links.add(link);
-    client.on('data', (data) => (link.sent += data.toString('latin1', 0, KEPT - link.sent.length)));
+    client.on('data', (data) => (link.sent += data.toString('latin1', 0, MAX_RECORDED_BYTES - link.sent.length)));
     this.pass(link, 'requests', client, server);
     this.pass(link, 'replies', server, client);
   }
 
   private pass(link: Link, direction: Direction, from: Socket, to: Socket): void {
     let last: Promise<unknown> = Promise.resolve();
-    const inTurn = (act: () => unknown): void => {
+    const enqueue = (act: () => unknown): void => {
       const due = performance.now() + this.latency;
       last = last.then(async () => {
         const wait = due - performance.now();
@@ -168,19 +171,19 @@ export class TcpProxy implements Target {
     };
     from.setNoDelay().on('data', (data) => {
       const { rewrite, rewriteReply } = this.options;
-      const said = (direction === 'requests' ? rewrite : rewriteReply)?.(data) ?? data;
-      if (!this.swallows(link, direction)) inTurn(() => to.write(said));
+      const chunk = (direction === 'requests' ? rewrite : rewriteReply)?.(data) ?? data;
+      if (!this.shouldDrop(link, direction)) enqueue(() => to.write(chunk));
     });
     from.on('error', () => {}); // 'close' follows
     from.on('close', () => {
       if (to.destroyed) this.links.delete(link);
-      // The end of a connection is news like any other.
+      // A `drop` fault also hides the closing of the connection.
       else if (this.faultOf(link, direction, 'drop')) link.halfOpen = true;
-      else inTurn(() => to.destroy());
+      else enqueue(() => to.destroy());
     });
   }
 
-  private swallows(link: Link, direction: Direction): boolean {
+  private shouldDrop(link: Link, direction: Direction): boolean {
     const next = this.faultOf(link, direction, 'drop-next');
     if (next) this.faults = this.faults.filter((fault) => fault !== next);
     if (!next && !this.faultOf(link, direction, 'drop')) return false;

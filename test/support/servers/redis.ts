@@ -7,19 +7,19 @@ import { program } from './program';
 import { Server, startOnFreePort } from './server';
 
 export interface RedisOptions {
-  /** Further lines of its redis.conf: `'maxmemory-policy allkeys-lru'`, `'user ada on >secret ~* &* +@all'`. */
+  /** Additional lines for redis.conf, such as `'maxmemory-policy allkeys-lru'` or `'user ada on >secret ~* &* +@all'`. */
   readonly conf?: readonly string[];
-  /** Default: none. It is in the `url` then. */
+  /** The server's password, which is included in `url`. Default: none. */
   readonly password?: string;
-  /** Lets `setClock` move its clock. */
+  /** Lets `setClock` change the server's clock. */
   readonly movableClock?: boolean;
-  /** Makes it a Sentinel, which needs the lines of its sentinel.conf. */
+  /** Starts a Sentinel. Pass the lines of its sentinel.conf in `conf`. */
   readonly sentinel?: boolean;
-  /** Where it runs. Default: this machine. */
+  /** The network namespace of the server. Default: this machine. */
   readonly on?: Host | undefined;
 }
 
-/** In its folder, for questions to one that is on another host. */
+/** The Unix socket in the server's folder, through which `command` reaches a server in another network namespace. */
 const SOCKET = 'socket';
 
 const OTHERWISE = 'Or use a server of your own: set REDIS_URL for tests that need no faults, pass --url to the demo.';
@@ -28,14 +28,14 @@ export function redisProgram(): Promise<string> {
   return program('redis-server', 'redis-server', OTHERWISE);
 }
 
-/** Starts a Redis that keeps nothing on disk. */
+/** Starts Redis without persistence. */
 export async function startRedis(options: RedisOptions = {}): Promise<RedisServer> {
   const binary = await redisProgram();
   const before = options.movableClock ? await movableClock() : () => [];
   return startOnFreePort((port) => new RedisServer(port, options, (folder) => [...before(folder), binary]));
 }
 
-/** For tests that need no faults: the server at REDIS_URL, or a new one. */
+/** Returns the server at REDIS_URL, or starts a new one. Use it for tests that inject no faults. */
 export async function anyRedis(): Promise<{ readonly url: string; stop(): Promise<void> }> {
   const url = process.env['REDIS_URL'];
   return url ? { url, stop: () => Promise.resolve() } : startRedis();
@@ -44,7 +44,7 @@ export async function anyRedis(): Promise<{ readonly url: string; stop(): Promis
 export class RedisServer extends Server {
   readonly url: string;
 
-  /** @param binary - redis-server, and what goes before it */
+  /** @param binary - returns the path of redis-server, preceded by any command prefix */
   constructor(
     port: number,
     private readonly options: RedisOptions,
@@ -76,20 +76,20 @@ export class RedisServer extends Server {
     if (this.options.movableClock) removeClockFiles(this.pid);
   }
 
-  /** As after a crash without a snapshot: nothing is left of its data. */
+  /** Kills the server and restarts it without data, as after a crash without a snapshot. */
   async restartEmpty(): Promise<void> {
     await this.kill();
     rmSync(join(this.folder, 'dump.rdb'), { force: true });
     await this.start();
   }
 
-  /** Sets its clock ahead of the real one, or back with a negative `offset`, in ms. Needs `movableClock`. */
+  /** Shifts the server's clock by `offset` ms from the real time. A negative offset sets it back. Requires `movableClock`. */
   setClock(offset: number): void {
     if (!this.options.movableClock) throw new Error('Expected a Redis that was started with "movableClock"');
     setClock(this.folder, offset);
   }
 
-  /** Sends one command on a connection of its own. */
+  /** Sends one command on a new connection. */
   async command(name: string, ...args: (string | number)[]): Promise<unknown> {
     const { on, password } = this.options;
     const options = { lazyConnect: true, maxRetriesPerRequest: 0, retryStrategy: () => null };

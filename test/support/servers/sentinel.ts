@@ -2,15 +2,15 @@ import type { Host } from './network';
 import { type RedisServer, startRedis } from './redis';
 import { until } from './until';
 
-/** The name of the group: `new Redis({ name: NAME, sentinels })`. */
+/** The name of the monitored primary, as in `new Redis({ name: NAME, sentinels })`. */
 const NAME = 'nestlock';
 
 export interface SentinelOptions {
-  /** Further lines of each redis.conf. By default, a primary without replicas refuses writes. */
+  /** Additional lines for each redis.conf. By default, a primary without replicas rejects writes. */
   readonly conf?: readonly string[];
-  /** How long a server may be silent until it counts as down, in ms. Default: 30,000, since a busy machine is not a fault. */
+  /** How long a server may be unresponsive before it counts as down, in ms. Default: 30,000, so that a busy machine causes no failover. */
   readonly downAfter?: number;
-  /** Three, each for a server and a Sentinel. Default: this machine. */
+  /** Three hosts, each of which runs one Redis server and one Sentinel. Default: this machine. */
   readonly hosts?: readonly Host[];
 }
 
@@ -29,7 +29,7 @@ export async function startSentinel(options: SentinelOptions = {}): Promise<Sent
     const { host, port } = primary;
     const replicas = await all(2, (i) => start({ conf: [...conf, `replicaof ${host} ${port}`], on: hosts[i + 1] }));
     const nodes = [primary, ...replicas];
-    // Sentinels know the replicas that the primary knows.
+    // Sentinels discover the replicas through the primary.
     await until('replicas in sync', async () => (await replicasOf(primary)) === replicas.length);
     const watch = [
       `sentinel monitor ${NAME} ${host} ${port} 2`,
@@ -50,18 +50,18 @@ export class SentinelGroup {
   readonly name = NAME;
 
   constructor(
-    /** The primary of the beginning, and its replicas. */
+    /** The initial primary, followed by its replicas. */
     readonly nodes: readonly RedisServer[],
     readonly sentinels: readonly RedisServer[],
   ) {}
 
-  /** The primary, if all Sentinels name the same. */
+  /** Returns the primary, or undefined if the Sentinels disagree. */
   async primary(): Promise<RedisServer | undefined> {
     const ports = await Promise.all(this.sentinels.map(async (each) => (await stateOf(each)).get('port')));
     return this.nodes.find(({ port }) => ports.every((each) => each === String(port)));
   }
 
-  /** Has a replica promoted in good order. Resolves to the new primary as soon as all Sentinels know it. */
+  /** Triggers a manual failover. Resolves with the new primary as soon as all Sentinels report it. */
   async failover(): Promise<RedisServer> {
     const before = await this.knownPrimary();
     const [sentinel] = this.sentinels;
@@ -69,7 +69,7 @@ export class SentinelGroup {
     return this.successorOf(before);
   }
 
-  /** Kills the primary. Resolves to the new one as soon as all Sentinels know it. */
+  /** Kills the primary. Resolves with the new primary as soon as all Sentinels report it. */
   async killPrimary(): Promise<RedisServer> {
     const before = await this.knownPrimary();
     await this.noticeWithin(500);
@@ -77,7 +77,7 @@ export class SentinelGroup {
     return this.successorOf(before);
   }
 
-  /** Has a server count as down when it was silent for so many ms. */
+  /** Sets `down-after-milliseconds` on all Sentinels. */
   async noticeWithin(ms: number): Promise<void> {
     await Promise.all(
       this.sentinels.map((each) => each.command('sentinel', 'set', NAME, 'down-after-milliseconds', ms)),
@@ -88,7 +88,7 @@ export class SentinelGroup {
     await Promise.all([...this.sentinels, ...this.nodes].map((server) => server.stop()));
   }
 
-  /** @internal Whether every Sentinel knows all others. */
+  /** @internal Returns whether every Sentinel has discovered all replicas and all other Sentinels. */
   async isComplete(): Promise<boolean> {
     const states = await Promise.all(this.sentinels.map(stateOf));
     const others = (known: string, all: readonly unknown[]): boolean =>
@@ -110,7 +110,7 @@ export class SentinelGroup {
   }
 }
 
-/** What a Sentinel knows of the primary. */
+/** Returns the fields that a Sentinel reports about the primary. */
 async function stateOf(sentinel: RedisServer): Promise<ReadonlyMap<string, string>> {
   const list = (await sentinel.command('sentinel', 'master', NAME)) as string[];
   return new Map(list.flatMap((name, i) => (i % 2 === 0 ? [[name, list[i + 1]!]] : [])));

@@ -1,7 +1,7 @@
 import { setClock, removeClockFiles } from './clock';
 import { type Recipe, Server } from './server';
 
-/** A server whose clock can be set if its command begins with what `movableClock` says. */
+/** A server whose clock can be changed, provided that its command starts with the prefix from `movableClock`. */
 export class ServerWithClock extends Server {
   constructor(
     recipe: Recipe,
@@ -17,7 +17,7 @@ export class ServerWithClock extends Server {
     if (this.clockMoves) removeClockFiles(this.pid);
   }
 
-  /** Sets its clock ahead of the real one, or back with a negative `offset`, in ms. Needs `movableClock`. */
+  /** Shifts the server's clock by `offset` ms from the real time. A negative offset sets it back. Requires `movableClock`. */
   setClock(offset: number): void {
     if (!this.clockMoves) throw new Error('Expected a server that was started with "movableClock"');
     setClock(this.folder, offset);

@@ -72,7 +72,7 @@ describe('a server', () => {
   });
 });
 
-/** Starts a Redis and leaves it alone; ends when the test hangs up. */
+/** Starts Redis and never stops it. The script exits when the test closes the IPC channel. */
 const script = `
   const { transformFileSync } = require('@swc/core');
   const options = { swcrc: false, jsc: { target: 'es2022', parser: { syntax: 'typescript' } }, module: { type: 'commonjs' } };

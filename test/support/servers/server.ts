@@ -11,31 +11,31 @@ import { freePort, HOST } from './ports';
 import { until } from './until';
 import type { User } from './unprivileged-user';
 
-/** Where a server lives. */
+/** The address and the folder of a server. */
 export interface Place {
   readonly host: string;
   readonly port: number;
-  /** Its own; removed in the end. */
+  /** The server's temporary folder, which `stop()` removes. */
   readonly folder: string;
 }
 
-/** What must be known of a server to run it. */
+/** Describes how to run one kind of server. */
 export interface Recipe {
-  /** For the name of its folder, and for messages. */
+  /** Used in the folder name and in error messages. */
   readonly name: string;
-  /** Who runs it and has its folder. Default: we do. */
+  /** The user who runs the server and owns its folder. Default: the current user. */
   readonly user?: User | undefined;
-  /** Default: this machine. */
+  /** The network namespace of the server. Default: this machine. */
   readonly on?: Host | undefined;
-  /** Writes the files that it needs, once. */
+  /** Writes the server's configuration and data files, before the first start and after `wipe()`. */
   prepare?(place: Place): void;
-  /** The program and its arguments. */
+  /** Returns the program and its arguments. */
   command(place: Place): readonly string[];
-  /** What it logs as soon as it can be used. */
+  /** Matches the log line that says that the server is ready. */
   readonly ready: RegExp;
-  /** What makes it end soon, whoever is connected. Default: SIGTERM. */
+  /** The signal that stops the server promptly, even with clients connected. Default: SIGTERM. */
   readonly stopSignal?: NodeJS.Signals;
-  /** For the shell, in its folder when it is dead: removes what a server that was killed leaves behind, but its data. */
+  /** A shell command that runs in the folder after the server has died. It removes a killed server's leftovers, but not its data. */
   readonly tidy?: string;
 }
 
@@ -43,7 +43,7 @@ export interface Recipe {
 const START_TIMEOUT = 200_000;
 const STOP_TIMEOUT = 10_000;
 
-/** Waits until nobody can write to its input any more, however that came to be, then cleans up. */
+/** Builds a script that waits for stdin to close, as it does if this process dies, then kills the server and removes its folder. */
 const watchdog = (tidy = ''): string => `
   ${closeInheritedFds(3)}
   end() { kill -STOP "$1"; for child in $(cat "/proc/$1/task/"*/children); do end "$child"; done; kill -9 "$1"; }
@@ -53,7 +53,7 @@ const watchdog = (tidy = ''): string => `
   # Again if a process has left a file with its last breath.
   rm -rf "$0" || { sleep 1; rm -rf "$0"; }`;
 
-/** A real server in a process of its own, in a temporary folder. Nothing of it outlives this process. */
+/** A real server that runs as a child process in a temporary folder. Neither the server nor the folder outlives this process. */
 export class Server implements Place {
   readonly host: string;
   readonly folder: string;
@@ -66,8 +66,8 @@ export class Server implements Place {
   ) {
     this.host = recipe.on?.address ?? HOST;
     this.folder = mkdtempSync(join(tmpdir(), `nestlock-${recipe.name}-`));
-    // In a session of its own, out of reach of Ctrl-C, as is the server: both end when we are done, not before.
-    // Bash would read the user's .bashrc, since its input is a socket.
+    // The watchdog and the server are detached, so that Ctrl-C does not end them before this process is done.
+    // Without --norc, bash would read the user's .bashrc, because stdin is a socket.
     this.watchdog = spawn('/bin/bash', ['--norc', '-c', watchdog(recipe.tidy), this.folder], {
       detached: true,
       stdio: ['pipe', 'ignore', 'ignore'],
@@ -82,29 +82,29 @@ export class Server implements Place {
     return this.child !== undefined;
   }
 
-  /** @throws Error when it does not run */
+  /** @throws Error if the server is not running */
   get pid(): number {
     if (this.child?.pid === undefined) throw new Error(`${this.recipe.name} does not run`);
     return this.child.pid;
   }
 
-  /** Whether it can be used, if the word that it is ready does not say so. */
+  /** Checks whether the server accepts requests. Override it if the `ready` log line does not guarantee that. */
   serves(): Promise<boolean> {
     return Promise.resolve(true);
   }
 
-  /** Starts it, again if it was killed: on the same port, with what is in its folder. @throws Error with the end of its log */
+  /** Starts the server, or restarts it after `kill()` with the same port and folder. @throws Error with the last lines of the log */
   async start(): Promise<void> {
     if (this.child) throw new Error(`${this.recipe.name} runs already`);
     const child = (this.child = this.spawn());
-    // The shell has left its pid there, which is the server's now; the pid may be another's when the server has ended.
+    // The pid file tells the watchdog which process to kill. Remove it on exit, because another process may reuse the pid.
     child.once('exit', () => {
       rmSync(join(this.folder, 'pid'), { force: true });
       if (this.child === child) this.child = undefined;
     });
     try {
-      const hasCome = async (): Promise<boolean> => this.recipe.ready.test(this.log()) && (await this.serves());
-      await until('a word from the server', () => !this.child || hasCome(), START_TIMEOUT);
+      const isReady = async (): Promise<boolean> => this.recipe.ready.test(this.log()) && (await this.serves());
+      await until('a word from the server', () => !this.child || isReady(), START_TIMEOUT);
       if (!this.child) throw new Error('it has ended');
     } catch (error) {
       const log = this.log().trimEnd().split('\n').slice(-20).join('\n');
@@ -113,7 +113,7 @@ export class Server implements Place {
     }
   }
 
-  /** Ends it as an operator would, and removes its folder: it cannot be started again. */
+  /** Shuts the server down with its `stopSignal` and removes its folder. The server cannot be started again. */
   async stop(): Promise<void> {
     await this.end(this.recipe.stopSignal ?? 'SIGTERM');
     if (this.watchdog.exitCode !== null) return;
@@ -123,7 +123,7 @@ export class Server implements Place {
     await cleaned;
   }
 
-  /** Ends it as a power cut would. */
+  /** Simulates a crash: kills all the server's processes with SIGKILL. */
   async kill(): Promise<void> {
     if (!this.child) return;
     const members = freeze(this.pid);
@@ -141,7 +141,7 @@ export class Server implements Place {
     this.recipe.prepare?.(this);
   }
 
-  /** Stops it in its tracks; connections stay open. */
+  /** Suspends all the server's processes with SIGSTOP. Connections stay open. */
   pause(): void {
     freeze(this.pid);
   }
@@ -150,7 +150,7 @@ export class Server implements Place {
     send('SIGCONT', processTree(this.pid));
   }
 
-  /** What it has said since its last start. */
+  /** Returns the server's output since its last start. */
   log(): string {
     return readFileSync(join(this.folder, 'log'), 'utf8');
   }
@@ -169,7 +169,7 @@ export class Server implements Place {
       cwd: this.folder,
       detached: true,
       stdio: ['ignore', log, log],
-      ...(!on && user), // it takes root to enter a host
+      ...(!on && user), // entering a namespace requires root, so nsenter switches the user
     };
     const child = spawn('/bin/bash', command, options);
     closeSync(log);
@@ -183,7 +183,7 @@ export class Server implements Place {
     child.ref();
     const ended = once(child, 'exit');
     child.kill(signal);
-    // A paused process hears nothing else.
+    // A paused process handles the signal only after it is resumed.
     this.resume();
     const timer = setTimeout(() => send('SIGKILL', freeze(this.pid)), STOP_TIMEOUT);
     await ended;
@@ -191,7 +191,7 @@ export class Server implements Place {
   }
 }
 
-/** Starts a server on a port that nobody else has, even if several processes look for one at once. */
+/** Starts a server on a free port. This is safe even if several processes look for a port at the same time. */
 export function startOnFreePort<T extends Server>(make: (port: number) => T): Promise<T> {
   return withFreePorts(async () => {
     const server = make(await freePort());
@@ -205,7 +205,7 @@ export function startOnFreePort<T extends Server>(make: (port: number) => T): Pr
   });
 }
 
-/** Tries again, with other ports, when somebody else has taken one meanwhile. */
+/** Calls `start`, which must pick new ports each time, and retries up to five times if a port is already in use. */
 export async function withFreePorts<T>(start: () => Promise<T>): Promise<T> {
   for (let attemptsLeft = 5; ; attemptsLeft--) {
     try {

@@ -5,7 +5,7 @@ export interface User {
   readonly gid: number;
 }
 
-/** Who runs, when we are root, a server that refuses to be run by root; undefined when we are not. */
+/** Returns the ids of the user `name`, for servers that refuse to run as root. Returns undefined if this process is not root. */
 export function unprivilegedUser(name: string): User | undefined {
   if (process.getuid?.() !== 0) return undefined;
   const id = (option: string): number => Number(execFileSync('id', [option, name], { encoding: 'utf8' }));

@@ -2,19 +2,19 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import type { Lock } from '../../../lib/core/lock';
 
 /**
- * Asks again and again until the answer is truthy, and resolves to it. A question that fails is asked again, too.
- * @throws Error when `timeout` ms have not been enough
+ * Polls `check` until it returns a truthy value, and resolves with that value. Also retries if `check` throws.
+ * @throws Error after `timeout` ms
  */
 export async function until<T>(
   what: string,
-  ask: () => T | Promise<T>,
+  check: () => T | Promise<T>,
   timeout = 120_000,
 ): Promise<Exclude<T, false | null | undefined>> {
   const start = performance.now();
   for (;;) {
     let cause: unknown;
     try {
-      const answer = await ask();
+      const answer = await check();
       if (answer) return answer as Exclude<T, false | null | undefined>;
     } catch (error) {
       cause = error;
@@ -24,11 +24,11 @@ export async function until<T>(
         cause,
       });
     }
-    await sleep(Math.min(200, 20 + (performance.now() - start) / 20)); // many questions cost a server a new connection
+    await sleep(Math.min(200, 20 + (performance.now() - start) / 20)); // backs off: many checks open a new connection
   }
 }
 
-/** Resolves when the lock has been renewed, and so lasts longer than it did; rejects if it is lost. */
+/** Waits until a renewal has extended the lock's deadline. Rejects if the lock is lost. */
 export async function untilRenewed(lock: Pick<Lock, 'held' | 'remainingTime'>): Promise<void> {
   const end = (): number => performance.now() + lock.remainingTime();
   const before = end();

@@ -6,21 +6,21 @@ import { until } from './until';
 import { javaWithZooKeeper, type ZooKeeper, type ZooKeeperOptions, ZooKeeperServer } from './zookeeper';
 
 export interface EnsembleOptions extends Omit<ZooKeeperOptions, 'myid' | 'on'> {
-  /** For how many ticks a follower puts up with the silence of its leader, and the other way round. Default: 50. */
+  /** How many ticks a follower and its leader wait for each other before they disconnect. Default: 50. */
   readonly syncLimit?: number;
-  /** Whether they can be parted: what they send each other then passes through this process. Default: true. */
+  /** Enables `isolate`, by routing the traffic between the servers through proxies in this process. Default: true without `hosts`. */
   readonly isolable?: boolean;
-  /** Three, one for each server. Default: this machine. Then their network parts them, and nothing passes through here. */
+  /** Three hosts, one per server. Default: this machine. With hosts, partition their network instead of calling `isolate`. */
   readonly hosts?: readonly Host[];
 }
 
-/** Where a server listens to the others. */
+/** The ports on which a server listens to its peers. */
 interface Ports {
   readonly quorum: number;
   readonly election: number;
 }
 
-/** What one server sends to another, and the answers. Its ports are what the sender believes to be those of the other. */
+/** The proxies for the connections from one server to another. The sender's configuration lists their ports as the peer's ports. */
 interface Wire {
   readonly from: ZooKeeperServer;
   readonly to: ZooKeeperServer;
@@ -61,12 +61,12 @@ export class ZooKeeperEnsemble implements ZooKeeper {
     await Promise.all(this.servers.map((server) => server.start()));
   }
 
-  /** The leader of those that are not isolated. Resolves when there is one. */
+  /** Waits until one of the servers that are not isolated is the leader, and returns that server. */
   leader(): Promise<ZooKeeperServer> {
     return until('a leader', async () => (await this.inMode('leader'))[0]);
   }
 
-  /** The followers of that leader. Resolves when there is one at least. */
+  /** Waits until at least one of the servers that are not isolated is a follower, and returns those followers. */
   followers(): Promise<readonly ZooKeeperServer[]> {
     return until('a follower', async () => {
       const followers = await this.inMode('follower');
@@ -74,7 +74,7 @@ export class ZooKeeperEnsemble implements ZooKeeper {
     });
   }
 
-  /** Parts it from the other servers without a word: what they send is on its way until `heal`. Clients still reach it. */
+  /** Silently partitions a server from its peers: their traffic is buffered until `heal`. Clients can still reach the server. */
   isolate(server: ZooKeeperServer): void {
     if (this.wires.length === 0) throw new Error('this ensemble was started with { isolable: false }');
     this.isolated.add(server);
@@ -83,7 +83,7 @@ export class ZooKeeperEnsemble implements ZooKeeper {
     }
   }
 
-  /** All that was on its way arrives. It may take the server a moment to serve again. */
+  /** Ends the partition and delivers the buffered traffic. The server may need a moment before it serves requests again. */
   async heal(server: ZooKeeperServer): Promise<void> {
     this.isolated.delete(server);
     const whole = this.wires.filter((wire) => !this.isCut(wire));
@@ -113,27 +113,27 @@ async function prepare(
   const ports = await freePorts(3 * IDS.length + 2 * PAIRS.length);
   const take = (): Ports => ({ quorum: ports.pop()!, election: ports.pop()! });
   const own = new Map(IDS.map((id) => [id, take()]));
-  const believed = new Map(PAIRS.map(([from, to]) => [`${from}-${to}`, take()]));
+  const proxyPorts = new Map(PAIRS.map(([from, to]) => [`${from}-${to}`, take()]));
 
   const servers = new Map(
     IDS.map((id, i) => {
       const peers = IDS.map((each, peer) => {
-        const { quorum, election } = each === id || !isolable ? own.get(each)! : believed.get(`${id}-${each}`)!;
+        const { quorum, election } = each === id || !isolable ? own.get(each)! : proxyPorts.get(`${id}-${each}`)!;
         return `server.${each}=${hosts[peer]?.address ?? HOST}:${quorum}:${election}`;
       });
-      // Ample time for the first words, which matters to nobody, and the said time for all others.
+      // `initLimit` is generous because no test depends on it. `syncLimit` applies after the initial synchronization.
       const conf = [...peers, 'initLimit=100', `syncLimit=${syncLimit}`, ...(options.conf ?? [])];
       return [id, new ZooKeeperServer(ports.pop()!, { ...options, conf, myid: id, on: hosts[i] }, java)];
     }),
   );
 
   const wires = (isolable ? PAIRS : []).map(([from, to]): Wire => {
-    const { quorum, election } = believed.get(`${from}-${to}`)!;
-    // Whoever is called by a server of a lower id hangs up, and calls the address that it was told.
-    const back = believed.get(`${to}-${from}`)!;
+    const { quorum, election } = proxyPorts.get(`${from}-${to}`)!;
+    // A server closes an election connection from a peer with a lower id, and connects back to the address that the peer announced.
+    const back = proxyPorts.get(`${to}-${from}`)!;
     const rewrite = (request: Buffer): Buffer => replacePort(request, own.get(from)!.election, back.election);
     const proxies = [
-      // A follower may know its leader before that listens; it tries again when it is refused, but not when it is cut off.
+      // A follower may connect before its leader listens. It retries a refused connection, but not one that is accepted and then closed.
       new TcpProxy({ host: HOST, port: own.get(to)!.quorum }, quorum, { patience: 1_000 }),
       new TcpProxy({ host: HOST, port: own.get(to)!.election }, election, { rewrite }),
     ];
@@ -142,7 +142,7 @@ async function prepare(
   return new ZooKeeperEnsemble([...servers.values()], wires);
 }
 
-/** An address goes over the wire as text. All our ports have five digits. */
+/** Replaces a port in a message, in which addresses are strings. All test ports have five digits, so the length stays the same. */
 function replacePort(request: Buffer, port: number, by: number): Buffer {
   return Buffer.from(request.toString('latin1').replace(`${HOST}:${port}`, `${HOST}:${by}`), 'latin1');
 }

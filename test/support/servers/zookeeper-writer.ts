@@ -1,29 +1,29 @@
 import { on } from 'node:events';
 import type { Duplex } from 'node:stream';
 
-/** The first message: no version, no zxid, a session of 3 s, no id, and an empty password of 16 bytes. */
-const HELLO = [0, 0, 0, 3_000, 0, 0, 16, 0, 0, 0, 0];
-/** Request 1 is `setData`, of the path "/", with no data, whatever its version. */
+/** The connect request: protocol version 0, no zxid, a session timeout of 3 s, no session id, and a password of 16 zero bytes. */
+const CONNECT_REQUEST = [0, 0, 0, 3_000, 0, 0, 16, 0, 0, 0, 0];
+/** A `setData` request with xid 1: the path "/", empty data, any version. */
 const WRITE = Buffer.concat([numbers(1, 5, 1), Buffer.from('/'), numbers(0, -1)]);
-/** Where an answer has its error code: after the number of its request, and a zxid. */
-const CODE = 12;
+/** The byte offset of the error code in a reply, after the xid and the zxid. */
+const ERROR_CODE_OFFSET = 12;
 
 /**
- * Writes through one server, to see how long that takes. It keeps its connection, since on a host each costs processes of its own.
- * The driver cannot reach a host from here.
+ * A minimal ZooKeeper client that writes through one server, to measure the write latency. The real driver cannot reach a network namespace
+ * from this process. The connection is reused, because each connection into a namespace spawns processes.
  */
 export class ZooKeeperWriter {
   #connection: Connection | undefined;
 
   constructor(private readonly connect: () => Duplex) {}
 
-  /** Resolves with whether the ensemble has accepted the write. Only one at a time. */
+  /** Sends a write, and resolves with whether the ensemble accepted it. Do not call it concurrently. */
   async write(): Promise<boolean> {
     try {
-      if (!this.#connection) await (this.#connection = new Connection(this.connect())).ask(numbers(...HELLO));
-      if ((await this.#connection.ask(WRITE)).readInt32BE(CODE) === 0) return true;
+      if (!this.#connection) await (this.#connection = new Connection(this.connect())).ask(numbers(...CONNECT_REQUEST));
+      if ((await this.#connection.ask(WRITE)).readInt32BE(ERROR_CODE_OFFSET) === 0) return true;
     } catch {
-      // The server is down, or not in its ensemble.
+      // The server is down, or not part of a quorum.
     }
     this.close();
     return false;
@@ -35,7 +35,7 @@ export class ZooKeeperWriter {
   }
 }
 
-/** Each message has its length in front. */
+/** Exchanges length-prefixed messages. */
 class Connection {
   readonly #chunks: AsyncIterator<Buffer[], undefined>;
 

@@ -9,21 +9,21 @@ import { Server, startOnFreePort } from './server';
 import { ZooKeeperWriter } from './zookeeper-writer';
 
 export interface ZooKeeperOptions {
-  /** Its unit of time, in ms: sessions end at a multiple of it. Default: 100. */
+  /** ZooKeeper's unit of time, in ms. Sessions expire at multiples of it. Default: 100. */
   readonly tickTime?: number;
-  /** Further lines of its zoo.cfg: `'extendedTypesEnabled=true'`, `'maxSessionTimeout=5000'`. */
+  /** Additional lines for zoo.cfg, such as `'extendedTypesEnabled=true'` or `'maxSessionTimeout=5000'`. */
   readonly conf?: readonly string[];
-  /** How often it looks for containers that are empty, in ms. Default: 60,000, as everywhere. */
+  /** The interval at which the server removes empty container nodes, in ms. Default: 60,000, as in ZooKeeper. */
   readonly containerCheckInterval?: number;
-  /** What it is called in its ensemble. Default: it is in none. */
+  /** The server's id in its ensemble. Default: none, for a standalone server. */
   readonly myid?: number;
-  /** Where it runs. Default: this machine. */
+  /** The network namespace of the server. Default: this machine. */
   readonly on?: Host | undefined;
 }
 
-/** What a test can use of a ZooKeeper that need not be ours. */
+/** The common interface of a ZooKeeper that the tests started and an external one. */
 export interface ZooKeeper {
-  /** For clients: `host:port`, with commas between several, and perhaps a folder at the end. */
+  /** Comma-separated `host:port` pairs, optionally followed by a chroot path. */
   readonly connectString: string;
   stop(): Promise<void>;
 }
@@ -31,7 +31,7 @@ export interface ZooKeeper {
 const OTHERWISE =
   'Or use a server of your own: set ZOOKEEPER_URL for tests that need no faults, pass --url to the demo.';
 
-/** Quick to start, and small; how little is written to disk is no matter, since only processes die here. */
+/** JVM options for a fast start and little memory use. Skipping disk syncs (`forceSync=no`) is safe, as tests only kill processes. */
 const JVM = [
   ...['-Xmx128m', '-XX:+UseSerialGC', '-XX:TieredStopAtLevel=1', '-XX:-UsePerfData'],
   ...['-XX:+UnlockDiagnosticVMOptions', '-XX:-BytecodeVerificationRemote'],
@@ -39,22 +39,22 @@ const JVM = [
   '-Dorg.slf4j.simpleLogger.dateTimeFormat=HH:mm:ss.SSS',
 ];
 
-/** Starts a ZooKeeper by itself. What it knows is still there when it is started again after `kill()`. */
+/** Starts a standalone ZooKeeper server. Its data survives `kill()` and a restart. */
 export async function startZooKeeper(options: ZooKeeperOptions = {}): Promise<ZooKeeperServer> {
   const java = await javaWithZooKeeper();
   return startOnFreePort((port) => new ZooKeeperServer(port, options, java));
 }
 
-/** For tests that need no faults: the ZooKeeper that ZOOKEEPER_URL names by its connect string, or a new one. */
+/** Returns the ZooKeeper whose connect string is in ZOOKEEPER_URL, or starts a new one. Use it for tests that inject no faults. */
 export async function anyZooKeeper(): Promise<ZooKeeper> {
   const connectString = process.env['ZOOKEEPER_URL'];
   return connectString ? { connectString, stop: () => Promise.resolve() } : startZooKeeper();
 }
 
-/** The beginning of the command: java, its options, and where it finds ZooKeeper. */
+/** Returns the start of the server's command: `java`, the JVM options and the class path. */
 export async function javaWithZooKeeper(): Promise<readonly string[]> {
   const java = await program('java', 'default-jre-headless', OTHERWISE);
-  // Its manifest names all other libraries that it needs, but none to log with.
+  // The manifest of zookeeper.jar lists all required libraries except a logger.
   const jar = await file('/usr/share/java/zookeeper.jar', 'libzookeeper-java', OTHERWISE);
   const logger = await file('/usr/share/java/slf4j-simple.jar', 'libslf4j-java', OTHERWISE);
   return [java, ...JVM, '-cp', `${jar}:${logger}`];
@@ -64,7 +64,7 @@ export class ZooKeeperServer extends Server implements ZooKeeper {
   readonly connectString: string;
   private readonly on: Host | undefined;
 
-  /** @param java - what `javaWithZooKeeper` says */
+  /** @param java - the result of `javaWithZooKeeper` */
   constructor(port: number, options: ZooKeeperOptions, java: readonly string[]) {
     const { tickTime = 100, conf = [], containerCheckInterval = 60_000, myid, on } = options;
     super(
@@ -86,7 +86,7 @@ export class ZooKeeperServer extends Server implements ZooKeeper {
           'org.apache.zookeeper.server.quorum.QuorumPeerMain',
           join(folder, 'zoo.cfg'),
         ],
-        // Its last word before it serves or looks for the others; it has its port by then.
+        // The last log line before the server serves requests or looks for its peers. The port is bound by then.
         ready: /ZooKeeper audit is disabled/,
       },
       port,
@@ -95,30 +95,30 @@ export class ZooKeeperServer extends Server implements ZooKeeper {
     this.connectString = `${this.host}:${port}`;
   }
 
-  /** In an ensemble that takes more than half of the servers. */
+  /** Checks whether the server accepts requests. In an ensemble, that requires a quorum. */
   override async serves(): Promise<boolean> {
     return (await this.mode()) !== undefined;
   }
 
-  /** `standalone`, `leader`, `follower`; undefined while it does not serve. */
+  /** Returns `standalone`, `leader` or `follower`, or undefined while the server does not serve requests. */
   async mode(): Promise<string | undefined> {
     return /^Mode: (\w+)/m.exec(await this.fourLetter('srvr'))?.[1];
   }
 
-  /** Close it when you are done. */
+  /** Creates a writer for this server. The caller must close it. */
   writer(): ZooKeeperWriter {
-    return new ZooKeeperWriter(() => this.call());
+    return new ZooKeeperWriter(() => this.openConnection());
   }
 
-  /** The answer to one of its four-letter words: `srvr`, `mntr`, `cons`, `dump`, `wchs`, `wchc`, `wchp`. */
+  /** Sends a four-letter command (`srvr`, `mntr`, `cons`, `dump`, `wchs`, `wchc`, `wchp`), and resolves with the reply. */
   async fourLetter(word: string): Promise<string> {
-    const socket = this.call();
+    const socket = this.openConnection();
     socket.write(word);
     return text(socket);
   }
 
-  /** For a conversation of at most ten seconds. */
-  private call(): Duplex {
+  /** Opens a connection to the client port, which is aborted after 10 s. */
+  private openConnection(): Duplex {
     return addAbortSignal(AbortSignal.timeout(10_000), this.on?.connect(this.port) ?? connect(this.port, this.host));
   }
 }
