@@ -8,7 +8,7 @@ export function versionsOf(...names) {
   return names.map((name) => [name, packageOf(`../node_modules/${name}/package.json`).version.replace(/^v/, '')]);
 }
 
-/** What the figures depend on, whatever they are about. */
+/** Returns the details of the run that apply to every section: the plan, the date, the machine and the versions. */
 export function factsAbout({ name }) {
   return [
     ['Form', name],

@@ -6,26 +6,26 @@ import { fileURLToPath } from 'node:url';
 
 const FOLDER = '/usr/share/java';
 
-/** Debian's; their manifests name all other libraries that they need, but none to log with. */
+/** Debian's JAR files. Their manifests list all their dependencies except a logger, so slf4j-simple is added. */
 const JARS = ['zookeeper', 'curator-recipes', 'slf4j-simple'].map((name) => `${FOLDER}/${name}.jar`);
 const ADVICE =
   'please install default-jdk-headless libzookeeper-java libcurator-recipes-java libslf4j-java (as Debian and Ubuntu call them).';
 
 export const NO_JAVA = `Found no java: ${ADVICE}`;
 
-/** The command of a Java program, with the options that Java has by itself. @throws Error that says what to install */
+/** Returns the command line of a Java program, with the JVM's default options. @throws Error that says what to install */
 export function java(logLevel, ...program) {
   const missing = JARS.find((jar) => !existsSync(jar));
   if (missing) throw new Error(`Found no ${missing}: ${ADVICE}`);
   return ['java', `-Dorg.slf4j.simpleLogger.defaultLogLevel=${logLevel}`, '-cp', JARS.join(':'), ...program];
 }
 
-/** The version of Curator, from the name of its file's other link. */
+/** Returns Curator's version, from the versioned name of its JAR file. */
 export function curatorVersion() {
   return /^curator-recipes-([\d.]+)\.jar$/m.exec(readdirSync(FOLDER).join('\n'))?.[1] ?? 'unknown';
 }
 
-/** A process of CuratorBench.java, used as a forked process of Node.js is. */
+/** A child process that runs CuratorBench.java, with the same interface as a forked Node.js process. */
 export class JavaWorker extends EventEmitter {
   #process;
 
@@ -34,13 +34,13 @@ export class JavaWorker extends EventEmitter {
     const source = fileURLToPath(new URL('contenders/zookeeper/CuratorBench.java', import.meta.url));
     const [program, ...rest] = java('warn', source, ...args);
     this.#process = spawn(program, rest, { stdio: ['pipe', 'pipe', 'inherit'] });
-    this.#process.stdin.on('error', () => undefined); // its end is told below
+    this.#process.stdin.on('error', () => undefined); // the handlers below report the exit
     this.#process.on('error', () => this.emit('exit', 'no java'));
     this.#process.on('exit', (...how) => this.emit('exit', ...how));
     createInterface({ input: this.#process.stdout }).on('line', (line) => this.emit('message', JSON.parse(line)));
   }
 
-  /** As one line: the task, and `name=value`, with tabs between them. */
+  /** Sends one line with the task name and `name=value` pairs, separated by tabs. */
   send({ task, params }) {
     const given = Object.entries(params).filter(([, value]) => value !== undefined);
     this.#process.stdin.write(`${[task, ...given.map(([name, value]) => `${name}=${value}`)].join('\t')}\n`);

@@ -1,13 +1,13 @@
 const format = (digits) =>
   new Intl.NumberFormat('en-US', { maximumFractionDigits: digits, minimumFractionDigits: digits });
 
-/** Three digits that count, or all before the point. */
+/** Formats a number with two decimals below 10, one below 100, and none from 100. */
 export function number(value) {
   if (!Number.isFinite(value)) return '–';
   return format(value >= 100 ? 0 : value >= 10 ? 1 : 2).format(value);
 }
 
-/** The table of all rows: one line for each thing that was compared. */
+/** Builds the summary table, with one row for each comparison. */
 export function rowsTable(rows) {
   return {
     head: ['case', 'nestlock', 'compared with', 'result', 'goal', 'verdict'],

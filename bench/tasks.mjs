@@ -1,4 +1,4 @@
-// What a process of a contender can be told to do. Times are in ms, on the clock that all processes share.
+// The tasks that a worker process can run. Times are in ms, on the clock that all processes share.
 import { randomUUID } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { now } from './clock.mjs';
@@ -22,8 +22,8 @@ export async function cycle(lock, { keys, until, newKeys = true }) {
 }
 
 /**
- * Waiters that want the same lock, each once; with `until` again and again. At `giveUpAt` those that still wait are left
- * alone: the process is of no use any more then.
+ * Lets `waiters` callers compete for one lock: once each, or in a loop if `until` is set. Callers that still wait at `giveUpAt`
+ * are abandoned, and the process must not be reused after that.
  */
 export async function contend(lock, { key, waiters, sectionMs, increments, until = 0, giveUpAt }) {
   const sections = [];
@@ -47,7 +47,7 @@ export async function contend(lock, { key, waiters, sectionMs, increments, until
       do await ask(waiter);
       while (now() < until);
     } catch (error) {
-      const waited = waiting.has(waiter) ? now() - waiting.get(waiter) : 0; // 0: it had its turn, and failed to release
+      const waited = waiting.has(waiter) ? now() - waiting.get(waiter) : 0; // 0: acquired, but failed later
       waiting.delete(waiter);
       failures.push({ error: String(error), waited });
     }
@@ -63,7 +63,7 @@ export async function contend(lock, { key, waiters, sectionMs, increments, until
 
 const held = [];
 
-/** Takes locks and keeps them for good. */
+/** Acquires locks and never releases them. */
 export async function hold(lock, { keys }) {
   const take = (key) =>
     new Promise((taken, failed) => {
@@ -75,12 +75,12 @@ export async function hold(lock, { keys }) {
 
 let failedWaiters = 0;
 
-/** Callers that wait for a lock in vain. */
+/** Starts callers that wait for a lock that is never released. */
 export function wait(lock, { key, waiters }) {
   for (let i = 0; i < waiters; i++) lock.run(key, forever).catch(() => failedWaiters++);
 }
 
-/** Lets time go by, for the commands to be counted that are sent meanwhile. */
+/** Sleeps for `ms`, so that the worker can count the commands that are sent in the background. */
 export async function idle(_lock, { ms }) {
   await sleep(ms);
   return { failedWaiters, lost: held.filter((handle) => handle?.held === false).length };

@@ -1,5 +1,5 @@
-// One process of a contender: `node worker.mjs <system> <library> <url> <ttl> [<strategy>]`. Carries out the tasks of
-// `workers.mjs`.
+// A worker process for one contender: `node worker.mjs <system> <library> <url> <ttl> [<strategy>]`.
+// Runs the tasks of tasks.mjs that workers.mjs sends.
 import * as tasks from './tasks.mjs';
 
 const [system, library, url, ttl, strategy] = process.argv.slice(2);
@@ -7,7 +7,7 @@ const { connect, commands } = await import(`./contenders/${system}/connection.mj
 const { create } = await import(`./contenders/${system}/${library}.mjs`);
 const locks = new Map();
 
-/** The library with this retry delay, on a connection of its own. */
+/** Returns the cached instance of the library for this retry delay. Calls `connect` for each new instance. */
 async function lockWith(retryDelay) {
   const options = { ttl: Number(ttl), retryDelay, strategy };
   if (!locks.has(retryDelay)) locks.set(retryDelay, await create(await connect(url), options));

@@ -3,7 +3,7 @@ import { fileURLToPath } from 'node:url';
 
 const worker = fileURLToPath(new URL('worker.mjs', import.meta.url));
 
-/** A process of Node.js. @param args - what worker.mjs is to be given */
+/** Forks a Node.js worker process. @param args - the arguments for worker.mjs */
 export const nodeWorker = (...args) => fork(worker, args, { serialization: 'advanced' });
 
 const running = new Set();
@@ -13,11 +13,11 @@ export function stopAllWorkers() {
   for (const workers of running) workers.stop();
 }
 
-/** Processes in which one library works; started when they are needed. */
+/** A pool of worker processes for one library. The processes start on first use. */
 export class Workers {
   #processes = [];
 
-  /** @param startOne - starts one of them, which hears tasks and sends results */
+  /** @param startOne - starts one process, which receives tasks and sends results */
   constructor(library, count, startOne) {
     this.library = library;
     this.count = count;
@@ -41,7 +41,7 @@ export class Workers {
     await Promise.all(this.#processes.map((child) => answerOf(child)));
   }
 
-  /** Ends the processes, whatever they are at. */
+  /** Kills the processes, even if a task is still running. */
   stop() {
     for (const child of this.#processes) child.kill('SIGKILL');
     this.#processes = [];

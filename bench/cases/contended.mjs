@@ -1,15 +1,15 @@
 import { now } from '../clock.mjs';
 import { median, overlaps, percentile, sum } from '../statistics.mjs';
 
-/** The processes of all contenders; each library has its own. */
+/** Creates a separate pool of worker processes for each library. */
 export function poolsOf(bench, contenders, processes) {
   return new Map(contenders.map(({ library }) => [library, bench.workers(library, processes)]));
 }
 
 /**
- * One lock that all want at once, in interleaved rounds. With `bursts` each caller acquires once, and the next burst starts
- * when the last one has been served; otherwise, for the length of a round, each asks again as soon as it had its turn.
- * Gives the figures of each contender.
+ * Measures many callers that compete for one lock, in interleaved rounds, and returns the figures of each contender.
+ * With `bursts`, each caller acquires the lock once, and the next burst starts when all callers have finished.
+ * Otherwise, each caller acquires the lock in a loop until the round ends.
  */
 export async function contended(bench, { contenders, pools, rounds, ...shape }) {
   const { warmUpDelay = 1 } = bench.plan;
@@ -29,7 +29,7 @@ export async function contended(bench, { contenders, pools, rounds, ...shape }) 
 
 let keys = 0;
 
-/** Any library gets there soonest with short delays. */
+/** Warms up the processes. Every library warms up fastest with short delays. */
 async function warmUp(bench, pool, { waiters, increments, retryDelay }) {
   const params = { key: `bench:warm-up:${keys++}`, sectionMs: 0, increments, retryDelay };
   await pool.start();
@@ -78,7 +78,7 @@ function summary(gatherings, commands) {
   };
 }
 
-/** What all processes have seen, together. In a burst all have to be served, otherwise the time is given. */
+/** Merges the results of all processes. A burst lasts until its last caller has finished, and a sustained round ends at `until`. */
 function merged(results, { until, giveUpAt }) {
   const sections = results.flatMap((result) => result.sections);
   const unserved = results.flatMap((result) => result.unserved);
@@ -102,7 +102,7 @@ function figuresOf(rounds) {
     rate: median(each(({ rate }) => rate)),
     p50: median(each(({ waits }) => percentile(waits, 0.5))),
     p99: median(each(({ waits }) => percentile(waits, 0.99))),
-    second: median(each(({ waits }) => percentile(waits, 0.75))), // of two: the median of those who had to wait
+    second: median(each(({ waits }) => percentile(waits, 0.75))), // with two callers: the second one's median wait
     longest: Math.max(...each(({ waits }) => percentile(waits, 1))),
     perSection: median(each(({ perSection }) => perSection)),
     cpu: median(each(({ cpu }) => cpu)),

@@ -2,7 +2,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { number } from '../report.mjs';
 import { sum } from '../statistics.mjs';
 
-/** What those who wait for a lock that stays held by another process ask of Redis meanwhile. */
+/** Counts the commands that waiters send to Redis while another process keeps holding the lock. */
 export async function waiting(bench, { title, processes, waiters, goal }) {
   const { ttl, rivalMs } = bench.plan.counted;
   const measure = async ({ library, retryDelay }, ms) => {
@@ -44,7 +44,7 @@ export async function waiting(bench, { title, processes, waiters, goal }) {
   };
 }
 
-/** What it takes to keep many locks. */
+/** Counts the commands that are needed to renew many held locks for one TTL. */
 export async function renewal(bench, { title, locks, goal }) {
   const { ttl } = bench.plan.counted;
   const pool = bench.workers('nestlock', 1, ttl);
@@ -60,7 +60,7 @@ export async function renewal(bench, { title, locks, goal }) {
   return { rows: [row], problems: lost > 0 ? [`nestlock lost ${lost} of ${locks} locks`] : [] };
 }
 
-/** Counts what is sent while nothing happens; what it takes to get there (asking once, connecting) is over by then. */
+/** Counts the commands that are sent while idle. First waits 1 s, so that connecting and the first attempts are not counted. */
 async function watch(pool, params) {
   await sleep(1_000);
   const results = await pool.call('idle', params);

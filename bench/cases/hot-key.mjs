@@ -1,7 +1,10 @@
 import { number } from '../report.mjs';
 import { contended, poolsOf } from './contended.mjs';
 
-/** One key that many callers want at once, in one process or in several. Without `sideRows` those of 1 ms are in tables only. */
+/**
+ * Measures many callers that compete for one key, in one or several processes.
+ * If `sideRows` is false, the results for 1 ms critical sections appear only in the detail tables, not in the summary.
+ */
 export async function hotKey(bench, { title, processes, waiters, goal, waitGoal, sideRows = true }) {
   const contenders = [...bench.contenders, ...(bench.variants ?? [])];
   const pools = poolsOf(bench, contenders, processes);
@@ -40,7 +43,7 @@ export async function hotKeyBursts(bench, { title, processes, waiters, goal }) {
   };
 }
 
-/** Two processes want the lock at once: how long does the second one wait, if the section of the first takes `sectionMs`? */
+/** Measures how long the second of two competing processes waits, if the critical section of the first takes `sectionMs`. */
 export async function nextInLine(bench, { title, sectionMs }) {
   const { contenders, plan } = bench;
   const pools = poolsOf(bench, contenders, 2);
@@ -91,7 +94,7 @@ export async function handOver(bench, { title, processes, goal }) {
   };
 }
 
-/** nestlock with the best rival, each of its variants if there are several. */
+/** Compares each variant of nestlock with the best rival. */
 function compare(title, figures, goals) {
   const rivals = figures.filter((figure) => !isOwn(figure));
   const titleOf = ({ variant }) => (variant ? `${title}, ${variant}` : title);

@@ -1,10 +1,10 @@
 /**
- * A library is a file and what it is told: `lease` of nestlock, or written by hand. Each file has
- * `create(pool, { ttl, strategy })`, which gives `{ run(key, section) }`.
+ * The name of an SQL contender is a file name and a strategy, such as `nestlock lease` or `bare lease`. Each file exports
+ * `create(pool, { ttl, strategy })`, which returns `{ run(key, section) }`.
  */
 export const strategies = ['transaction', 'lease', 'optimistic'];
 
-/** For one lock that all want; `optimistic` would exclude nobody. */
+/** Returns the contenders for the hot-key cases. Omits `optimistic`, because it does not provide mutual exclusion. */
 export const allContenders = () => [
   { library: 'nestlock transaction', variant: 'transaction' },
   { library: 'nestlock lease', variant: 'lease' },

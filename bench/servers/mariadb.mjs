@@ -24,7 +24,7 @@ export async function startMariaDb() {
     ready: /ready for connections/,
     missing:
       'Found no mariadbd: please install mariadb-server-core and mariadb-client-core (as Debian and Ubuntu call them).',
-    unprivilegedUser: 'nobody', // and for root, the installer would change the owners of files of Debian's package
+    unprivilegedUser: 'nobody', // as root, the installer would change the owners of the Debian package's files
   });
   return { url: `mysql://bench:bench@127.0.0.1:${port}/bench`, stop };
 }

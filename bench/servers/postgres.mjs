@@ -2,7 +2,7 @@ import { appendFileSync, existsSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { startServer } from './server.mjs';
 
-/** Where Debian has its programs, in a folder for each version. */
+/** Debian installs the PostgreSQL binaries here, in one subfolder per version. */
 const FOLDER = '/usr/lib/postgresql';
 
 /** Starts a PostgreSQL server whose commits wait for the disk, as in production. */
@@ -23,12 +23,12 @@ export async function startPostgres() {
     ready: /database system is ready to accept connections/,
     missing: 'Found no postgres: please install postgresql (as Debian and Ubuntu call it).',
     unprivilegedUser: 'postgres',
-    stopSignal: 'SIGQUIT', // so it frees its shared memory
+    stopSignal: 'SIGQUIT', // unlike SIGKILL, lets the server free its shared memory
   });
   return { url: `postgres://bench@127.0.0.1:${port}/postgres`, stop };
 }
 
-/** That of the newest; none if they are in the PATH. */
+/** Returns the bin folder of the newest version, or an empty string to use the PATH. */
 function folderOfPrograms() {
   const versions = existsSync(FOLDER) ? readdirSync(FOLDER).sort((a, b) => Number(b) - Number(a)) : [];
   return versions.map((version) => join(FOLDER, version, 'bin')).find((path) => existsSync(join(path, 'initdb'))) ?? '';

@@ -1,6 +1,6 @@
 import { startServer } from './server.mjs';
 
-/** A Redis that stores nothing on disk. */
+/** Starts a Redis server without persistence. */
 export async function startRedis() {
   const { port, stop } = await startServer({
     command({ port, folder }) {

@@ -8,11 +8,13 @@ const signals = { SIGHUP: 1, SIGINT: 2, SIGTERM: 15 };
 for (const [signal, number] of Object.entries(signals)) process.once(signal, () => process.exit(128 + number));
 
 /**
- * Starts a server in a folder of its own. It ends with `stop`, or with this process.
+ * Starts a server in a temporary folder. The server is terminated by `stop`, or when this process exits.
  *
- * @param server - `command` makes the program and its arguments out of `port` and `folder`, perhaps with `prepare`, which runs
- *   another one first; `ready` is what it says as soon as it serves; `missing` is said when there is no such program;
- *   `unprivilegedUser` is the user who runs it when we are root, which it refuses; `stopSignal` ends it at once
+ * @param server.command - returns the program and its arguments for `port` and `folder`. Can call `prepare` to run a setup program
+ * @param server.ready - matches the output that shows that the server is ready
+ * @param server.missing - the error message if the program is not installed
+ * @param server.unprivilegedUser - the user to run the server as if this process is root, because the server refuses to run as root
+ * @param server.stopSignal - a signal that terminates the server immediately
  */
 export async function startServer({ command, ready, missing, unprivilegedUser, stopSignal = 'SIGKILL' }) {
   const user = unprivilegedUser && process.getuid?.() === 0 ? userCalled(unprivilegedUser, missing) : {};
@@ -24,7 +26,7 @@ export async function startServer({ command, ready, missing, unprivilegedUser, s
   let server;
   const stop = () => {
     server?.kill(stopSignal);
-    rmSync(folder, { recursive: true, force: true, maxRetries: 10 }); // it may still write
+    rmSync(folder, { recursive: true, force: true, maxRetries: 10 }); // the server may still be writing
   };
   process.once('exit', stop);
   const port = await freePort();
@@ -50,7 +52,7 @@ function userCalled(name, missing) {
   try {
     return { uid: id('-u'), gid: id('-g') };
   } catch {
-    throw new Error(missing); // the package brings its user along
+    throw new Error(missing); // the server's package creates the user
   }
 }
 

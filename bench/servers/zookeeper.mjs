@@ -8,7 +8,7 @@ import { startServer } from './server.mjs';
 
 const HOST = '127.0.0.1';
 
-/** A ZooKeeper by itself, with the settings of the tests: it writes its log without waiting for the disk. */
+/** Starts a standalone ZooKeeper with the settings of the tests: it writes its log without waiting for the disk. */
 export async function startZooKeeper() {
   const { port, stop } = await startServer({
     command({ port, folder }) {
@@ -21,14 +21,14 @@ export async function startZooKeeper() {
       writeFileSync(file, `${lines.join('\n')}\n`);
       return java('info', 'org.apache.zookeeper.server.quorum.QuorumPeerMain', file);
     },
-    ready: /ZooKeeper audit is disabled/, // its last word before it serves
+    ready: /ZooKeeper audit is disabled/, // the last log line before it accepts requests
     missing: NO_JAVA,
   });
   while (!(await fourLetter(port, 'srvr')).includes('Mode:')) await sleep(100);
   return { url: `${HOST}:${port}`, port, stop };
 }
 
-/** The answer to one of the server's four-letter words. */
+/** Sends one of ZooKeeper's four-letter commands, and returns the reply. */
 export function fourLetter(port, word) {
   const socket = connect(port, HOST);
   socket.write(word);

@@ -22,7 +22,7 @@ const LIBRARIES = [
   'redlock-universal',
 ];
 
-/** What the cases work with: a Redis, processes, and the plan of how long to measure. */
+/** Starts Redis unless a URL is given, and returns the context of its cases: the plan, the contenders and their worker processes. */
 export async function openRedis({ url: given, plan }) {
   const { url, stop } = given ? { url: given } : await startRedis();
   const redis = new Redis(url);
@@ -38,7 +38,7 @@ export async function openRedis({ url: given, plan }) {
     workers: (library, count = 1, ttl = TTL) => new Workers(library, count, () => startOne(library, String(ttl))),
     app: (library) => new Workers(library, 1, () => fork(APP, [library, url])),
 
-    /** From now on; gives what tells the number of commands by the results of all processes. */
+    /** Starts counting commands. Returns a function that computes the total from the results of all processes. */
     async startCount() {
       const before = await scriptCalls(redis);
       return async (results, { isWhole }) => {
@@ -61,7 +61,7 @@ export async function openRedis({ url: given, plan }) {
   };
 }
 
-/** How many scripts clients have asked for so far. */
+/** Returns the number of EVAL and EVALSHA calls that Redis has received so far. */
 async function scriptCalls(redis) {
   const stats = await redis.info('commandstats');
   const counts = stats.matchAll(/^cmdstat_eval(?:sha)?:calls=(\d+)/gm);
@@ -69,8 +69,8 @@ async function scriptCalls(redis) {
 }
 
 /**
- * No script can call a script, so of these Redis must have counted what our processes say that they have sent; but for a few
- * that were sent in the background, around the moment when we looked.
+ * Checks that Redis has counted as many script calls as the workers report. The counts are comparable, because a script cannot call
+ * another script. Allows a small difference for background calls around the time of the measurement.
  */
 function checkCount(sent, seen) {
   if (Math.abs(sent - seen) <= 2 + seen / 100) return;

@@ -4,10 +4,10 @@ import { curatorVersion, JavaWorker } from '../java.mjs';
 import { fourLetter, startZooKeeper } from '../servers/zookeeper.mjs';
 import { nodeWorker, Workers } from '../workers.mjs';
 
-/** nestlock's default. */
+/** nestlock's default, in ms. */
 const SESSION_TIMEOUT = 10_000;
 
-/** What the cases work with: a ZooKeeper, processes of Node.js and Java, and the plan of how long to measure. */
+/** Starts ZooKeeper, and returns the context of its cases: the plan, the contenders and their Node.js or Java worker processes. */
 export async function openZooKeeper({ plan }) {
   const { url, port, stop } = await startZooKeeper();
   const startOne = (library) =>
@@ -19,7 +19,7 @@ export async function openZooKeeper({ plan }) {
     contenders: allContenders(),
     workers: (library, count = 1) => new Workers(library, count, () => startOne(library)),
 
-    /** From now on; gives what tells the number of requests, by the server. */
+    /** Starts counting requests. Returns a function that reads the total from the server. */
     async startCount() {
       const before = await requests(port);
       return async () => (await requests(port)) - before;
@@ -38,7 +38,7 @@ export async function openZooKeeper({ plan }) {
   };
 }
 
-/** How many requests clients have sent so far, those included that only say that they live. */
+/** Returns the number of requests that the server has received so far, including heartbeats. */
 async function requests(port) {
   return Number(/^zk_packets_received\t(\d+)/m.exec(await fourLetter(port, 'mntr'))[1]);
 }

@@ -5,15 +5,15 @@ import { basename, join } from 'node:path';
 import manifest from '../../package.json';
 import { anyRedis } from '../support/servers/redis';
 import { javaWithCurator } from '../backends/zookeeper/interop/curator';
-import { borrowed, typeErrors } from './compile';
+import { namesFromContext, typeErrors } from './compile';
 import { type Block, allPages, parsePage } from './pages';
-import { shellFaults } from './shell';
+import { shellErrors } from './shell';
 
 const pages = allPages();
 const blocks = pages.flatMap((page) => page.blocks);
 const of = (lang: string): Block[] => blocks.filter((block) => block.lang === lang);
 
-/** What each language is checked by. Nothing is looked for in `text`: it is what a program prints, or a formula. */
+/** How the code blocks of each language are checked. `text` blocks contain program output or formulas, and have no check. */
 const CHECKED = {
   ts: 'it compiles',
   sh: 'its commands are known',
@@ -32,7 +32,7 @@ it('every block has a language that is checked', () => {
   expect(of('text').filter(({ text }) => /^(import|export|const|await|npm|SELECT)\b/m.test(text))).toEqual([]);
 });
 
-/** What runs the blocks that say so. */
+/** For each `<!-- run: NAME -->` marker, the test files that run the marked block. */
 const RUN = {
   readme: 'quick-starts.test.ts, and test/package/readme.test.ts',
   'quick start': 'quick-starts.test.ts',
@@ -54,8 +54,8 @@ const RUN = {
 };
 
 it('every block that is marked to be run has a test that runs it', () => {
-  const said = blocks.flatMap(({ notes }) => notes.get('run') ?? []);
-  expect([...new Set(said)].sort()).toEqual(Object.keys(RUN).sort());
+  const markers = blocks.flatMap(({ notes }) => notes.get('run') ?? []);
+  expect([...new Set(markers)].sort()).toEqual(Object.keys(RUN).sort());
 });
 
 it('every guide has a test that runs all its other blocks', () => {
@@ -74,7 +74,7 @@ it('ts: what a block of a guide does not show is named on its page', () => {
   const unnamed = guides.flatMap((page) => {
     const named = new Set(page.codes.flatMap(({ code }) => code.match(/\w+/g) ?? []));
     return page.blocks.flatMap((block) =>
-      borrowed(block)
+      namesFromContext(block)
         .filter((name) => !named.has(name))
         .map((name) => [block.where, name]),
     );
@@ -118,7 +118,7 @@ describe('ts, in a project of Nest CLI 11, and of 12', () => {
 });
 
 it('sh: every command exists', () => {
-  expect(of('sh').flatMap((block) => shellFaults(block, manifest))).toEqual([]);
+  expect(of('sh').flatMap((block) => shellErrors(block, manifest))).toEqual([]);
 });
 
 it('json: every block can be parsed', () => {

@@ -2,14 +2,14 @@ import { dirname, join } from 'node:path';
 import ts from 'typescript';
 import { type Block, root } from './pages';
 
-/** As Nest's CLI makes them: version 11 with CommonJS and half as strict, version 12 with ES modules. */
+/** The project templates of the Nest CLI: version 11 uses CommonJS and is partly strict, version 12 uses ES modules and is strict. */
 const PROJECTS = [
   { name: 'Nest CLI 11', template: 'ts', type: 'commonjs', strict: 'false, "strictNullChecks": true' },
   { name: 'Nest CLI 12', template: 'ts-esm', type: 'module', strict: 'true' },
 ];
 type Project = (typeof PROJECTS)[number];
 
-/** Those of the reader's project, with our sources for the package, and with Jest, which the examples of tests use. */
+/** Returns the template's compiler options, with `nestlock` mapped to its sources, and with Jest's types for the testing examples. */
 function compilerOptions({ template, strict }: Project): ts.CompilerOptions {
   const schematics = dirname(require.resolve('@nestjs/schematics/package.json'));
   const file = join(schematics, 'dist/lib/application/files', template, 'tsconfig.json');
@@ -22,15 +22,15 @@ function compilerOptions({ template, strict }: Project): ts.CompilerOptions {
     types: ['node', 'jest'],
     paths: {
       ...Object.fromEntries([...entryFiles()].map(([name, entry]) => [name, [entry]])),
-      // What it exports hides its types from compilers.
+      // The `exports` field of redlock hides its types from the compiler.
       redlock: [join(dirname(require.resolve('redlock')), '../index.d.ts')],
-      // Would bring 70 packages.
+      // A stub, because the real package would install 70 packages.
       '@opentelemetry/sdk-node': [join(__dirname, 'context/telemetry.ts')],
     },
   };
 }
 
-/** `nestlock/redis` and its source. */
+/** Maps each entry point, such as `nestlock/redis`, to its source file. */
 function entryFiles(): ReadonlyMap<string, string> {
   const { config } = ts.readConfigFile(join(root, 'tsconfig.json'), (path) => ts.sys.readFile(path)) as {
     config: { compilerOptions: { paths: Record<string, [string]> } };
@@ -42,8 +42,8 @@ const folderOf = ({ template }: Project): string => join(root, 'docs-blocks', te
 
 const pageOf = (page: string, project: Project): string => join(folderOf(project), page.replace(/\W/g, '-'));
 
-/** What is in every project, and a page may import or replace. */
-function madeByCli(page: string, project: Project): [string, string][] {
+/** Returns stubs of the files that the Nest CLI generates in every project. A page may import or replace them. */
+function generatedFiles(page: string, project: Project): [string, string][] {
   const folder = join(pageOf(page, project), 'src');
   return [
     [join(folder, 'app.module.ts'), 'export class AppModule {}'],
@@ -51,18 +51,18 @@ function madeByCli(page: string, project: Project): [string, string][] {
   ];
 }
 
-/** Where a block is in a project: beside the other blocks of its page, under the name that its first line says. */
+/** Returns the virtual path of a block: in the folder of its page, under the file name from its first line, if it has one. */
 function fileOf(block: Block, project: Project): string {
   const name = nameOf(block) ?? `line-${block.line}.ts`;
   return join(pageOf(block.page, project), name);
 }
 
-/** `// src/app.module.ts` in the first line. */
+/** Returns the file name from a first line such as `// src/app.module.ts`. */
 export function nameOf({ text }: Block): string | undefined {
   return /^\/\/ (\S+\.ts)\n/.exec(text)?.[1];
 }
 
-/** What the block does not say itself comes from the file of `test/docs/context` that a comment before it names. */
+/** Returns the file in test/docs/context that a `<!-- context: NAME -->` marker names. It declares the block's undeclared names. */
 export function contextOf(block: Block): string | undefined {
   const name = block.notes.get('context');
   return name === undefined ? undefined : join(__dirname, 'context', `${name}.js`);
@@ -70,22 +70,22 @@ export function contextOf(block: Block): string | undefined {
 
 const sourceFile = (path: string): string => path.replace(/\.js$/, '.ts');
 
-/** What the block has from its context. */
-export function borrowed(block: Block): string[] {
+/** Returns the names that the block uses from its context file. */
+export function namesFromContext(block: Block): string[] {
   const context = contextOf(block);
   if (context === undefined) return [];
   const own = namesOf(block.text);
   return [...exportsOf(context)].filter((name) => !own.has(name) && new RegExp(`\\b${name}\\b`).test(block.text));
 }
 
-/** One line with what the block has from its context, then the block. */
+/** Returns the text of the block, preceded by one line that imports the names from its context file. */
 export function sourceOf(block: Block): string {
-  const names = borrowed(block);
+  const names = namesFromContext(block);
   return `${names.length > 0 ? `import { ${names.join(', ')} } from '${contextOf(block)}';` : ''}\n${block.text}`;
 }
 
-/** As a reader pastes it: what has a context and awaits goes into a function, below the imports. */
-function pasted(block: Block, project: Project): string {
+/** Returns the block as a reader would paste it. If it has a context and a top-level `await`, wraps its code in an async function. */
+function pastedSource(block: Block, project: Project): string {
   const source = sourceOf(block).replace(__dirname, folderOf(project));
   const { statements } = ts.createSourceFile('x.ts', source, ts.ScriptTarget.ES2022);
   const isImport = (statement: ts.Statement): boolean => ts.isImportDeclaration(statement);
@@ -99,7 +99,7 @@ function awaits(node: ts.Node): boolean {
   return ts.isAwaitExpression(node) || (ts.forEachChild(node, awaits) ?? false);
 }
 
-/** All errors of all blocks, as `README.md:42: …`, with the project if not all of them have it. */
+/** Returns the type errors of all blocks, as `README.md:42: …`. Appends the template's name if an error occurs in only one. */
 export function typeErrors(blocks: readonly Block[]): string[] {
   const found = new Map<string, string[]>();
   for (const project of PROJECTS) {
@@ -119,8 +119,8 @@ function errorsIn(project: Project, blocks: readonly Block[]): string[] {
     new Map([
       [join(folderOf(project), 'package.json'), JSON.stringify({ type: project.type })],
       ...others.map((path) => [path.replace(__dirname, folderOf(project)), ts.sys.readFile(path)!] as const),
-      ...blocks.flatMap(({ page }) => madeByCli(page, project)),
-      ...[...files].map(([file, block]) => [file, pasted(block, project)] as const),
+      ...blocks.flatMap(({ page }) => generatedFiles(page, project)),
+      ...[...files].map(([file, block]) => [file, pastedSource(block, project)] as const),
     ]),
   );
   const program = ts.createProgram([...files.keys()], options, host);
@@ -133,16 +133,16 @@ function errorsIn(project: Project, blocks: readonly Block[]): string[] {
   });
 }
 
-/** A program over the entry points, to ask what they export. */
+/** Creates a TypeScript program from the entry points, to inspect their exports. */
 export function entryProgram(): { readonly program: ts.Program; readonly entries: ReadonlyMap<string, string> } {
   const entries = entryFiles();
   return { program: ts.createProgram([...entries.values()], compilerOptions(PROJECTS[0]!)), entries };
 }
 
-/** The declarations of packages, which all programs share. */
+/** Caches the parsed declaration files, which all programs share. */
 const parsed = new Map<string, ts.SourceFile>();
 
-/** Files that are only here, beside the real ones. */
+/** Creates a compiler host that serves the in-memory `files` in addition to the files on disk. */
 function virtualHost(options: ts.CompilerOptions, files: ReadonlyMap<string, string>): ts.CompilerHost {
   const host = ts.createCompilerHost(options);
   const folders = new Set([...files.keys()].map(dirname));
@@ -169,7 +169,7 @@ function exportsOf(path: string): Set<string> {
   return namesOf(text, isExported);
 }
 
-/** What a text declares or imports at its top level. */
+/** Returns the names that the source text declares or imports at its top level. */
 function namesOf(text: string, wanted: (statement: ts.Statement) => boolean = () => true): Set<string> {
   const names = new Set<string>();
   const bind = (name: ts.BindingName | undefined): void => {

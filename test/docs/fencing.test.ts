@@ -25,8 +25,8 @@ afterEach(async () => {
 });
 afterAll(() => Promise.all([redis, postgres].map((server) => server?.stop())));
 
-/** As in another process: with connections and queues of its own. */
-function elsewhere(): LockService {
+/** Creates a service with its own connections and queues, as if it were in another process. */
+function newService(): LockService {
   const service = new LockService({
     backend: redisBackend({ url: redis.url, commandTimeout: '20s' }),
     shutdownTimeout: 0,
@@ -37,31 +37,31 @@ function elsewhere(): LockService {
 
 interface Work {
   readonly promise: Promise<unknown>;
-  /** When it has read, before it writes. */
+  /** Whether the update has read the resource and is paused before its write. */
   readonly hasRead: () => boolean;
-  goOn(): void;
+  resume(): void;
 }
 
-/** Begins to change the resource, and pauses before it writes. */
+/** Starts an update of the resource, which pauses before its write until `resume` is called. */
 function begin<T>(change: (compute: (value: T) => Promise<T>) => Promise<unknown>, compute: (value: T) => T): Work {
-  let goOn!: () => void;
-  let isThere = false;
-  const told = new Promise<void>((resolve) => (goOn = resolve));
+  let resume!: () => void;
+  let isPaused = false;
+  const resumed = new Promise<void>((resolve) => (resume = resolve));
   const promise = change(async (value) => {
-    isThere = true;
-    await told;
+    isPaused = true;
+    await resumed;
     return compute(value);
   });
-  promise.catch(() => undefined); // looked at later
-  return { promise, hasRead: () => isThere, goOn };
+  promise.catch(() => undefined); // the outcome is checked later
+  return { promise, hasRead: () => isPaused, resume };
 }
 
-/** When the late holder writes: before or after the next one has written; it has read in any case. */
+/** Whether the stale holder writes before or after the next holder's write. In both cases, the next holder has already read. */
 type Moment = 'before' | 'after';
 
 /**
- * Redis forgets the lock of the first holder, as in a failover; the next one gets it and reads; the first one, who knows of
- * nothing, writes. Resolves to what became of both.
+ * Deletes the first holder's lock from Redis, as a failover can. The next holder acquires the lock and reads. The first holder
+ * has not noticed the loss, and writes. Resolves to the outcomes of both holders.
  */
 async function race(
   key: string,
@@ -76,7 +76,7 @@ async function race(
   await until('the next holder', other.hasRead);
   const works = moment === 'before' ? [late, other] : [other, late];
   for (const work of works) {
-    work.goOn();
+    work.resume();
     await work.promise.catch(() => undefined);
   }
   return Promise.allSettled([late.promise, other.promise]);
@@ -95,12 +95,12 @@ describe('fencing in SQL', () => {
     await pool.end();
   });
 
-  /** 30 are taken by the one who is late, and 5 given by the next. */
+  /** Runs the race: the stale holder withdraws 30, and the next holder deposits 5. */
   async function raceWith(moment: Moment, replace: Record<string, string> = {}) {
     const { AccountService } = runFile(page, 'src/account.service.ts', replace);
     type Accounts = { change(id: string, compute: (balance: number) => Promise<number>): Promise<number> };
     const start = (add: number) => (): Work => {
-      const locks = elsewhere();
+      const locks = newService();
       const accounts = attachLocks(new AccountService(locks, pool) as Accounts, locks);
       return begin<number>(
         (compute) => accounts.change('ada', compute),
@@ -124,7 +124,7 @@ describe('fencing in SQL', () => {
   it('lets holders that are in time write one after the other', async () => {
     const { AccountService } = runFile(page, 'src/account.service.ts');
     const adds = [1, 2, 3].map(async (amount) => {
-      const locks = elsewhere();
+      const locks = newService();
       const accounts = attachLocks(new AccountService(locks, pool), locks);
       await accounts.change('ada', async (balance: number) => balance + amount);
     });
@@ -146,7 +146,7 @@ describe('fencing in SQL', () => {
       'SET balance = $3 WHERE id = $1 AND fence = $2': 'SET balance = $3, fence = $2 WHERE id = $1 AND fence <= $2',
     };
     const { outcomes, balance } = await raceWith('before', atTheEnd);
-    expect(outcomes[0]).toMatchObject({ reason: { name: 'LockLostError', result: 70 } }); // it was written
+    expect(outcomes[0]).toMatchObject({ reason: { name: 'LockLostError', result: 70 } }); // the write was accepted
     expect(balance).toBe(105);
   });
 });
@@ -163,7 +163,7 @@ describe('fencing over HTTP', () => {
       const url = await storage.getUrl();
       type Editors = { edit(id: string, change: (text: string) => Promise<string>): Promise<string> };
       const start = (word: string) => (): Work => {
-        const locks = elsewhere();
+        const locks = newService();
         const editor = attachLocks(new Editor(locks, { url }) as Editors, locks);
         return begin<string>(
           (change) => editor.edit('poem', change),

@@ -36,7 +36,7 @@ import { codeOf, expectAllToHaveRun, run, runSync } from './run';
 let redis: RedisServer;
 let postgres: PostgresServer;
 const toClose: (() => unknown)[] = [];
-/** What the blocks print. */
+/** The console output of the code blocks. */
 let printed: string[];
 
 beforeAll(async () => {
@@ -54,7 +54,7 @@ afterEach(async () => {
 });
 afterAll(() => Promise.all([redis, postgres].map((server) => server?.stop())));
 
-/** The block of a guide that has this text. */
+/** Returns the only TypeScript block of a guide that contains `text`. */
 function example(page: string, text: string): Block {
   const found = readPage(`docs/guide/${page}.md`).blocks.filter(
     (block) => block.lang === 'ts' && block.text.includes(text),
@@ -63,24 +63,24 @@ function example(page: string, text: string): Block {
   return found[0]!;
 }
 
-/** The servers of the examples, which are here. They may take longer than by default, as on a busy machine. */
+/** Returns replacements that point the example's URLs at the test servers, with a longer timeout for busy machines. */
 function stores({ text }: Block): Record<string, string> {
-  const patient = (url: string) => `url: '${url}', commandTimeout: '1m'`;
+  const withLongTimeout = (url: string) => `url: '${url}', commandTimeout: '1m'`;
   const here = {
-    "'redis://localhost:6379'": `{ ${patient(redis.url)} }`,
-    "'postgres://localhost/ledger'": `{ ${patient(postgres.url)} }`,
-    "url: 'postgres://localhost/app'": patient(postgres.url),
-    "url: 'postgres://user:password@db/app'": patient(postgres.url),
+    "'redis://localhost:6379'": `{ ${withLongTimeout(redis.url)} }`,
+    "'postgres://localhost/ledger'": `{ ${withLongTimeout(postgres.url)} }`,
+    "url: 'postgres://localhost/app'": withLongTimeout(postgres.url),
+    "url: 'postgres://user:password@db/app'": withLongTimeout(postgres.url),
     "const url = 'postgres://user:password@db/app'": `const url = '${postgres.url}'`,
   };
   return Object.fromEntries(Object.entries(here).filter(([address]) => text.includes(address)));
 }
 
-/** Runs it with the real servers. */
+/** Runs a block against the test servers. */
 const load = (block: Block, replace: Record<string, string> = {}, options: object = {}) =>
   run(block, { ...options, replace: { ...stores(block), ...replace } });
 
-/** A backend of its own for each application, as in a process of its own. */
+/** Creates a `LockModule` with its own backend, as if each application were a separate process. */
 const locked = (options: LockModuleOptions = {}) =>
   LockModule.forRoot({ backend: redisBackend({ url: redis.url, commandTimeout: '1m' }), ...options });
 
@@ -90,7 +90,7 @@ function service(): LockService {
   return locks;
 }
 
-/** The keys that calls acquire, without the prefix. */
+/** Returns the keys that `calls` acquires, without the prefix. */
 async function keysOf(calls: () => Promise<unknown>): Promise<string[]> {
   const keys: string[] = [];
   const note = (event: unknown) => void keys.push((event as LockEvent).key.replace('nestlock:', ''));
@@ -103,14 +103,14 @@ async function keysOf(calls: () => Promise<unknown>): Promise<string[]> {
   }
 }
 
-/** A provider of an application that has locks in Redis. */
+/** Boots an application with Redis locks, and returns its instance of the provider. */
 async function provided(type: Type, options?: LockModuleOptions): Promise<any> {
   const app = await boot({ imports: [locked(options)], providers: [type] });
   return app.get(type);
 }
 
-/** Answers every request with the text. */
-async function web(text: string): Promise<string> {
+/** Starts an HTTP server that responds to every request with `text`. Returns its URL. */
+async function serveText(text: string): Promise<string> {
   const server = createServer((_, response) => response.end(text));
   await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
   toClose.push(() => server.close());
@@ -170,7 +170,7 @@ describe('decorator.md', () => {
 
   it('a method knows its lock', async () => {
     const { ReportService } = await load(example('decorator', 'ReportService'), {
-      'https://reports.example': await web('the report'),
+      'https://reports.example': await serveText('the report'),
     });
     const reports = await provided(ReportService);
     expect(await reports.build('7')).toBe('the report');
@@ -212,15 +212,15 @@ describe('errors.md', () => {
     async open() {}
   }
 
-  /** What a client gets while the shop is held. */
-  async function answerOf(module: ModuleMetadata): Promise<Response> {
+  /** Returns the HTTP response that a client gets while the lock `shop` is held. */
+  async function busyResponse(module: ModuleMetadata): Promise<Response> {
     const { app, url } = await serve({ ...module, controllers: [Shop] });
     await app.get(LockService).acquire('shop', { onShutdown: 'release' });
     return fetch(`${url}/shop`);
   }
 
   it('clients get the documented answer', async () => {
-    const response = await answerOf({ imports: [LockModule.forRoot({ backend: memoryBackend() })] });
+    const response = await busyResponse({ imports: [LockModule.forRoot({ backend: memoryBackend() })] });
     const [block] = readPage('docs/guide/errors.md').blocks.filter(({ lang }) => lang === 'json');
     expect(await response.json()).toEqual(JSON.parse(block!.text));
     expect(response.headers.get('retry-after')).not.toBeNull();
@@ -228,7 +228,7 @@ describe('errors.md', () => {
 
   it('or that of a filter', async () => {
     const { AppModule } = await load(example('errors', 'BusyFilter'));
-    const response = await answerOf({ imports: [AppModule] });
+    const response = await busyResponse({ imports: [AppModule] });
     expect([response.status, await response.json()]).toEqual([202, { retryIn: 5, waited: expect.any(Number) }]);
   });
 });
@@ -382,7 +382,7 @@ describe('set-up.md', () => {
 
   it('events can be logged', async () => {
     const { mock } = jest.spyOn(diagnostics, 'subscribe');
-    toClose.push(() => mock.calls.forEach(([name, listener]) => unsubscribe(name, listener))); // or other test files log, too
+    toClose.push(() => mock.calls.forEach(([name, listener]) => unsubscribe(name, listener))); // otherwise other test files would log too
     await load(example('set-up', 'subscribe('));
     await service().run('k', () => undefined);
     expect(printed).toEqual([expect.stringMatching(/^nestlock:k \(exclusive\) after [\d.]+ ms$/)]);
@@ -411,7 +411,7 @@ describe('transactions.md', () => {
   });
   const balance = async () => (await dataSource.manager.findOneByOrFail(Account, { id: '7' })).balance;
 
-  /** Has what these examples need of the real one, which test/backends/sql/within.test.ts uses. */
+  /** A minimal fake of Prisma's client. test/backends/sql/orms.test.ts uses the real client. */
   const prisma = {
     $transaction: (work: (tx: object) => Promise<unknown>) =>
       dataSource.transaction((manager) =>
@@ -429,14 +429,14 @@ describe('transactions.md', () => {
   it.each([
     ['findOneByOrFail', 92],
     ['prisma.$transaction', 92],
-    ['{ done }', 99], // once
+    ['{ done }', 99], // only one call runs
   ])('%s: no update is lost', async (text, expected) => {
     const locks = new LockService({ backend: backend() });
     toClose.push(() => locks.close());
     const spend = (amount: number) =>
       load(example('transactions', text), {}, { context: { locks, dataSource, prisma, Account, id: '7', amount } });
-    const isOpen = () => dataSource.query('SELECT pg_sleep(0.1)');
-    await Promise.all(Array.from({ length: 8 }, isOpen)); // so that all connections of the pool are, and nobody has to be first
+    const openConnection = () => dataSource.query('SELECT pg_sleep(0.1)');
+    await Promise.all(Array.from({ length: 8 }, openConnection)); // opens the pool's connections, so that the calls below really overlap
     await Promise.all([1, 1, 1, 1, 1, 1, 1, 1].map(spend));
     expect(await balance()).toBe(expected);
   });
@@ -467,7 +467,7 @@ describe('transactions.md', () => {
 
 describe('testing.md', () => {
   const blocks = readPage('docs/guide/testing.md').blocks.filter(({ lang }) => lang === 'ts');
-  // Each of them is a file with tests.
+  // Each block is a test file.
   for (const block of blocks) describe(`line ${block.line}`, () => void runSync(block));
 });
 

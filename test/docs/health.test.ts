@@ -8,7 +8,7 @@ import { type Block, readPage } from './pages';
 import { expectAllToHaveRun, run } from './run';
 
 const { blocks } = readPage('docs/guide/health.md');
-const [withTerminus, byItself] = blocks.filter(({ lang }) => lang === 'ts') as [Block, Block];
+const [withTerminus, withoutTerminus] = blocks.filter(({ lang }) => lang === 'ts') as [Block, Block];
 const down = JSON.parse(blocks.find(({ lang }) => lang === 'json')!.text) as object;
 
 let redis: RedisServer;
@@ -19,7 +19,7 @@ afterAll(() => redis?.stop());
 
 it.each([
   ['with Terminus', withTerminus, { status: 'ok', details: { locks: { status: 'up' } } }, down],
-  ['without Terminus', byItself, { status: 'ok' }, { code: 'LOCK_UNAVAILABLE' }],
+  ['without Terminus', withoutTerminus, { status: 'ok' }, { code: 'LOCK_UNAVAILABLE' }],
 ])('docs/guide/health.md, %s: up, down while the store is down, and up again', async (_, block, whenUp, whenDown) => {
   const { HealthController } = await run(block);
   const backend = redisBackend({ url: redis.url, commandTimeout: '5s' });

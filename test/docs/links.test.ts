@@ -39,7 +39,7 @@ it('every page of docs/ can be reached from the README', () => {
   };
   visit('README.md');
   const unreached = pages.map(({ path }) => path).filter((path) => !reached.has(path));
-  expect(unreached.filter((path) => !path.startsWith('docs/decisions/'))).toEqual([]); // the folder is linked to
+  expect(unreached.filter((path) => !path.startsWith('docs/decisions/'))).toEqual([]); // only their folder is linked
 });
 
 it('the index links to every page', () => {

@@ -29,8 +29,8 @@ afterEach(async () => {
 });
 afterAll(() => redis?.stop());
 
-/** The work of both sides: counts who is inside, and stays there until it is told to go on. */
-class Room {
+/** A critical section for the old and the new library. Counts the callers inside, and blocks each one until `finishOne` is called. */
+class CriticalSection {
   inside = 0;
   most = 0;
   readonly #waiting: (() => void)[] = [];
@@ -42,24 +42,24 @@ class Room {
     return 'done';
   };
 
-  readonly letOneGo = (): void => this.#waiting.shift()!();
+  readonly finishOne = (): void => this.#waiting.shift()!();
 }
 
 type Use = () => Promise<unknown>;
 
-/** Both ask for the lock, the second while the first one has it. Answers how many were inside at once. */
-async function mostInside(room: Room, first: Use, second: Use): Promise<number> {
-  room.most = 0;
+/** Calls `second` while `first` holds the lock. Returns the highest number of callers that were in the critical section at once. */
+async function mostInside(section: CriticalSection, first: Use, second: Use): Promise<number> {
+  section.most = 0;
   const one = first();
-  await until('the first', () => room.inside === 1);
+  await until('the first', () => section.inside === 1);
   const other = second();
-  await new Promise((resolve) => setTimeout(resolve, 300)); // whoever is not kept out is in by now
-  room.letOneGo();
+  await new Promise((resolve) => setTimeout(resolve, 300)); // enough time to enter if the lock does not block it
+  section.finishOne();
   await one;
-  await until('the second', () => room.inside === 1, 20_000);
-  room.letOneGo();
+  await until('the second', () => section.inside === 1, 20_000);
+  section.finishOne();
   await other;
-  return room.most;
+  return section.most;
 }
 
 function blockWith(path: string, text: string, occurrence = 0): Block {
@@ -80,25 +80,25 @@ function newService(): LockService {
 
 describe('redlock', () => {
   const PAGE = 'docs/guide/migrating-from-redlock.md';
-  /** They wait for as long as it takes here. */
-  const PATIENT = { 'retryCount: 50, retryDelay: 200': 'retryCount: -1' };
-  let room: Room;
+  /** Makes redlock retry without a limit. */
+  const UNLIMITED_RETRIES = { 'retryCount: 50, retryDelay: 200': 'retryCount: -1' };
+  let section: CriticalSection;
   let before: Use;
   let after: Use;
   let inBoth: Use;
   let elsewhere: Use;
 
   beforeEach(async () => {
-    room = new Room();
+    section = new CriticalSection();
     const locks = newService();
-    const context = { client, locks, pack: async () => undefined, send: room.work };
+    const context = { client, locks, pack: async () => undefined, send: section.work };
     const old = await run(blockWith(PAGE, 'redlock.using([`order:${id}`]'), {
       context,
       replace: { 'retryCount: 10': 'retryCount: -1' },
     });
     const fresh = await run(blockWith(PAGE, 'lock.assertHeld();'), { context });
-    const both = await run(blockWith(PAGE, 'shipInBoth'), { context, replace: PATIENT });
-    const shared = await run(blockWith(PAGE, 'sendElsewhere'), { context, replace: PATIENT });
+    const both = await run(blockWith(PAGE, 'shipInBoth'), { context, replace: UNLIMITED_RETRIES });
+    const shared = await run(blockWith(PAGE, 'sendElsewhere'), { context, replace: UNLIMITED_RETRIES });
     before = () => old.ship('7');
     after = () => fresh.ship('7');
     inBoth = () => both.shipInBoth('7');
@@ -107,56 +107,56 @@ describe('redlock', () => {
 
   it('and nestlock do not exclude each other, since their keys differ', async () => {
     const uses = [before(), after()];
-    await until('both', () => room.inside === 2);
+    await until('both', () => section.inside === 2);
     expect((await client.keys('*')).sort()).toEqual(['order:7', '{nestlock:order:7}', '{nestlock:order:7}:fence']);
-    room.letOneGo();
-    room.letOneGo();
+    section.finishOne();
+    section.finishOne();
     expect(await Promise.all(uses)).toEqual(['done', 'done']);
   });
 
   it('excludes other callers by itself, as does nestlock', async () => {
-    expect(await mostInside(room, before, before)).toBe(1);
-    expect(await mostInside(room, after, after)).toBe(1);
+    expect(await mostInside(section, before, before)).toBe(1);
+    expect(await mostInside(section, after, after)).toBe(1);
   });
 
   it('the release with both locks excludes the releases before and after it', async () => {
-    expect(await mostInside(room, before, inBoth)).toBe(1);
-    expect(await mostInside(room, inBoth, before)).toBe(1);
-    expect(await mostInside(room, inBoth, inBoth)).toBe(1);
-    expect(await mostInside(room, inBoth, after)).toBe(1);
-    expect(await mostInside(room, after, inBoth)).toBe(1);
+    expect(await mostInside(section, before, inBoth)).toBe(1);
+    expect(await mostInside(section, inBoth, before)).toBe(1);
+    expect(await mostInside(section, inBoth, inBoth)).toBe(1);
+    expect(await mostInside(section, inBoth, after)).toBe(1);
+    expect(await mostInside(section, after, inBoth)).toBe(1);
   });
 
   it('a lock that is shared by its full name excludes in both directions', async () => {
-    expect(await mostInside(room, elsewhere, after)).toBe(1);
-    expect(await mostInside(room, after, elsewhere)).toBe(1);
+    expect(await mostInside(section, elsewhere, after)).toBe(1);
+    expect(await mostInside(section, after, elsewhere)).toBe(1);
   });
 
   it('a caller that polls can be overtaken by the queue of nestlock', async () => {
     const first = after();
-    await until('the first', () => room.inside === 1);
-    const other = newService().run('order:7', room.work);
+    await until('the first', () => section.inside === 1);
+    const other = newService().run('order:7', section.work);
     await until('its claim', async () => (await client.zcard('{nestlock:order:7}:queue')) === 1);
     const polling = elsewhere();
-    room.letOneGo();
+    section.finishOne();
     await first;
-    await until('the next of the queue', () => room.inside === 1);
-    room.letOneGo();
+    await until('the next of the queue', () => section.inside === 1);
+    section.finishOne();
     expect(await other).toBe('done');
-    await until('the one who polls', () => room.inside === 1);
-    room.letOneGo();
+    await until('the one who polls', () => section.inside === 1);
+    section.finishOne();
     await polling;
-    expect(room.most).toBe(1);
+    expect(section.most).toBe(1);
   });
 
   it('hides the result of a body whose lock has expired, which nestlock does not', async () => {
-    const context = { client, pack: async () => undefined, send: room.work };
-    const { ship } = await run(blockWith(PAGE, 'redlock.using([`order:${id}`]'), { context }); // its release gives up
+    const context = { client, pack: async () => undefined, send: section.work };
+    const { ship } = await run(blockWith(PAGE, 'redlock.using([`order:${id}`]'), { context }); // limited retries, so its release fails
     const uses = [ship('7'), after()];
-    await until('both', () => room.inside === 2);
+    await until('both', () => section.inside === 2);
     await client.del('order:7', '{nestlock:order:7}');
-    room.letOneGo();
-    room.letOneGo();
+    section.finishOne();
+    section.finishOne();
     expect(await Promise.allSettled(uses)).toMatchObject([
       { value: 'busy' }, // from an ExecutionError, as for a lock that is held
       { reason: { name: 'LockLostError', result: 'done' } },
@@ -166,19 +166,19 @@ describe('redlock', () => {
 
 describe('redis-semaphore', () => {
   const PAGE = 'docs/guide/migrating-from-redis-semaphore.md';
-  let room: Room;
+  let section: CriticalSection;
   let old: Record<string, Use>;
   let fresh: Record<string, Use>;
   let both: Record<string, Use>;
 
   beforeEach(async () => {
-    room = new Room();
+    section = new CriticalSection();
     const idle = async (): Promise<void> => undefined;
     const load = async (block: Block, work: object) => run(block, { context: { client, locks, ...work } });
     const locks = newService();
     const uses = async (block: Block, names: readonly [string, string]): Promise<Record<string, Use>> => {
-      const shipping = await load(block, { pack: idle, send: room.work });
-      const printing = await load(block, { pack: room.work });
+      const shipping = await load(block, { pack: idle, send: section.work });
+      const printing = await load(block, { pack: section.work });
       return { ship: () => shipping[names[0]]('7'), print: () => printing[names[1]]('7') };
     };
     old = await uses(blockWith(PAGE, 'mutex.isAcquired'), ['ship', 'printOne']);
@@ -188,7 +188,7 @@ describe('redis-semaphore', () => {
 
   it('and nestlock do not exclude each other, since their keys differ', async () => {
     const uses = [old['ship']!(), fresh['ship']!(), old['print']!(), fresh['print']!()];
-    await until('all', () => room.inside === 4);
+    await until('all', () => section.inside === 4);
     const keys = (await client.keys('*')).filter((key) => !/:(fence|permits)$/.test(key));
     expect(keys.sort()).toEqual([
       'mutex:order:7',
@@ -196,7 +196,7 @@ describe('redis-semaphore', () => {
       '{nestlock:order:7}',
       '{nestlock:printer}:shared',
     ]);
-    for (const _ of uses) room.letOneGo();
+    for (const _ of uses) section.finishOne();
     await Promise.all(uses);
   });
 
@@ -209,21 +209,21 @@ describe('redis-semaphore', () => {
       [inBoth, after],
       [after, inBoth],
     ])
-      expect(await mostInside(room, first!, second!)).toBe(1);
+      expect(await mostInside(section, first!, second!)).toBe(1);
   });
 
   it('Semaphore: the release with both locks shares three permits with the releases before and after it', async () => {
     for (const other of [old['print']!, fresh['print']!]) {
-      room.most = 0;
+      section.most = 0;
       const inBoth = both['print']!;
       const uses = [inBoth(), other(), inBoth(), other(), inBoth(), other()];
       for (let done = 0; done < uses.length; done++) {
-        await until('somebody', () => room.inside === Math.min(3, uses.length - done), 20_000);
+        await until('somebody', () => section.inside === Math.min(3, uses.length - done), 20_000);
         await new Promise((resolve) => setTimeout(resolve, 50));
-        room.letOneGo();
+        section.finishOne();
       }
       await Promise.all(uses);
-      expect(room.most).toBe(3);
+      expect(section.most).toBe(3);
     }
   });
 
@@ -270,15 +270,15 @@ it('another module for Nest: both decorators work on one method, nestlock outsid
 test('advisory locks: the release with both excludes the releases before and after it', async () => {
   const server = await startPostgres();
   const pool = new Pool({ connectionString: server.url });
-  pool.on('error', () => undefined); // the server may end before its connections do
+  pool.on('error', () => undefined); // the server may stop before its connections close
   try {
-    const room = new Room();
+    const section = new CriticalSection();
     const block = blockWith('docs/guide/migrating-from-advisory-locks.md', 'pg_advisory_lock(hashtext');
     const load = async (replace: Record<string, string>): Promise<Use> => {
       const { InvoiceService } = (await run(block, { replace })) as {
         InvoiceService: Type<{ send(id: string): Promise<void> }>;
       };
-      Object.assign(InvoiceService.prototype as object, { deliver: room.work });
+      Object.assign(InvoiceService.prototype as object, { deliver: section.work });
       const backend = redisBackend({ url: redis.url, commandTimeout: '10s' });
       const app = await boot({
         imports: [LockModule.forRoot({ backend, waitTimeout: '20s' })],
@@ -290,13 +290,13 @@ test('advisory locks: the release with both excludes the releases before and aft
     const [inBoth, other] = [await load({}), await load({})];
     const after = await load({ "SELECT pg_advisory_lock(hashtext($1))', [`invoice:${id}`]": "SELECT 1'" });
     for (const use of [before, other, after]) {
-      expect(await mostInside(room, use, inBoth)).toBe(1);
-      expect(await mostInside(room, inBoth, use)).toBe(1);
+      expect(await mostInside(section, use, inBoth)).toBe(1);
+      expect(await mostInside(section, inBoth, use)).toBe(1);
     }
     const uses = [before(), after()];
-    await until('both, as the guide warns', () => room.inside === 2);
-    room.letOneGo();
-    room.letOneGo();
+    await until('both, as the guide warns', () => section.inside === 2);
+    section.finishOne();
+    section.finishOne();
     await Promise.all(uses);
   } finally {
     await pool.end();

@@ -16,7 +16,7 @@ import { type PostgresServer, startPostgres } from '../support/servers/postgres'
 import { readPage } from './pages';
 import { expectAllToHaveRun, run } from './run';
 
-/** Takes a while, so that the other instances come meanwhile. Fails if it is run twice. */
+/** Returns the SQL of a migration that fails if it runs twice. It sleeps, so that the other instances start while it runs. */
 const create = (table: string): string[] => [`CREATE TABLE by_${table} (id int)`, 'SELECT pg_sleep(0.2)'];
 const TOOLS = ['typeorm', 'knex', 'mikroorm', 'drizzle'];
 
@@ -33,9 +33,9 @@ class ByMikroOrm extends Migration {
   }
 }
 
-const ofKnex = ['knex'];
-const byKnex = {
-  getMigrations: async () => ofKnex,
+const knexMigrations = ['knex'];
+const knexSource = {
+  getMigrations: async () => knexMigrations,
   getMigrationName: (name: string) => name,
   getMigration: async (name: string) => ({
     up: async (knex: Knex) => {
@@ -64,13 +64,13 @@ afterAll(async () => {
 const page = readPage('docs/guide/migrations.md');
 const [block] = page.blocks.filter(({ lang }) => lang === 'ts');
 
-/** What the page says to write without `TypeOrmModule`. */
-const plainly = {
+/** The replacement that the page recommends for applications without `TypeOrmModule`. */
+const withoutTypeOrmModule = {
   [/const dataSource = .*/.exec(block!.text)![0]]: page.codes.find(({ code }) => /initialize/.test(code))!.code,
 };
 
-/** As if the first look of each tool failed, since another instance has just made the same table. */
-const unseen = Object.fromEntries(
+/** Makes each tool's initial status check fail, as it does if another instance has just created the same table. */
+const failingStatusChecks = Object.fromEntries(
   ['dataSource.showMigrations()', 'knex.migrate.status()', 'migrator.getPendingMigrations()'].map((look) => [
     look,
     `Promise.reject(new Error('${look}'))`,
@@ -81,7 +81,7 @@ const unseen = Object.fromEntries(
 async function start(replace: Record<string, string> = {}): Promise<void> {
   const { url } = server;
   const dataSource = new DataSource({ type: 'postgres', url, migrations: [ByTypeOrm1700000000000], logging: false });
-  const knex = knexOf({ client: 'pg', connection: url, migrations: { migrationSource: byKnex } });
+  const knex = knexOf({ client: 'pg', connection: url, migrations: { migrationSource: knexSource } });
   const orm = await MikroORM.init({
     driver: PostgreSqlDriver,
     clientUrl: url,
@@ -92,14 +92,16 @@ async function start(replace: Record<string, string> = {}): Promise<void> {
     migrations: { migrationsList: [{ name: 'ByMikroOrm', class: ByMikroOrm }], snapshot: false },
   });
   const pool = new Pool({ connectionString: url });
-  pool.on('error', () => undefined); // the server may end before its connections do
+  pool.on('error', () => undefined); // the server may stop before its connections close
   const app = await NestFactory.create(
     moduleOf({
       imports: [LockModule.forRoot({ backend: postgresBackend({ url, commandTimeout: '1m' }) })],
       providers: [
         { provide: MikroORM, useValue: orm },
         // As TypeOrmModule does.
-        ...(replace === plainly ? [] : [{ provide: DataSource, useFactory: () => dataSource.initialize() }]),
+        ...(replace === withoutTypeOrmModule
+          ? []
+          : [{ provide: DataSource, useFactory: () => dataSource.initialize() }]),
       ],
     }),
     { logger: false, abortOnError: false },
@@ -114,19 +116,19 @@ async function start(replace: Record<string, string> = {}): Promise<void> {
 }
 
 test('three instances that start at once all succeed, with each tool, and run each migration once', async () => {
-  await Promise.all([start(), start(), start(plainly)]);
-  await Promise.all([start(), start(plainly), start(unseen)]); // a later release with nothing new
+  await Promise.all([start(), start(), start(withoutTypeOrmModule)]);
+  await Promise.all([start(), start(withoutTypeOrmModule), start(failingStatusChecks)]); // a later release without new migrations
   expect(await migrated()).toEqual([...TOOLS].sort());
 });
 
 test('the next release starts after an instance was killed while it migrated with Knex', async () => {
   await server.query('UPDATE knex_migrations_lock SET is_locked = 1');
-  ofKnex.push('knex_later');
+  knexMigrations.push('knex_later');
   await Promise.all([start(), start()]);
   expect(await migrated()).toContain('knex_later');
 });
 
-/** Whose tables there are. */
+/** Returns the names of the migrations whose tables exist. */
 async function migrated(): Promise<string[]> {
   const tables = await server.query<{ name: string }>(
     `SELECT substr(tablename, 4) AS name FROM pg_tables WHERE tablename LIKE 'by\\_%'`,

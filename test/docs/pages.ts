@@ -4,20 +4,20 @@ import MarkdownIt from 'markdown-it';
 
 export const root = join(__dirname, '../..');
 
-/** A fenced block of a page. */
+/** A code block of a Markdown page. */
 export interface Block {
   readonly page: string;
   readonly lang: string;
   readonly text: string;
-  /** Where its text begins, counted from 1. */
+  /** The line on which the code starts, counted from 1. */
   readonly line: number;
-  /** What a comment before it says: `<!-- context: shop -->` is `['context', 'shop']`. */
+  /** The markers in the HTML comment before the block: `<!-- context: shop -->` gives `['context', 'shop']`. */
   readonly notes: ReadonlyMap<string, string>;
   /** `path:line`, for messages. */
   readonly where: string;
 }
 
-/** A table, as the texts of its cells, the heading of each column first. */
+/** A Markdown table. The first row contains the column headings. */
 export interface Table {
   readonly rows: readonly (readonly string[])[];
   readonly notes: ReadonlyMap<string, string>;
@@ -25,21 +25,21 @@ export interface Table {
 }
 
 export interface Page {
-  /** From the root of the repository, with slashes. */
+  /** Relative to the repository root, with forward slashes. */
   readonly path: string;
   readonly text: string;
   readonly blocks: readonly Block[];
   readonly tables: readonly Table[];
   readonly links: readonly { readonly target: string; readonly where: string }[];
-  /** What a link can name behind its `#`. */
+  /** The heading anchors that a link can use after `#`. */
   readonly anchors: ReadonlySet<string>;
-  /** The words in backticks. */
+  /** The inline code spans. */
   readonly codes: readonly { readonly code: string; readonly where: string }[];
 }
 
 const markdown = new MarkdownIt({ html: true });
 
-/** README, changelog and all of docs/: what users read. */
+/** Reads all user documentation: the README, the changelog and docs/. */
 export function allPages(): Page[] {
   const docs = readdirSync(join(root, 'docs'), { recursive: true, encoding: 'utf8' })
     .filter((name) => name.endsWith('.md'))
@@ -92,7 +92,7 @@ function textOf(token: Token | undefined): string {
   return (token?.children ?? []).map(({ content }) => content).join('');
 }
 
-/** As GitHub makes them. */
+/** Returns the anchor that GitHub generates for a heading. */
 function anchorOf(heading: string, taken: ReadonlySet<string>): string {
   const anchor = heading
     .toLowerCase()

@@ -46,7 +46,7 @@ afterAll(async () => {
   await Promise.all([redis, zookeeper, postgres, mariadb, mongo].map(async (server) => server?.stop()));
 });
 
-/** The block that a comment before it says is to be run: `<!-- run: quick start -->`. */
+/** Returns the block that follows a marker such as `<!-- run: quick start -->`. */
 function blockToRun(path: string, what: string): Block {
   const blocks = readPage(path).blocks.filter(({ lang }) => lang === 'ts');
   const block = blocks.find(({ notes }) => notes.get('run') === what);
@@ -55,17 +55,17 @@ function blockToRun(path: string, what: string): Block {
   return block;
 }
 
-/** The options of a backend whose store may take longer than by default, as on a busy machine. */
-const patient = (target: object): string => JSON.stringify({ ...target, commandTimeout: '1m' });
+/** Returns the source text of backend options, with a longer `commandTimeout` for busy machines. */
+const withLongTimeout = (target: object): string => JSON.stringify({ ...target, commandTimeout: '1m' });
 
-/** A job that ends soon, and does not start by itself while it is tested. */
+/** Replacements that shorten the job, and keep its schedule from firing during the test. */
 const ONLY_WHEN_CALLED = { 'sleep(1_000)': 'sleep(20)', "'*/10 * * * * *'": "'0 0 29 2 *'" };
 
 describe('README', () => {
   const readme = readPage('README.md');
-  const here = { "'locks.db'": patient({ file: join(folder, 'readme.db') }) };
+  const here = { "'locks.db'": withLongTimeout({ file: join(folder, 'readme.db') }) };
 
-  /** Instances of the application, with or without further classes. */
+  /** Starts `count` instances of the application, optionally with additional providers. */
   async function start(count: number, replace: Record<string, string>, providers: Type[] = []) {
     const instances = Array.from({ length: count }, () => {
       const files = runFile(readme, 'src/report.module.ts', { ...ONLY_WHEN_CALLED, ...replace });
@@ -106,7 +106,7 @@ describe('README', () => {
     });
     await new Promise<void>((resolve) => stock.listen(0, '127.0.0.1', resolve));
     const url = `http://127.0.0.1:${(stock.address() as AddressInfo).port}`;
-    /** How many of eight callers on two instances get one of three items. */
+    /** Lets eight callers on two instances compete for three items. Returns how many succeed. */
     const sell = async (replace: Record<string, string>): Promise<number> => {
       left = 3;
       const { StockService } = runFile(readme, 'src/stock.service.ts', { 'https://stock.example': url, ...replace });
@@ -132,36 +132,38 @@ describe('the quick start of each backend', () => {
     {
       name: 'sqlite',
       excludesProcesses: true,
-      replace: () => ({ "'locks.db'": patient({ file: join(folder, 'quick-start.db') }) }),
+      replace: () => ({ "'locks.db'": withLongTimeout({ file: join(folder, 'quick-start.db') }) }),
     },
     {
       name: 'redis',
       excludesProcesses: true,
-      replace: () => ({ "'redis://user:password@cache:6379'": patient({ url: redis.url }) }),
+      replace: () => ({ "'redis://user:password@cache:6379'": withLongTimeout({ url: redis.url }) }),
     },
     {
       name: 'zookeeper',
       excludesProcesses: true,
-      replace: () => ({ "'zk1:2181,zk2:2181,zk3:2181'": patient({ connect: zookeeper.connectString }) }),
+      replace: () => ({ "'zk1:2181,zk2:2181,zk3:2181'": withLongTimeout({ connect: zookeeper.connectString }) }),
     },
     {
       name: 'postgres',
       excludesProcesses: true,
-      replace: () => ({ "'postgres://user:password@db/app'": patient({ url: postgres.url }) }),
+      replace: () => ({ "'postgres://user:password@db/app'": withLongTimeout({ url: postgres.url }) }),
     },
     {
       name: 'mysql',
       excludesProcesses: true,
-      replace: () => ({ "'mysql://user:password@db/app?allowPublicKeyRetrieval=true'": patient({ url: mariadb.url }) }),
+      replace: () => ({
+        "'mysql://user:password@db/app?allowPublicKeyRetrieval=true'": withLongTimeout({ url: mariadb.url }),
+      }),
     },
     {
       name: 'mongodb',
       excludesProcesses: true,
-      replace: () => ({ "'mongodb://user:password@db1,db2,db3/app'": patient({ url: mongo!.url }) }),
+      replace: () => ({ "'mongodb://user:password@db1,db2,db3/app'": withLongTimeout({ url: mongo!.url }) }),
     },
   ];
 
-  /** Each time with a backend of its own, as another process has. */
+  /** Boots the block's application with its own backend, as if it were a separate process. */
   async function boot(block: Block, replace: Record<string, string>): Promise<INestApplicationContext> {
     const { AppModule } = await run(block, { replace });
     const app = await NestFactory.createApplicationContext(AppModule as object, { logger: false });
@@ -195,7 +197,7 @@ describe('the quick start of each backend', () => {
 
 it('the service works without Nest', async () => {
   const block = blockToRun('docs/guide/service.md', 'service without nest');
-  const { result } = await run(block, { replace: { "'redis://localhost:6379'": patient({ url: redis.url }) } });
+  const { result } = await run(block, { replace: { "'redis://localhost:6379'": withLongTimeout({ url: redis.url }) } });
   expect(result).toMatch(/^token \d{16}$/);
 });
 

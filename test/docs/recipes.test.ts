@@ -18,7 +18,7 @@ beforeAll(async () => {
 });
 afterAll(() => redis?.stop());
 
-/** The class of a recipe, whose work the test does. */
+/** Loads the class of a recipe, and overrides its methods with those in `work`. */
 async function recipe(name: string, work: Record<string, unknown>, replace: Record<string, string> = {}) {
   const block = blocks.find(({ text }) => text.includes(`class ${name} `));
   const [made] = Object.values(await run(block!, { replace })) as [new (...args: unknown[]) => any];
@@ -26,7 +26,7 @@ async function recipe(name: string, work: Record<string, unknown>, replace: Reco
   return made;
 }
 
-/** A backend of its own for each application, as in a process of its own. */
+/** Creates a `LockModule` with its own backend, as if each application were a separate process. */
 const locked = () => LockModule.forRoot({ backend: redisBackend({ url: redis.url, commandTimeout: '20s' }) });
 
 it('cache: one caller fills the cache, over two instances', async () => {
@@ -72,7 +72,7 @@ it('BullMQ: jobs of one customer do not overlap, and do not block those of other
     const jobs = [await add('a', 0)];
     await until('the first', () => started.length === 1);
     jobs.push(await add('a', 1), await add('a', 2), await add('b', 3));
-    expect(await jobs[3]!.waitUntilFinished(events)).toBe(3); // past two that are busy, with one slot
+    expect(await jobs[3]!.waitUntilFinished(events)).toBe(3); // overtakes two blocked jobs in the only free slot
     await until('a delay', () => jobs[1]!.isDelayed());
     expect(started).toEqual([0, 3]);
     first.open();
@@ -116,7 +116,7 @@ it('ticket: the lock of a request lasts until its job has ended, though a worker
     const app = await start(redis.url, ExportService as never);
     const job = await app.get(ExportService).start('7');
     await until('the first try', () => tries.length === 1);
-    proxy.drop('both'); // for everybody else, that process is dead
+    proxy.drop('both'); // to the other instances, this worker appears dead
     await redis.command('del', `bull:exports:${job.id}:lock`);
     await start(redis.url, ExportProcessor as never);
     const ended = job.waitUntilFinished(events) as Promise<unknown>;
@@ -129,7 +129,7 @@ it('ticket: the lock of a request lasts until its job has ended, though a worker
   } finally {
     hang.open();
     await proxy.restore();
-    closeLater(proxy); // after the applications
+    closeLater(proxy); // closes after the applications
     await events.close();
   }
 });

@@ -4,11 +4,11 @@ import { contextOf, nameOf, sourceOf } from './compile';
 import { type Block, type Page, readPage } from './pages';
 
 export interface RunOptions {
-  /** What is written in the documentation, and what is meant here: addresses, ports. Each must be there. */
+  /** Text replacements, for example of addresses and ports. Each key must occur in the block. */
   readonly replace?: Readonly<Record<string, string>>;
-  /** The values of what the block has from its context. */
+  /** The values of the names that the block uses from its context file. */
   readonly context?: Readonly<Record<string, unknown>>;
-  /** What it gets from imports that lead elsewhere: other files of the reader, and packages that are not installed. */
+  /** Substitutes for imported modules, by specifier: other files of the reader's project, and packages that are not installed. */
   readonly modules?: Readonly<Record<string, unknown>>;
 }
 
@@ -17,7 +17,7 @@ type Exports = Record<string, any>;
 /** The blocks that this test file has run. */
 const ran = new Set<string>();
 
-/** Proves at the end of a test file that it has run each ts block of these guides, but for those that say what else runs them. */
+/** Tests that this file has run every TypeScript block of the guides, except those with a `run` marker. Call it at the end of the file. */
 export function expectAllToHaveRun(...guides: readonly string[]): void {
   it.each(guides)('%s: every block is run', (guide) => {
     const blocks = readPage(`docs/guide/${guide}.md`).blocks.filter(
@@ -29,7 +29,7 @@ export function expectAllToHaveRun(...guides: readonly string[]): void {
 
 const AsyncFunction = (async () => {}).constructor as new (...args: string[]) => (...args: unknown[]) => Promise<void>;
 
-/** Runs a block as it is in the documentation. Resolves to what it exports, when that has settled. */
+/** Runs a code block of the documentation. Resolves to its exports, with exported promises awaited. */
 export async function run(block: Block, options: RunOptions = {}): Promise<Exports> {
   const exports: Exports = {};
   const code = codeOf(block, options.replace);
@@ -38,18 +38,18 @@ export async function run(block: Block, options: RunOptions = {}): Promise<Expor
   return exports;
 }
 
-/** The same for a block that does not wait for anything: one that declares tests has to do so at once. */
+/** Runs a block without top-level `await` synchronously, because Jest requires tests to be declared synchronously. */
 export function runSync(block: Block, options: RunOptions = {}): Exports {
   const exports: Exports = {};
   new Function('require', 'exports', 'jest', codeOf(block, options.replace))(requireFor(block, options), exports, jest);
   return exports;
 }
 
-/** The files of a page, which import each other by their names. Runs one of them. */
+/** Runs the block with the file name `name`, and returns its exports. It can import other blocks of the page by their file names. */
 export function runFile(page: Page, name: string, replace: Readonly<Record<string, string>> = {}): Exports {
   const files = new Map(page.blocks.filter(({ lang }) => lang === 'ts').map((block) => [nameOf(block), block]));
   const whole = [...files.values()].map(({ text }) => text).join('');
-  for (const text of Object.keys(replace)) mustHave(whole, text, page.path);
+  for (const text of Object.keys(replace)) assertContains(whole, text, page.path);
   const loaded = new Map<string, Exports>();
   const load = (path: string): Exports => {
     const known = loaded.get(path);
@@ -67,7 +67,7 @@ export function runFile(page: Page, name: string, replace: Readonly<Record<strin
   return load(name);
 }
 
-// eslint-disable-next-line @typescript-eslint/no-require-imports -- through jest, which knows where "nestlock" is
+// eslint-disable-next-line @typescript-eslint/no-require-imports -- Jest's require resolves "nestlock"
 const requireReal = (id: string): unknown => require(id);
 
 function requireFor(block: Block, { context = {}, modules = {} }: RunOptions): (id: string) => unknown {
@@ -78,14 +78,14 @@ function requireFor(block: Block, { context = {}, modules = {} }: RunOptions): (
   };
 }
 
-/** As JavaScript, in CommonJS. */
+/** Compiles a block to CommonJS, and records it as run. */
 export function codeOf(block: Block, replace: Readonly<Record<string, string>> = {}): string {
   ran.add(block.where);
-  for (const text of Object.keys(replace)) mustHave(block.text, text, block.where);
+  for (const text of Object.keys(replace)) assertContains(block.text, text, block.where);
   return compile(sourceOf({ ...block, text: replaced(block.text, replace) }));
 }
 
-function mustHave(text: string, part: string, where: string): void {
+function assertContains(text: string, part: string, where: string): void {
   if (!text.includes(part)) throw new Error(`Expected ${where} to contain ${JSON.stringify(part)}`);
 }
 

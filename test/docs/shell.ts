@@ -9,25 +9,25 @@ interface Manifest {
   readonly peerDependencies: Readonly<Record<string, string>>;
 }
 
-/** What users of Nest's CLI have. */
-const OF_NEST = ['npx nest generate', 'npm run start:prod'];
+/** Commands that are available in a project created by the Nest CLI. */
+const NEST_COMMANDS = ['npx nest generate', 'npm run start:prod'];
 
-/** Commands of a shell block that are none: npm scripts and options that do not exist, packages that are not ours to name. */
-export function shellFaults({ text, where }: Block, manifest: Manifest): string[] {
+/** Returns an error for each invalid command of a shell block: unknown programs, npm scripts and options, and unexpected packages. */
+export function shellErrors({ text, where }: Block, manifest: Manifest): string[] {
   return text
     .split('\n')
     .map((line) => line.replace(/(^|\s)#.*/, '').trim())
     .filter((line) => line !== '')
-    .map((line) => faultOf(line, manifest))
+    .map((line) => commandError(line, manifest))
     .filter((fault) => fault !== undefined)
     .map((fault) => `${where}: ${fault}`);
 }
 
-function faultOf(line: string, manifest: Manifest): string | undefined {
+function commandError(line: string, manifest: Manifest): string | undefined {
   const [command, verb, ...rest] = line.replace(/^([A-Z_]+=\S+\s+)+/, '').split(/\s+/);
   if (['seq', 'curl', 'node', 'export'].includes(command!)) return undefined;
-  if (OF_NEST.includes([command, verb, rest[0]].join(' '))) return undefined;
-  if (command === 'npx' && verb === manifest.name) return wrongArguments(rest);
+  if (NEST_COMMANDS.includes([command, verb, rest[0]].join(' '))) return undefined;
+  if (command === 'npx' && verb === manifest.name) return cliArgumentError(rest);
   if (command !== 'npm') return `What is ${command}?`;
   if (verb === 'pack') return rest.join() === `../${manifest.name}` ? undefined : `${line}?`;
   if (verb === 'install') {
@@ -40,14 +40,14 @@ function faultOf(line: string, manifest: Manifest): string | undefined {
   if (!Object.hasOwn(manifest.scripts, script)) return `There is no script "${script}"`;
   if (script !== 'demo' || rest.length < 2) return undefined;
   try {
-    parseFlags(rest.slice(2)); // behind "demo" and "--"
+    parseFlags(rest.slice(2)); // the arguments after "demo" and "--"
     return undefined;
   } catch (error) {
     return `${line}: ${(error as Error).message}`;
   }
 }
 
-function wrongArguments(args: readonly string[]): string | undefined {
+function cliArgumentError(args: readonly string[]): string | undefined {
   try {
     readArguments(args, { NESTLOCK_URL: 'postgres://localhost/app' });
     return undefined;

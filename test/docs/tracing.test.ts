@@ -20,7 +20,7 @@ const traceExporter = new InMemorySpanExporter();
 const metricExporter = new InMemoryMetricExporter(AggregationTemporality.CUMULATIVE);
 const reader = new PeriodicExportingMetricReader({ exporter: metricExporter });
 
-/** Does what the page needs of the real one, which would bring 70 packages. */
+/** A minimal fake of `NodeSDK`, because the real package would install 70 packages. */
 class NodeSDK {
   constructor(private readonly options: { contextManager: ContextManager }) {}
 
@@ -47,7 +47,7 @@ function span(name: string, work: () => unknown): Promise<void> {
   });
 }
 
-/** What was exported, as `name < parent < … `, in the order of the ends. */
+/** Returns the exported spans as `name < parent < …`, in the order in which they ended. */
 function spans(): string[] {
   const all = new Map(traceExporter.getFinishedSpans().map((each) => [each.spanContext().spanId, each]));
   const path = (id: string | undefined): string[] => {
@@ -57,7 +57,7 @@ function spans(): string[] {
   return [...all.keys()].map((id) => path(id).join(' < '));
 }
 
-/** What was measured of the locks with the name `report`. */
+/** Returns the data points of the metric `name` for the locks that are labelled `report`. */
 async function reports(name: string) {
   await reader.forceFlush();
   const { scopeMetrics } = metricExporter.getMetrics().at(-1)!;
@@ -66,7 +66,7 @@ async function reports(name: string) {
   return metric!.dataPoints.filter(isReport).map(({ attributes, value }) => ({ ...attributes, value }));
 }
 
-// Channels belong to the process, which runs other test files as well.
+// Records subscriptions for cleanup: diagnostics channels are global to the process, which also runs other test files.
 const subscribe = jest.spyOn(diagnostics, 'subscribe');
 const subscribeAll = jest.spyOn(
   Object.getPrototypeOf(diagnostics.tracingChannel('any')) as TracingChannel,
@@ -94,11 +94,11 @@ afterAll(async () => {
 });
 
 it('a trace contains the wait, the hold and the query, even after a hand-off', async () => {
-  let letGo!: () => void;
-  const first = span('first', () => tickets.reserve('rock', () => new Promise<void>((resolve) => (letGo = resolve))));
-  await until('the query', () => letGo !== undefined);
+  let release!: () => void;
+  const first = span('first', () => tickets.reserve('rock', () => new Promise<void>((resolve) => (release = resolve))));
+  await until('the query', () => release !== undefined);
   const second = span('second', () => locks.run('event:rock', () => span('UPDATE', () => 1), { label: 'event' }));
-  letGo();
+  release();
   await Promise.all([first, second]);
   expect(spans().sort()).toEqual([
     'SELECT rock < hold event:{eventId} < first',
@@ -113,9 +113,9 @@ it('a trace contains the wait, the hold and the query, even after a hand-off', a
 });
 
 it('the spans of a timeout and of a failed section contain their errors', async () => {
-  const letGo = await backend.holdElsewhere('event:jazz');
+  const release = await backend.holdElsewhere('event:jazz');
   await expect(tickets.reserve('jazz', () => 1)).rejects.toThrow(LockTimeoutError);
-  await letGo();
+  await release();
   await expect(locks.run('k', () => Promise.reject(new RangeError('mine')))).rejects.toThrow('mine');
   expect(traceExporter.getFinishedSpans()).toMatchObject([
     {
@@ -130,9 +130,9 @@ it('the spans of a timeout and of a failed section contain their errors', async 
 
 it('metrics contain the names of locks, not their keys', async () => {
   const run = (key: string, work: () => unknown) => locks.run(key, work, { label: 'report', waitTimeout: 0 });
-  const letGo = await backend.holdElsewhere('report:1');
+  const release = await backend.holdElsewhere('report:1');
   await expect(run('report:1', () => 1)).rejects.toThrow(LockTimeoutError);
-  await letGo();
+  await release();
   await run('report:2', () => new Promise((resolve) => setTimeout(resolve, 20)));
   await expect(run('report:3', () => backend.lose('report:3'))).rejects.toThrow(LockLostError);
 

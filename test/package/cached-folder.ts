@@ -3,7 +3,7 @@ import { mkdir, mkdtemp, rename, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { cache } from './npm';
 
-/** A folder that is filled once, and kept between runs of the tests. Several test files may ask for it at the same time. */
+/** Returns a folder that is filled once and cached between test runs. Safe to call from several test files at the same time. */
 export async function cachedFolder(name: string, fill: (folder: string) => Promise<unknown>): Promise<string> {
   const folder = join(cache, name);
   if (existsSync(folder)) return folder;
@@ -12,7 +12,7 @@ export async function cachedFolder(name: string, fill: (folder: string) => Promi
   try {
     await fill(made);
     await rename(made, folder).catch((error: unknown) => {
-      if (!existsSync(folder)) throw error; // another test file was first
+      if (!existsSync(folder)) throw error; // if it exists, another test file has created it first
     });
     return folder;
   } finally {

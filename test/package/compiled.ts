@@ -2,7 +2,7 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import ts from 'typescript';
 
-/** The source of a program in `fixtures/`. */
+/** Returns the source of a program in `fixtures/`. */
 export const fixture = (name: string): string => readFileSync(join(__dirname, `fixtures/${name}.ts`), 'utf8');
 
 export function compiled(source: string, module: ts.ModuleKind): string {

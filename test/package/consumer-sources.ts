@@ -1,6 +1,6 @@
-// Sources of users, as the compiler is given them.
+// Sample application code that the tests type-check against the packed package.
 
-/** With clients of both versions of ioredis, without a cast. */
+/** Passes clients of ioredis 5 and 6, without a cast. */
 export const ioredis = `
 import { Cluster, Redis } from 'ioredis';
 import { Cluster as Cluster5, Redis as Redis5 } from 'ioredis5';
@@ -29,7 +29,7 @@ redisBackend({ uri: 'redis://localhost:6379' });
 redisBackend({ client: new Map() });
 `;
 
-/** With clients of node-redis and iovalkey, without a cast. */
+/** Passes clients of node-redis and iovalkey, without a cast. */
 export const redis = `
 import { Cluster, Redis } from 'iovalkey';
 import { redisBackend } from 'nestlock/redis';
@@ -52,7 +52,7 @@ export const backends = [
 redisBackend(redis5.createSentinel(sentinels));
 `;
 
-/** Who needs no types of the driver. */
+/** Uses the ZooKeeper backend, which needs no types from its driver. */
 export const zookeeper = `
 import { LockModule } from 'nestlock';
 import { zookeeperBackend, type ZooKeeperBackendOptions } from 'nestlock/zookeeper';
@@ -73,7 +73,7 @@ zookeeperBackend({ root: '/locks' });
 zookeeperBackend({ connect: 'zk', curator: 'semaphore' });
 `;
 
-/** Who has none of the drivers; what the pools can do is all that counts. */
+/** Uses the SQL backends without any driver installed. The pool types are structural. */
 export const sql = `
 import { LockModule, LockService, type Lock } from 'nestlock';
 import { mysqlBackend, mysqlTable, type MysqlBackendOptions } from 'nestlock/mysql';
@@ -110,7 +110,7 @@ mysqlBackend({ url: 'mysql://db/app', notifications: false });
 transactionOf(new LockService({ backend: postgresBackend(options) }));
 `;
 
-/** With the types of \`pg\`. */
+/** Uses the types of `pg`. */
 export const pg = `
 import type { Lock } from 'nestlock';
 import * as postgres from 'nestlock/postgres';
@@ -127,7 +127,7 @@ export async function work(lock: Lock): Promise<void> {
 }
 `;
 
-/** With the types of \`mysql2\`. */
+/** Uses the types of `mysql2`. */
 export const mysql2 = `
 import type { Lock } from 'nestlock';
 import * as mysql from 'nestlock/mysql';
@@ -143,7 +143,7 @@ export async function work(lock: Lock): Promise<void> {
 }
 `;
 
-/** Without the MongoDB driver. */
+/** Uses the MongoDB backend without the driver installed. */
 export const mongodb = `
 import { LockModule } from 'nestlock';
 import { mongoBackend, type MongoBackendOptions, type MongoConnection } from 'nestlock/mongodb';
@@ -163,7 +163,7 @@ mongoBackend({ uri: 'mongodb://db/app' });
 mongoBackend({ connection: new Map() });
 `;
 
-/** With the types of `mongodb` and Mongoose, without a cast. */
+/** Passes clients of `mongodb` and Mongoose, without a cast. */
 export const mongoose = `
 import { MongoClient, type MongoClientOptions } from 'mongodb';
 import { createConnection } from 'mongoose';

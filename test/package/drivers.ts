@@ -5,7 +5,7 @@ import type { Project } from './project';
 export interface Driver {
   /** An expression that creates the backend. The variable `address` names a port without a server. */
   readonly backend: string;
-  /** What is said when it is used and not installed. */
+  /** The error message if the backend is used but its driver is not installed. */
   readonly missing: string;
 }
 
@@ -14,7 +14,7 @@ const driver = (name: string, target: string, missing: string): Driver => ({
   missing: `${name}Backend() needs the package ${missing}`,
 });
 
-/** The packages that backends need, of which nobody needs all. */
+/** The optional driver packages, by package name. */
 export const DRIVERS: Readonly<Record<string, Driver>> = {
   ioredis: driver(
     'redis',
@@ -31,7 +31,7 @@ export const DRIVERS: Readonly<Record<string, Driver>> = {
   },
 };
 
-/** What becomes of the boot, and of a lock, with each driver; and with none. */
+/** Starts each backend, including the memory backend (`none`), and tries to lock. Returns the outcomes of both steps by driver. */
 export async function tryDrivers(project: Project): Promise<unknown> {
   const backends = Object.entries(DRIVERS).map(([name, { backend }]) => `['${name}', () => ${backend}]`);
   const source = `
@@ -59,7 +59,7 @@ export async function tryDrivers(project: Project): Promise<unknown> {
 export const NONE = { none: { boot: 'silent', lock: 'locked' } };
 export const UNREACHABLE = { boot: 'warned', lock: 'LockUnavailableError' };
 
-/** With these drivers and no other, those work as far as they can without a server, and the others say what to install. */
+/** Tests that backends with an `installed` driver only report an unreachable server, and that the others say what to install. */
 export function describeDrivers(project: () => Project, installed: readonly string[]): void {
   it('loads every entry, uses what is there, and says what to install for the others', async () => {
     const expected = Object.entries(DRIVERS).map(([name, { missing }]) => [

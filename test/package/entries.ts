@@ -4,7 +4,7 @@ import manifest from '../../package.json';
 import type { Project } from './project';
 import { RESOLUTIONS, typeErrors } from './type-check';
 
-/** What users import from: `nestlock`, `nestlock/redis` … */
+/** The entry points of the package: `nestlock`, `nestlock/redis` … */
 export const entries = Object.entries(manifest.exports)
   .filter(([, target]) => typeof target === 'object')
   .map(([path]) => path.replace(/^\./, 'nestlock'));
@@ -15,8 +15,8 @@ const listOf = (names: readonly string[]): string => `[${names.map((_, i) => `en
 const NEST = `import * as nest from '@nestjs/common';`;
 const LOADED = `console.log(entries.every((entry) => Object.keys(entry).length > 0), typeof nest.Module);`;
 
-/** The ways in which an application may come to our entries; each prints LOADED's answer, or what is wrong. */
-const WAYS: readonly (readonly [string, string, (names: readonly string[]) => string])[] = [
+/** The ways to load the entry points: title, file name and script. Each script prints the output of `LOADED`, and any mismatch. */
+const LOAD_SCRIPTS: readonly (readonly [string, string, (names: readonly string[]) => string])[] = [
   [
     'imported before Nest, and are the same for require',
     'first.mjs',
@@ -46,16 +46,16 @@ const WAYS: readonly (readonly [string, string, (names: readonly string[]) => st
   ],
 ];
 
-/** @param node - the binary */
+/** Tests each way to load all entry points. @param node - resolves to the path of the Node.js binary */
 export function describeEntries(project: () => Project, node: () => Promise<string>): void {
-  it.each(WAYS)('all entries can be %s', async (_, file, source) => {
+  it.each(LOAD_SCRIPTS)('all entries can be %s', async (_, file, source) => {
     expect(await project().run(file, source(entries), await node())).toBe('true function\n');
   });
 }
 
-/** An entry that needs another one to be loaded before it shows only in a process of its own. */
+/** Loads each entry point in a separate process, to detect one that works only after another has been loaded. */
 export function describeEachEntry(project: () => Project): void {
-  const [, file, source] = WAYS[0]!;
+  const [, file, source] = LOAD_SCRIPTS[0]!;
   it.each(entries)('%s can be the first thing that is loaded', async (entry) => {
     const name = `${entry.replaceAll('/', '-')}-${file}`;
     expect(await project().run(name, source([entry]))).toBe('true function\n');
@@ -63,9 +63,9 @@ export function describeEachEntry(project: () => Project): void {
 }
 
 /**
- * Compiles a user of every entry, and others, in each kind of project; and our declarations with them.
+ * Type-checks a file that imports every entry point, the given sources, and nestlock's declarations.
  *
- * @param resolutions - the kinds of projects
+ * @param resolutions - the module resolution modes to check, as keys of `RESOLUTIONS`
  */
 export function describeTypes(
   project: () => Project,

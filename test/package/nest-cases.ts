@@ -9,10 +9,10 @@ import { describeRunner, RUNNERS, type Runner } from './runners';
 import { describeShop, shop } from './shop-cases';
 
 /**
- * What is so on every version of Nest. A file each, so that they run side by side.
+ * Defines the tests for one version of Nest. Each version has its own test file, so that the versions run in parallel.
  *
- * @param resolution - how its projects find types, as a rule
- * @param runner - what their tests run in
+ * @param resolution - the usual module resolution of projects with this version
+ * @param runner - the test runner of the project
  */
 export function describeOnNest(nest: '10' | '11', resolution: string, runner: Runner): void {
   let project: Project;

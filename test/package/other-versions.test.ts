@@ -13,7 +13,7 @@ const REFUSED = {
 
 describe('with drivers in versions that are not supported', () => {
   let project: Project;
-  // npm takes them without a word: who uses another backend may need them.
+  // npm must accept these versions, because an application that uses another backend may need them.
   const withPg = async (pg: string) =>
     (project = await makeProject({ nest: '12', packages: ['ioredis@4', 'mysql2@2', pg] }));
   afterEach(() => project?.remove());

@@ -7,40 +7,40 @@ import manifest from '../../package.json';
 import { cachedFolder } from './cached-folder';
 import { cache, npm, root } from './npm';
 
-/** Whatever of the repository gets into the package. */
+/** The files and folders that go into the package. */
 const PACKED = ['package.json', 'README.md', 'LICENSE', ...manifest.files];
 
-/** The package, packed from what is in dist (`npm run test:all` has built it); once for all test files. */
+/** Packs the package from dist/, which `npm run test:all` builds. Returns the path of the tarball, which all test files share. */
 export async function pack(): Promise<string> {
   const name = `nestlock-${await digest()}.tgz`;
   const tarball = join(cache, name);
-  const isThere = await access(tarball).then(
+  const isCached = await access(tarball).then(
     () => true,
     () => false,
   );
-  if (isThere) return tarball;
+  if (isCached) return tarball;
   await mkdir(cache, { recursive: true });
   const folder = await mkdtemp(join(cache, 'pack-'));
   try {
     await npm(['pack', '--silent', '--ignore-scripts', '--pack-destination', folder], root);
     const [packed] = await readdir(folder);
     if (packed === undefined) throw new Error('Expected npm pack to make a tarball, got none');
-    await removeOthers(name);
-    await rename(join(folder, packed), tarball); // in one step: another test file may be doing the same
+    await removeOldPackages(name);
+    await rename(join(folder, packed), tarball); // atomic: another test file may be packing too
     return tarball;
   } finally {
     await rm(folder, { recursive: true, force: true });
   }
 }
 
-/** The folder of what is in the tarball. */
+/** Extracts the tarball into a cached folder, and returns that folder. */
 export function unpack(tarball: string): Promise<string> {
   return cachedFolder(basename(tarball, '.tgz'), (folder) =>
     promisify(execFile)('tar', ['-xzf', tarball, '-C', folder, '--strip-components=1']),
   );
 }
 
-async function removeOthers(current: string): Promise<void> {
+async function removeOldPackages(current: string): Promise<void> {
   const isOld = (name: string) => name.startsWith('nestlock-') && !name.startsWith(basename(current, '.tgz'));
   const old = (await readdir(cache)).filter(isOld);
   await Promise.all(old.map((name) => rm(join(cache, name), { recursive: true, force: true })));
@@ -57,7 +57,7 @@ async function digest(): Promise<string> {
   return hash.digest('hex').slice(0, 16);
 }
 
-/** A missing dist is reported here: npm would pack the rest without a word. */
+/** Lists the files under `path`. Throws if dist/ is missing, because npm would silently pack without it. */
 async function filesIn(path: string): Promise<string[]> {
   if (/\.\w+$|LICENSE/.test(path)) return [path];
   const entries = await readdir(join(root, path), { recursive: true, withFileTypes: true }).catch((cause) => {

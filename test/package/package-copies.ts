@@ -3,7 +3,7 @@ import { dirname, join, relative } from 'node:path';
 import { devDependencies } from '../package.json';
 import { root } from './npm';
 
-/** Each with its folder. */
+/** The folder of each package, by package name. */
 type Packages = Readonly<Record<string, string>>;
 
 interface Manifest {
@@ -13,7 +13,7 @@ interface Manifest {
   readonly peerDependenciesMeta?: Readonly<Record<string, { readonly optional?: boolean }>>;
 }
 
-/** What `test/` has installed as `pg`; or in another version, as `pg@7`. */
+/** Finds packages in test/node_modules. A name with a version, such as `pg@7`, resolves through its alias in test/package.json. */
 export function installed(wanted: readonly string[]): Packages {
   const folders = wanted.map((each) => {
     const [, name, version] = /^(.+?)(@\d+)?$/.exec(each)!;
@@ -24,7 +24,7 @@ export function installed(wanted: readonly string[]): Packages {
   return Object.fromEntries(folders) as Packages;
 }
 
-/** Copies packages into a project with all that they need. Each finds only what it depends on, as with pnpm. */
+/** Copies packages and their dependencies into a project. As with pnpm, each package can resolve only its own dependencies. */
 export function copyPackages(packages: Packages, project: string): void {
   const copies = new Map<string, string>();
   const copy = (name: string, folder: string): string => {
@@ -34,14 +34,14 @@ export function copyPackages(packages: Packages, project: string): void {
     const modules = join(project, 'node_modules/.store', String(copies.size), 'node_modules');
     copies.set(source, join(modules, name));
     cpSync(source, join(modules, name), { recursive: true, filter: (path) => path !== join(source, 'node_modules') });
-    for (const [need, found] of needsOf(source, packages)) link(copy(need, found), join(modules, need));
+    for (const [need, found] of dependenciesOf(source, packages)) link(copy(need, found), join(modules, need));
     return join(modules, name);
   };
   for (const [name, folder] of Object.entries(packages)) link(copy(name, folder), join(project, 'node_modules', name));
 }
 
-/** Its peers are those of the project. */
-function needsOf(folder: string, packages: Packages): (readonly [string, string])[] {
+/** Returns the name and folder of each dependency of a package. Peer dependencies resolve to the project's packages first. */
+function dependenciesOf(folder: string, packages: Packages): (readonly [string, string])[] {
   const manifest = JSON.parse(readFileSync(join(folder, 'package.json'), 'utf8')) as Manifest;
   const { dependencies: own, optionalDependencies, peerDependencies = {}, peerDependenciesMeta = {} } = manifest;
   const peers = Object.keys(peerDependencies).filter((name) => packages[name] || !peerDependenciesMeta[name]?.optional);
@@ -51,7 +51,7 @@ function needsOf(folder: string, packages: Packages): (readonly [string, string]
   });
 }
 
-/** As Node.js looks for it. What is optional may be nowhere. */
+/** Finds a package as Node.js does. Returns `undefined` if it is not installed, as may happen with an optional dependency. */
 function find(name: string, from: string): string | undefined {
   const found = join(from, 'node_modules', name);
   if (existsSync(found)) return found;

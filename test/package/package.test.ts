@@ -28,8 +28,8 @@ beforeAll(async () => {
 
 afterAll(() => project?.remove());
 
-/** What starts commands on Windows, too. */
-const OF_COMMAND = ['cross-spawn', 'isexe', 'path-key', 'shebang-command', 'shebang-regex', 'which'];
+/** cross-spawn and its dependencies. The CLI needs it to start commands on Windows. */
+const CLI_DEPENDENCIES = ['cross-spawn', 'isexe', 'path-key', 'shebang-command', 'shebang-regex', 'which'];
 
 describe('the packed package', () => {
   it('contains nothing but what users need', async () => {
@@ -61,7 +61,9 @@ describe('the packed package', () => {
       await writeFile(join(folder, 'package.json'), '{ "private": true }');
       await npm(['install', '--engine-strict', await pack()], folder);
       const packages = await readdir(join(folder, 'node_modules'));
-      expect(packages.filter((name) => !name.startsWith('.')).sort()).toEqual(['ms', 'nestlock', ...OF_COMMAND].sort());
+      expect(packages.filter((name) => !name.startsWith('.')).sort()).toEqual(
+        ['ms', 'nestlock', ...CLI_DEPENDENCIES].sort(),
+      );
       const command = (...args: string[]) => spawnSync(join(folder, 'node_modules/.bin/nestlock'), args);
       expect(command('--version').stdout.toString()).toBe(`${manifest.version}\n`);
       const address = `${HOST}:${await freePort()}`;
@@ -95,15 +97,15 @@ describe('the packed package', () => {
         expect.arrayContaining(['index.d.ts', 'index.d.mts', 'backends/redis/index.d.ts']),
       );
     });
-    const those = (say: RegExp) => Object.keys(texts).filter((file) => say.test(texts[file]!));
+    const filesMatching = (say: RegExp) => Object.keys(texts).filter((file) => say.test(texts[file]!));
 
     it('that TypeScript before 5.3 can read, which users of Nest 10 have', () => {
-      expect(those(/resolution-mode/)).toEqual([]);
+      expect(filesMatching(/resolution-mode/)).toEqual([]);
     });
 
     it('that name no types of the drivers', () => {
       const names = [...Object.keys(DRIVERS), 'typeorm', 'mongoose', 'bson'].join('|');
-      expect(those(new RegExp(`(from |import\\(|require\\(|types=)['"](${names})['"/]`))).toEqual([]);
+      expect(filesMatching(new RegExp(`(from |import\\(|require\\(|types=)['"](${names})['"/]`))).toEqual([]);
     });
   });
 });

@@ -26,7 +26,7 @@ beforeAll(async () => {
 
 afterAll(() => project?.remove());
 
-/** The job of the guide, each second. Its period lasts for the whole test: however late a worker is, a second run is a fault. */
+/** Compiles the guide's job to fire every second. Its period outlasts the test, so a second run is a bug however late a worker is. */
 function program(file: string): string {
   const { text } = readPage('docs/guide/one-machine.md').blocks.find(
     ({ notes }) => notes.get('run') === 'one machine',
@@ -39,7 +39,7 @@ function program(file: string): string {
 }
 
 it('four workers of PM2 run a job once', async () => {
-  const node = await nodeOf('24'); // sqlite.test.ts has the others
+  const node = await nodeOf('24'); // test/backends/sqlite/packed.test.ts covers the other versions
   const script = join(project.dir, 'main.cjs');
   await writeFile(script, program(join(project.dir, 'locks.db')));
   const command = (home: string, name: string, ...args: string[]): readonly string[] => {
@@ -49,7 +49,7 @@ it('four workers of PM2 run a job once', async () => {
   const pm2 = new Server(
     {
       name: 'pm2',
-      command: ({ folder }) => command(folder, 'pm2-runtime', 'start', script, '-i', '4'), // not as a daemon, which could outlive us
+      command: ({ folder }) => command(folder, 'pm2-runtime', 'start', script, '-i', '4'), // not as a daemon, which could outlive the test
       ready: /watches/,
     },
     0,
@@ -63,7 +63,7 @@ it('four workers of PM2 run a job once', async () => {
     await until('four workers that leave the report to one', () => reporters().length > 0 && skippers().size === 4);
     expect([reporters().length, watchers().length]).toEqual([1, 1]);
 
-    // The report is done, and its record lasts. The other job is not: somebody else has to begin it.
+    // The report has finished, and its record survives the kill. The watch job has not finished, so another worker must start it.
     const killed = new Set([...reporters(), ...watchers()]);
     for (const pid of killed) process.kill(pid, 'SIGKILL');
     await until('another one that watches', () => watchers().length === 2);

@@ -14,9 +14,9 @@ const exec = promisify(execFile);
 export interface Project {
   readonly dir: string;
   /**
-   * Writes a script into the project and runs it; resolves to what it printed, rejects when it fails.
+   * Writes a script into the project and runs it. Resolves to its stdout, and rejects if it fails.
    *
-   * @param node - the binary; this Node by default
+   * @param node - the path of the Node.js binary. Default: the current one
    */
   run(fileName: string, source: string, node?: string): Promise<string>;
   remove(): Promise<void>;
@@ -25,9 +25,9 @@ export interface Project {
 export interface ProjectOptions {
   /** The major version of Nest. */
   nest: '10' | '11' | '12';
-  /** Further packages of `test/package.json`. Those of @nestjs without a version get the one of `nest`. */
+  /** Additional packages from `test/package.json`. `@nestjs/*` packages without a version get the version `nest`. */
   packages?: readonly string[];
-  /** npm installs all, as for a user. Otherwise the packages are copies, and each finds only what it depends on, as with pnpm. */
+  /** Whether to run `npm install`, as a user does. Otherwise, the packages are copied into an isolated layout like pnpm's. */
   byNpm?: boolean;
 }
 
@@ -56,7 +56,7 @@ export async function makeProject({ nest, packages = [], byNpm }: ProjectOptions
   };
 }
 
-/** What a program prints. Only what is installed around it counts, not how jest runs us. */
+/** Runs Node.js without Jest's environment variables, so that only the project's packages matter. Resolves to its stdout. */
 export async function run(args: readonly string[], cwd: string, node = process.execPath): Promise<string> {
   const { JEST_WORKER_ID: _, NODE_ENV: __, ...env } = childEnv();
   const { stdout } = await exec(node, args, { cwd, env });

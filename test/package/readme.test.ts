@@ -19,7 +19,7 @@ type Manager = 'npm' | 'pnpm';
 /** A fixed version, because a registry may list a new pnpm before the package with its binary. */
 const PNPM = 'pnpm@12.28.0';
 
-/** What building and running a new project takes. The rest of what the CLI has chosen is for its tests and its style. */
+/** The dev dependencies needed to build and run a new project. The Nest CLI adds the others for testing, linting and formatting. */
 const TOOLS = /^(@nestjs\/(cli|schematics)|@types\/node|typescript)$/;
 
 const readme = readPage('README.md');
@@ -34,7 +34,7 @@ const [install, start] = [commandsOf('install'), commandsOf('start')];
 
 let folder: string;
 let env: Record<string, string>;
-/** Where new projects of Nest 12 send what they observe, instead of to a server of Nest. */
+/** Receives the telemetry of new Nest 12 projects, so that it is not sent to Nest's server. */
 const collector = createServer((request, response) => request.resume().on('end', () => response.end('{}')));
 
 beforeAll(async () => {
@@ -46,7 +46,7 @@ beforeAll(async () => {
     OBSERVE_ENDPOINT: `http://127.0.0.1:${(collector.address() as AddressInfo).port}`,
     NO_COLOR: '1',
     npm_config_prefer_offline: 'true',
-    npm_config_ignore_scripts: 'true', // the package is built
+    npm_config_ignore_scripts: 'true', // the package is already built
   };
   folder = await mkdtemp(join(tmpdir(), 'nestlock-readme-'));
 });
@@ -56,7 +56,7 @@ afterAll(async () => {
   await rm(folder, { recursive: true, force: true });
 });
 
-/** Rejects with what the command printed. */
+/** Runs a shell command, and rejects with its output if it fails. */
 async function run(command: string, cwd: string): Promise<void> {
   const { NODE_OPTIONS: _, JEST_WORKER_ID: __, NODE_ENV: ___, ...others } = process.env;
   await promisify(exec)(command, { cwd, env: { ...others, ...env } }).catch(
@@ -66,13 +66,13 @@ async function run(command: string, cwd: string): Promise<void> {
   );
 }
 
-/** What the CLI makes, beside the package. */
+/** Creates a project with `nest new`, next to the unpacked package. Returns the folder of the project. */
 async function newProject(nest: string, manager: Manager): Promise<string> {
   const place = join(folder, `${manager}-${nest}`);
   const project = join(place, 'shop');
   await mkdir(project, { recursive: true });
   await symlink(await unpack(await pack()), join(place, 'nestlock'), 'junction');
-  await run(`${manager} add @nestjs/cli@${nest}`, project); // which the project needs, too: so it is installed only once
+  await run(`${manager} add @nestjs/cli@${nest}`, project); // the project needs it too, so it is installed only once
   await Promise.all(
     ['package.json', 'package-lock.json', 'pnpm-lock.yaml'].map((name) => rm(join(project, name), { force: true })),
   );
@@ -89,7 +89,7 @@ async function newProject(nest: string, manager: Manager): Promise<string> {
   return project;
 }
 
-/** A command of the README, as a reader with this project types it; on a free port. */
+/** Adapts a README command to the Nest version and the package manager, and makes it use a free port. */
 function command(line: string, nest: string, manager: Manager): string {
   const schedule =
     new RegExp(`Nest ${nest}[^.]*\`(@nestjs/schedule@\\d+)`).exec(readme.text)?.[1] ?? '@nestjs/schedule';
@@ -117,15 +117,16 @@ it.concurrent.each<[string, Manager]>([
     (line) =>
       new Server({ name: 'instance', command: () => [...clean, `cd '${project}' && ${line}`], ready: /started/ }, 0),
   );
-  const said = (words: RegExp): number[] => instances.map((each) => each.log().match(words)?.length ?? 0);
+  const countInLogs = (words: RegExp): number[] => instances.map((each) => each.log().match(words)?.length ?? 0);
   try {
     await Promise.all(instances.map((each) => each.start()));
     await until('a report, and two instances that have skipped it', () => {
       return (
-        said(/The report was sent/g).some(Boolean) && said(/ReportJob\.send was skipped: \S+ holds/g).every(Boolean)
+        countInLogs(/The report was sent/g).some(Boolean) &&
+        countInLogs(/ReportJob\.send was skipped: \S+ holds/g).every(Boolean)
       );
     });
-    expect(said(/The report was sent/g).sort()).toEqual([0, 1]);
+    expect(countInLogs(/The report was sent/g).sort()).toEqual([0, 1]);
   } finally {
     for (const each of instances) {
       await each.kill();

@@ -4,8 +4,8 @@ import { root } from './npm';
 import { run, type Project } from './project';
 
 /**
- * What the tests of a project run in, and what has to be installed for it. The CLI of Nest sets up the first one, and Vitest
- * from Nest 12 on. `@swc/jest` is that of this repository.
+ * The test runners of a user's project, and the packages that each needs. The Nest CLI sets up ts-jest, or Vitest since Nest 12.
+ * `@swc/jest` is resolved from this repository.
  */
 export const RUNNERS = {
   'ts-jest': ['jest', 'jest-util', 'ts-jest', 'typescript@5', '@types/jest', 'ioredis-mock'],
@@ -14,7 +14,7 @@ export const RUNNERS = {
 };
 export type Runner = keyof typeof RUNNERS;
 
-/** A backend that cannot load its driver fails the boot; one whose server is not there does not. */
+/** Checks that each driver loads: startup fails if a backend cannot load its driver, but not if the server is unreachable. */
 const SPEC = `
 import { LockService, type LockBackend } from 'nestlock';
 import { mysqlBackend } from 'nestlock/mysql';
@@ -33,7 +33,7 @@ it.each<[string, () => LockBackend]>([
 }, 180_000);
 `;
 
-/** As the documentation of ioredis-mock has it. */
+/** Mocks ioredis as the documentation of ioredis-mock describes. */
 const MOCKED_SPEC = `
 jest.mock('ioredis', () => require('ioredis-mock'));
 import { LockService } from 'nestlock';

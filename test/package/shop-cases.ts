@@ -10,7 +10,7 @@ const FORMATS = [
   ['an ES module', 'shop.mjs', ts.ModuleKind.ESNext],
 ] as const;
 
-/** @param node - the binary to run it with */
+/** Tests the shop application in both module formats. @param node - resolves to the path of the Node.js binary */
 export function describeShop(project: () => Project, node: () => Promise<string>): void {
   it.each(FORMATS)('boots, locks, answers and refuses as documented, as %s', async (_, file, module) => {
     const printed = await project().run(file, compiled(shop, module), await node());

@@ -1,19 +1,19 @@
 import { join } from 'node:path';
 import ts from 'typescript';
 
-/** As the users of each kind of project have it. */
+/** The compiler options for each module resolution mode. */
 export const RESOLUTIONS = {
   node10: { module: ts.ModuleKind.CommonJS, moduleResolution: ts.ModuleResolutionKind.Node10 },
   nodenext: { module: ts.ModuleKind.NodeNext, moduleResolution: ts.ModuleResolutionKind.NodeNext },
   bundler: { module: ts.ModuleKind.ESNext, moduleResolution: ts.ModuleResolutionKind.Bundler },
 };
 
-/** The declarations of the language and of Node.js, which are the same in every project. */
+/** Caches TypeScript's built-in declaration files, which are the same in every project. */
 const shared = new Map<string, ts.SourceFile>();
 
 /**
- * What the compiler says of a user's files and of our declarations, as strictly as users may ask it to: the declarations of
- * packages are checked as well. Errors in packages of others are theirs, so those are not looked for.
+ * Returns the type errors in a user's files and in nestlock's declarations, with strict options and without `skipLibCheck`.
+ * Ignores errors in third-party packages.
  */
 export function typeErrors(files: readonly string[], resolution: ts.CompilerOptions): string[] {
   const options: ts.CompilerOptions = {
@@ -29,7 +29,7 @@ export function typeErrors(files: readonly string[], resolution: ts.CompilerOpti
     typeRoots: [join(__dirname, '../../node_modules/@types')],
     ignoreDeprecations: '6.0',
   };
-  const program = ts.createProgram(files, options, hostThatShares(options));
+  const program = ts.createProgram(files, options, cachingHost(options));
   const ours = program
     .getSourceFiles()
     .filter(({ fileName }) => !/node_modules\/(?!(.*\/)?nestlock\/(?!node_modules))/.test(fileName));
@@ -42,7 +42,7 @@ export function typeErrors(files: readonly string[], resolution: ts.CompilerOpti
   ].map(({ file, messageText }) => `${file?.fileName ?? ''}: ${ts.flattenDiagnosticMessageText(messageText, ' ')}`);
 }
 
-function hostThatShares(options: ts.CompilerOptions): ts.CompilerHost {
+function cachingHost(options: ts.CompilerOptions): ts.CompilerHost {
   const host = ts.createCompilerHost(options);
   const { getSourceFile } = host;
   host.getSourceFile = (name, version, ...others) => {

@@ -21,7 +21,7 @@ const REDIS = ['ioredis', 'ioredis5', 'iovalkey', 'redis', 'redis5'];
 const PACKAGES = [...REDIS, 'pg', '@types/pg', 'mysql2', 'mongodb', 'mongoose', '@types/node'];
 const TOOLS = ['@nestjs/platform-express', 'esbuild', 'webpack', ...RUNNERS.vitest];
 
-/** What is not installed, and Nest loads only if it is. */
+/** Optional packages that Nest loads only if they are installed. They are not installed here. */
 const ABSENT = ['@nestjs/microservices', '@nestjs/websockets', 'class-validator', 'class-transformer'];
 
 let project: Project;
@@ -47,7 +47,7 @@ describeTypes(
 );
 describeDrivers(() => project, ['ioredis', 'pg', 'mysql2', 'mongodb']);
 
-const FOUND = {
+const EXPECTED_OUTPUT = {
   redis: 'LockTimeoutError',
   clients: ['LockTimeoutError', 'LockTimeoutError'],
   postgres: 'LockTimeoutError',
@@ -62,10 +62,12 @@ it.each([
   ['for require', 'stores.cjs', ts.ModuleKind.CommonJS, thisNode],
   ['on Bun', 'stores.mjs', ts.ModuleKind.ESNext, bun],
 ])('locks in each store, and lets the process end: %s', async (_, file, module, node) => {
-  expect(JSON.parse(await project.run(file, compiled(fixture('stores'), module), await node()))).toEqual(FOUND);
+  expect(JSON.parse(await project.run(file, compiled(fixture('stores'), module), await node()))).toEqual(
+    EXPECTED_OUTPUT,
+  );
 });
 
-/** What a bundler that is called so prints; the file that it makes is to be `out`. */
+/** Returns a build script that writes the bundle to `out` and prints the bundler's warnings. */
 const esbuild = (options: object) => (out: string) => `
   const external = ${JSON.stringify(ABSENT.flatMap((name) => [name, `${name}/*`]))};
   const options = { entryPoints: ['stores.mjs'], bundle: true, platform: 'node', external, outfile: '${out}', logLevel: 'silent' };
@@ -78,7 +80,7 @@ const webpack = (out: string) => `
     const { errors, warnings } = stats.toJson({ all: false, errors: true, warnings: true });
     console.log(JSON.stringify([...errors, ...warnings.filter(({ moduleName }) => /nestlock/.test(moduleName))]));
   });`;
-/** What the documentation tells users of esbuild to add. */
+/** The banner that the documentation tells esbuild users to add. */
 const banner = {
   js: /const banner = \{ js: "(.+)" \}/.exec(readFileSync(join(root, 'docs/guide/set-up.md'), 'utf8'))?.[1],
 };
@@ -91,7 +93,7 @@ it.each([
   const folder = await mkdtemp(join(tmpdir(), 'nestlock-bundle-'));
   try {
     expect(await project.run('build.cjs', script(join(folder, file)))).toBe('[]\n');
-    expect(JSON.parse(await run([file], folder))).toEqual(FOUND);
+    expect(JSON.parse(await run([file], folder))).toEqual(EXPECTED_OUTPUT);
   } finally {
     await rm(folder, { recursive: true, force: true });
   }

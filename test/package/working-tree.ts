@@ -5,7 +5,7 @@ import { promisify } from 'node:util';
 
 const ROOT = join(__dirname, '../..');
 
-/** Makes what a clone would be if all changes were committed, without its history. */
+/** Copies the files that a clone would have if all changes were committed, without the Git history. */
 export async function copyWorkingTree(folder: string): Promise<void> {
   const args = ['ls-files', '-z', '--cached', '--others', '--exclude-standard'];
   const { stdout } = await promisify(execFile)('git', args, { cwd: ROOT });

@@ -1,6 +1,6 @@
 import { byHand } from './by-hand.mjs';
 
-/** Each on a connection of the pool. */
+/** Takes a connection from the pool for each handwritten transaction or standalone statement. */
 export const create = (pool, options) =>
   byHand(async (work) => {
     const connection = await pool.getConnection();

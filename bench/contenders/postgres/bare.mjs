@@ -1,6 +1,6 @@
 import { byHand } from './by-hand.mjs';
 
-/** All on one connection. */
+/** Runs all handwritten statements on one connection. */
 export async function create(pool, options) {
   const client = await pool.connect();
   return byHand((work) => work(client), options);

@@ -1,6 +1,6 @@
 import pg from 'pg';
 
-/** What the driver has been told to send: several statements in one go are one. */
+/** The number of calls to the driver. A call with several statements counts once. */
 export const commands = { query: 0 };
 
 const { query } = pg.Client.prototype;
@@ -10,5 +10,5 @@ pg.Client.prototype.query = function (...args) {
   return query.apply(this, args);
 };
 
-/** A pool with default options. */
+/** Creates a pool with default options. */
 export const connect = (url) => new pg.Pool({ connectionString: url });

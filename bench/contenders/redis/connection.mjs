@@ -1,9 +1,7 @@
 import { once } from 'node:events';
 import { Redis } from 'ioredis';
 
-/**
- * What ioredis has sent, by the command's name. `INFO commandstats` cannot be used for that: it adds what scripts call.
- */
+/** The number of commands that ioredis has sent, by name. `INFO commandstats` is unsuitable: it includes the calls inside scripts. */
 export const commands = {};
 
 const { sendCommand } = Redis.prototype;
@@ -13,7 +11,7 @@ Redis.prototype.sendCommand = function (command, ...rest) {
   return sendCommand.call(this, command, ...rest);
 };
 
-/** One that is there already. */
+/** Creates a client, and waits until it is connected. */
 export async function connect(url) {
   const redis = new Redis(url);
   await once(redis, 'ready');

@@ -1,7 +1,7 @@
-/** Every contender is the file of that name, with `create(redis, { ttl, retryDelay })`, which gives `{ run(key, section) }`. */
+/** Each name is a file in this folder that exports `create(redis, { ttl, retryDelay })`, which returns `{ run(key, section) }`. */
 export const rivals = ['redlock', 'redis-semaphore', 'verrou', 'redlock-universal'];
 
-/** nestlock, and the rivals with both of their settings: the default retry delay (ms), and the one it is fastest with. */
+/** Returns nestlock, and each rival twice: with its default retry delay, and with the delay at which it is fastest (both in ms). */
 export async function allContenders() {
   const modules = await Promise.all(rivals.map((library) => import(`./${library}.mjs`)));
   const settingsOf = ({ retryDelays }, i) =>

@@ -1,5 +1,5 @@
 import { redisBackend } from '../../../dist/backends/redis/index.mjs';
 import { nestlock } from '../nestlock.mjs';
 
-/** Does not await the answer to its release. */
+/** Creates a service that does not await the reply to a release. */
 export const create = (redis, { ttl }) => nestlock({ backend: redisBackend(redis), ttl, confirmRelease: false });

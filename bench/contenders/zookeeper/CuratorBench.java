@@ -1,5 +1,5 @@
-// Run by java.mjs: does the tasks of tasks.mjs with Apache Curator. A line of input is a task and `name=value`, with tabs
-// between them; the answer is a line of JSON.
+// Runs the tasks of tasks.mjs with Apache Curator. Started by java.mjs. Each input line contains a task name and `name=value`
+// pairs, separated by tabs. Each reply is one line of JSON.
 import java.util.ArrayList;
 import java.util.HashMap;
 import java.util.List;
@@ -42,7 +42,7 @@ public final class CuratorBench {
     private final boolean isBare;
     private final ExecutorService threads = Executors.newCachedThreadPool();
 
-    /** @param args - `curator` or `bare`, the server's address, and the time-out of sessions in ms */
+    /** @param args - `curator` or `bare`, the server's address, and the session timeout in ms */
     public static void main(String[] args) throws Exception {
         Locale.setDefault(Locale.ROOT);
         CuratorBench bench = new CuratorBench(args[0].equals("bare"), args[1], Integer.parseInt(args[2]));
@@ -93,7 +93,7 @@ public final class CuratorBench {
         return String.format("{\"rate\":%f}", cycles / (now() - started) * 1e3);
     }
 
-    /** One thread for each waiter. */
+    /** Lets the waiters compete for one lock, with one thread for each waiter. */
     private String contend(Map<String, String> params) throws Exception {
         String key = params.get("key");
         int waiters = Integer.parseInt(params.get("waiters"));
@@ -145,7 +145,7 @@ public final class CuratorBench {
         return joined.toString();
     }
 
-    /** For one thread: threads that share one of Curator's mutexes are slower, all wake when something happens to any. */
+    /** Creates a lock for one thread. Sharing a Curator mutex between threads is slower, because every event wakes all of them. */
     private Lock lockOn(String key) {
         return isBare ? bare("/bare-java:" + key) : mutex("/curator/" + key);
     }
@@ -165,7 +165,7 @@ public final class CuratorBench {
         };
     }
 
-    /** One node with the client of ZooKeeper itself, as in bare.mjs. */
+    /** Creates and deletes one node with the plain ZooKeeper client, as bare.mjs does. */
     private Lock bare(String path) {
         return new Lock() {
             @Override
@@ -184,7 +184,7 @@ public final class CuratorBench {
         };
     }
 
-    /** As in clock.mjs: on Linux both are CLOCK_MONOTONIC. */
+    /** Returns the time in ms on the same clock as clock.mjs: on Linux, both use CLOCK_MONOTONIC. */
     private static double now() {
         return System.nanoTime() / 1e6;
     }

@@ -3,7 +3,7 @@ import ZooKeeper from 'zookeeper';
 
 const EPHEMERAL = 1;
 
-/** The two requests that any lock in ZooKeeper needs, with the client that nestlock uses: one node, made and deleted. */
+/** Sends only the two requests that any ZooKeeper lock needs: creates and deletes one node. Uses the same client as nestlock. */
 export async function create(connect, { ttl }) {
   const client = new ZooKeeper({ connect, timeout: ttl, debug_level: 0 });
   client.init();

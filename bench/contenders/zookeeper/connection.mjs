@@ -1,5 +1,5 @@
-/** The server counts what is sent to it; nobody is counted here. */
+/** Empty, because the server counts the requests. */
 export const commands = {};
 
-/** Everybody connects by themselves: a session belongs to one library. */
+/** Returns only the address, because each library opens its own session. */
 export const connect = (address) => address;

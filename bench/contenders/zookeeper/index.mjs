@@ -1,6 +1,6 @@
 /**
- * Those of Node.js are the file of that name, with `create(address, { ttl })`, which gives `{ run(key, section) }`; those of
- * Java are in CuratorBench.java.
+ * The Java contenders, which CuratorBench.java implements. Each Node.js contender is a file in this folder that exports
+ * `create(address, { ttl })`, which returns `{ run(key, section) }`.
  */
 export const javaLibraries = { curator: 'curator', 'bare (Java)': 'bare' };
 

@@ -1,4 +1,4 @@
-/** A decorator that wraps the method, as those of other modules do. What it does is up to `oldLock`. */
+/** Wraps the method, as the decorators of other lock modules do. Delegates to `oldLock`, which tests can replace. */
 export function OldLock(name: string) {
   return (_target: object, _property: string, descriptor: PropertyDescriptor): void => {
     const method = descriptor.value as (...args: unknown[]) => Promise<unknown>;

@@ -10,7 +10,7 @@ export declare const dataSource: DataSource;
 export declare const id: string;
 export declare const amount: number;
 
-/** As that of Prisma. */
+/** The part of Prisma's client that the examples use. */
 export declare const prisma: {
   $transaction<T>(work: (tx: { account: AccountDelegate }) => Promise<T>): Promise<T>;
 };

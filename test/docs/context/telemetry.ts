@@ -2,7 +2,7 @@ import type { ContextManager } from '@opentelemetry/api';
 import type { MetricReader } from '@opentelemetry/sdk-metrics';
 import type { SpanExporter } from '@opentelemetry/sdk-trace-node';
 
-/** As that of @opentelemetry/sdk-node. */
+/** A stub of the class in `@opentelemetry/sdk-node`. */
 export declare class NodeSDK {
   constructor(options: {
     contextManager: ContextManager;
