@@ -14,7 +14,7 @@ export const EVERYTHING: readonly LockBackendCapability[] = [
   'reacquire',
 ];
 
-/** What a store that does not answer looks like. */
+/** Faults that simulate a store that never replies. */
 export const DOWN: BackendFaults = {
   acquire: { lose: 'request' },
   renew: { lose: 'request' },
@@ -22,10 +22,10 @@ export const DOWN: BackendFaults = {
   inspect: { lose: 'request' },
 };
 
-/** Makes the backend under test of one that works. */
+/** Wraps a working backend to create the backend under test. */
 export type Change = (store: LockBackend, clock: FakeClock) => LockBackend;
 
-/** A store in memory, on a clock that stands still until it is told to move. */
+/** Creates a harness for an in-memory store, on a fake clock that only moves when the test advances it. */
 export function memoryHarness(change: Change = (store) => store): LockBackendHarness {
   const clock = new FakeClock();
   const store = memoryBackend({ clock });
@@ -36,7 +36,7 @@ export function memoryHarness(change: Change = (store) => store): LockBackendHar
   });
 }
 
-/** A harness whose processes all use the same backend. */
+/** Creates a harness whose simulated processes all use the same backend. */
 export function harnessOf(
   clock: FakeClock,
   {

@@ -27,12 +27,12 @@ whereMongoRuns(describe).each([
   for (const { name, run } of CASES) test.concurrent(name, () => runOn(server, run));
 });
 
-/** Checks only the keys of its own case, so that cases can run concurrently. */
+/** Runs a conformance case. Checks only that case's keys, so that cases can run concurrently. */
 async function runOn(server: MongoServer, run: LockBackendCase['run']): Promise<void> {
   const closers: (() => unknown)[] = [];
   const rows = new Set<string>();
   const backendAt = (port: number, commandTimeout: string): LockBackend => {
-    // With settings that an application may have chosen for its own data.
+    // The URL has settings that are unsafe for locks, but that an application may have chosen for its own data.
     const url = `mongodb://${HOST}:${port}/app?directConnection=true&w=0&readPreference=secondary`;
     const backend = mongoBackend({ url, commandTimeout });
     const { acquire } = backend;

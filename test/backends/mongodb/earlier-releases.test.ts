@@ -11,7 +11,7 @@ import { present, releases, type Version } from '../../compat/versions';
 const DAY = 86_400_000;
 /** Times are in µs. These two are in 2023 and 2096. */
 const [PAST, FUTURE] = [1_700_000_000_000_000, 4_000_000_000_000_000];
-/** Far ahead of the server's clock. */
+/** A fencing token that is far ahead of the server's clock. */
 const TOKEN = 3_999_999_999_999_000;
 
 const HOLDER = 'a3f0c08f-a5b6-44a1-9eb7-faa03c04d955';

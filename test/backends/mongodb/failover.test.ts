@@ -8,7 +8,7 @@ import { closeLater, documentsOf, LONG, serviceOn } from './support';
 
 whereMongoRuns(describe)('a replica set of three members', () => {
   let set: ReplicaSet;
-  /** With the settings that would lose locks in a failover, if the backend used them. */
+  /** Has settings that would lose locks in a failover, if the backend used them. */
   let url: string;
 
   beforeAll(async () => {

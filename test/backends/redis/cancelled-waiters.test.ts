@@ -28,7 +28,7 @@ describe('an exclusive waiter in front of shared ones, while a shared holder has
     const took = await timed(async () => {
       for (const lock of await Promise.all(shared)) await lock.release();
     });
-    expect(took).toBeLessThan(15_000); // a third of the ttl is 20 s
+    expect(took).toBeLessThan(15_000); // without a notification, the waiters would retry after 20 s (ttl / 3)
     await holder.release();
   });
 });

@@ -9,12 +9,12 @@ import { clientOf, connectionsTo, onCopy, proxyOf, queued, serviceOn, SHORT, tim
 
 const redis = useRedis();
 
-/** How many listen to what. */
+/** Returns the number of listeners for each event. */
 function listenersOf(client: Redis): Record<string, number> {
   return Object.fromEntries(client.eventNames().map((event) => [String(event), client.listenerCount(event)]));
 }
 
-/** What it can do, of its own and by its class. */
+/** Returns the names of the client's own methods and of the methods of its class. */
 function commandsOf(client: Redis): string[] {
   const names = [client, Redis.prototype].flatMap((each) => Object.getOwnPropertyNames(each));
   return names.filter((name) => typeof client[name as keyof Redis] === 'function').sort();
@@ -66,7 +66,7 @@ describe('a client that was passed in', () => {
       expect(next.fencingToken).toBeGreaterThan(lock.fencingToken);
       await next.release();
     });
-    expect(took).toBeLessThan(15_000); // a third of its ttl is 20 s
+    expect(took).toBeLessThan(15_000); // without a notification, the waiter would retry after 20 s (ttl / 3)
     await one!.run('free', async () => {
       if (clients[0]!.status === 'wait') await clients[0]!.connect();
       expect(Number(await clients[0]!.exists('{nestlock:free}'))).toBe(1);
@@ -136,7 +136,7 @@ describe('a client that was passed in', () => {
   it('is joined by one connection for locks, and by another one while somebody waits', async () => {
     const { server } = redis;
     const client = clientOf(server.url);
-    const locks = await serviceOn(client, { ttl: SHORT }); // a third of it is how often it looks for what nobody tells
+    const locks = await serviceOn(client, { ttl: SHORT }); // without a notification, the waiter retries every ttl / 3
     await server.command('set', '{nestlock:k}', 'another', 'PX', 60_000);
     expect(await locks.tryAcquire('k')).toBeNull();
     expect(await connectionsTo(server)).toHaveLength(2);
@@ -177,7 +177,7 @@ describe('a client that was passed in', () => {
 });
 
 describe('SELECT before the first lock', () => {
-  /** As telemetry wraps clients: methods only work on the original. */
+  /** Wraps a client in a Proxy, as telemetry libraries do. Methods stay bound to the original client. */
   const wrapped = (url: string): Redis =>
     new Proxy(new Redis(url), {
       get(client, name) {

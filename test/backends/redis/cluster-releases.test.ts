@@ -15,7 +15,7 @@ it('a release that a node of a Cluster has lost is repeated, so that the lock is
   const holds = (node: RedisServer): Promise<boolean> =>
     node.command('exists', '{nestlock:k}').then(
       (count) => count === 1,
-      () => false, // another node has its slot
+      () => false, // another node owns the key's slot
     );
   const held = await Promise.all(cluster.nodes.map(holds));
   const node = cluster.nodes[held.indexOf(true)]!;

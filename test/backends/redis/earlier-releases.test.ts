@@ -24,7 +24,7 @@ async function start(version: Version, options: RedisBackendOptions = { url: ser
   return join(version, redisBackend({ commandTimeout: '20s', ...options }));
 }
 
-/** On which the application has chosen another database. */
+/** Returns options with a client on which the application has selected another database. */
 async function selected(): Promise<RedisBackendOptions> {
   const client = new Redis(server.url);
   clients.push(client);

@@ -8,11 +8,11 @@ const SHARED = '{nestlock:k}:shared';
 const PERMITS = '{nestlock:k}:permits';
 const ttl = 9_000;
 
-/** What processes of an older release do with the limits of shared holders. */
+/** Simulates how the Lua script of an older release stores and checks the permit limits of shared holders. */
 interface Release {
   hold(server: RedisServer, id: string, permits: number): Promise<unknown>;
   leave(server: RedisServer, id: string): Promise<unknown>;
-  /** Whether it grants the lock to another shared holder with these permits. */
+  /** Returns whether that release would grant the lock to another shared holder with this many permits. */
   isFree(server: RedisServer, permits: number): Promise<boolean>;
 }
 
@@ -73,7 +73,7 @@ describe.each(Object.entries(releases))('processes of an older release, with %s'
       return before > 0 && left > before;
     });
     expect(await older.isFree(server, 5)).toBe(false);
-    expect(await locks.tryAcquire('k', { permits: 5 })).toBeNull(); // whatever the other release has removed
+    expect(await locks.tryAcquire('k', { permits: 5 })).toBeNull(); // even if the older release's check has removed entries
     await other.release();
     expect(await older.isFree(server, 5)).toBe(true);
     await one.release();
@@ -96,7 +96,7 @@ it('the limit of a dead holder ends with its lease', async () => {
   const { server } = redis;
   const backend = redisBackend({ url: server.url, commandTimeout: '10s' });
   const dead = (): Promise<unknown> =>
-    backend.acquire(claimOf({ key: 'nestlock:k', mode: 'shared', permits: 1, ttl: 1_000 })); // nobody renews it
+    backend.acquire(claimOf({ key: 'nestlock:k', mode: 'shared', permits: 1, ttl: 1_000 })); // the lease is never renewed
   await dead();
   const lock = await (await serviceOn(server.url, { ttl })).acquire('k', { permits: 2 });
   expect(await server.command('zrange', PERMITS, 0, -1)).toHaveLength(1);

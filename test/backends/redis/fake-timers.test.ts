@@ -3,7 +3,7 @@ import { LockTimeoutError } from '../../../lib/core/errors';
 import { until } from '../../support/servers/until';
 import { clientOf, serviceOn, useRedis } from './support';
 
-afterEach(() => void jest.useRealTimers()); // before those of useRedis()
+afterEach(() => void jest.useRealTimers()); // must run before the hooks of useRedis()
 const redis = useRedis();
 const YEAR = 365 * 86_400_000;
 

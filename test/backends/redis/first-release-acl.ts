@@ -1,4 +1,4 @@
-/** What the documentation of the first release grants to a user of Redis. He has the password "secret". */
+/** The ACL rules that the first release's documentation gives a Redis user. The user's password is "secret". */
 export const RIGHTS: readonly string[] = [
   ...['reset', 'on', '>secret', '~{nestlock:*', '&nestlock:wake:*'],
   ...['+evalsha', '+eval', '+info', '+publish', '+subscribe', '+pubsub', '+wait', '+time', '+exists', '+get', '+set'],

@@ -17,7 +17,7 @@ const grace = 60_000;
 
 beforeEach(() => redis.server.command('flushall'));
 
-const protectedOn = (url: string, own = grace): Promise<LockService> =>
+const serviceWithGrace = (url: string, own = grace): Promise<LockService> =>
   serviceOn({ url, grace: own, commandTimeout: '3s' }, { ttl: own });
 
 const members = (): Promise<unknown> => redis.server.command('zcard', MEMBERS);
@@ -34,7 +34,7 @@ describe('a process that ends in good order is not waited for', () => {
   const cases = ways.flatMap(([driver, way, works]) => works.map((work) => [driver, work, way] as const));
 
   it.each(cases)('%s: %s', async (_, work, way) => {
-    const stays = await protectedOn(redis.server.url);
+    const stays = await serviceWithGrace(redis.server.url);
     const child = spawnScript(join(__dirname, '../../support/processes/process-exit.fixture.ts'), [
       JSON.stringify([way(), work]),
     ]);
@@ -46,7 +46,7 @@ describe('a process that ends in good order is not waited for', () => {
 
 it('one that leaves a lock behind is waited for only until replicas surely know the lock', async () => {
   const { server } = redis;
-  const [job, other] = [await protectedOn(server.url), await protectedOn(server.url)];
+  const [job, other] = [await serviceWithGrace(server.url), await serviceWithGrace(server.url)];
   await job.run('nightly', () => undefined, { minHold: '50s' });
   await job.close();
   await until('one member', async () => (await members()) === 1);
@@ -57,7 +57,7 @@ it('one that leaves a lock behind is waited for only until replicas surely know 
 it('the longest "grace" of all processes counts', async () => {
   const { server } = redis;
   const proxy = await proxyOf(server);
-  const [holder, other] = [await protectedOn(proxy.url), await protectedOn(server.url, 1_000)];
+  const [holder, other] = [await serviceWithGrace(proxy.url), await serviceWithGrace(server.url, 1_000)];
   await server.command('save');
   const lock = await holder.acquire('k');
   proxy.cut();
@@ -76,14 +76,14 @@ it('ioredis 5 finds a server again that has hung', async () => {
   const locks = await serviceOn({ client, grace, commandTimeout: '1s' }, { ttl: grace });
   server.pause();
   await expect(locks.run('k', () => undefined)).rejects.toThrow(LockUnavailableError);
-  await sleep(2_000); // until a new connection is not answered either
+  await sleep(2_000); // long enough for a new connection to get no reply either
   server.resume();
   await until('a lock', () => locks.run('k', () => true).catch(() => false));
 });
 
 it('a "grace" with a fraction protects as any other', async () => {
   const { server } = redis;
-  const service = await protectedOn(server.url, 12_345.678);
+  const service = await serviceWithGrace(server.url, 12_345.678);
   await service.run('k', () => undefined);
   expect(await server.command('get', '{nestlock:}:wait')).toBe(String(12_346 + 2_000));
 });
@@ -105,7 +105,7 @@ describe('a primary that needs replicas', () => {
   it('gives no lock, and renews none, soon after they have fallen silent, long before it refuses writes', async () => {
     const { server } = redis;
     await server.command('config', 'set', 'min-replicas-max-lag', 1_000);
-    const locks = await protectedOn(server.url, 9_000);
+    const locks = await serviceWithGrace(server.url, 9_000);
     const lock = await locks.acquire('held');
     const lost = new Promise((resolve) => lock.signal.addEventListener('abort', resolve));
     for (const replica of replicas) replica.pause();
@@ -120,7 +120,7 @@ describe('a primary that needs replicas', () => {
 
   it('has forgotten no waiter when they are back', async () => {
     const { server } = redis;
-    const [holder, waiter] = [await protectedOn(server.url), await protectedOn(server.url)];
+    const [holder, waiter] = [await serviceWithGrace(server.url), await serviceWithGrace(server.url)];
     const lock = await holder.acquire('k');
     const waiting = waiter.acquire('k', { waitTimeout: '60s' });
     for (const replica of replicas) replica.pause();
@@ -138,12 +138,12 @@ describe('a primary that needs replicas', () => {
     await lock.release();
     for (const replica of replicas) replica.resume();
     await holder.run('x', () => undefined, { waitTimeout: '60s' });
-    expect(await timed(async () => (await waiting).release())).toBeLessThan(10_000); // not only with the next third of its ttl
+    expect(await timed(async () => (await waiting).release())).toBeLessThan(10_000); // the periodic retry takes 20 s (ttl / 3)
   });
 
   it('is no excuse when they are back: a waiter hears that another caller holds the lock', async () => {
     const { server } = redis;
-    const [holder, waiter] = [await protectedOn(server.url), await protectedOn(server.url)];
+    const [holder, waiter] = [await serviceWithGrace(server.url), await serviceWithGrace(server.url)];
     const lock = await holder.acquire('k');
     const waiting = waiter.acquire('k', { waitTimeout: '18s' }).catch((error: unknown) => error);
     for (const replica of replicas) replica.pause();
@@ -162,7 +162,7 @@ describe('a primary that needs replicas', () => {
 
   it('gives locks to a new process while one of them hangs', async () => {
     replicas[0]!.pause();
-    const locks = await protectedOn(redis.server.url);
+    const locks = await serviceWithGrace(redis.server.url);
     expect(await timed(() => locks.tryRun('k', () => undefined))).toBeLessThan(3_000);
   });
 });
@@ -181,14 +181,14 @@ it.each([
   async (_, learn) => {
     const [first, second] = [redis.server, await startRedis()];
     const proxy = await startReportingProxy(first);
-    const [holder, other] = [await protectedOn(first.url), await protectedOn(proxy.url)];
+    const [holder, other] = [await serviceWithGrace(first.url), await serviceWithGrace(proxy.url)];
     await other.run('warm', () => undefined);
     await follow(second, first);
     await second.command('replicaof', 'no', 'one');
     const lock = await holder.acquire('k');
-    proxy.lead(undefined);
+    proxy.routeTo(undefined);
     await learn(other, proxy);
-    proxy.lead(second);
+    proxy.routeTo(second);
     await expect(other.tryAcquire('k')).rejects.toThrow(LockUnavailableError);
     expect(await second.command('exists', '{nestlock:k}')).toBe(0);
     await lock.release();

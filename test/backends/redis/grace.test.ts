@@ -11,16 +11,16 @@ const redis = useRedis();
 const MEMBERS = '{nestlock:}:members';
 const commandTimeout = '3s';
 
-/** Longer than any test takes, in ms. Nobody waits for it if all processes come back. */
+/** A grace period longer than any test, in ms. It ends early once all processes have reconnected. */
 const LONG = 60_000;
 
-// A server that keeps its data for the next test would know processes that have gone.
+// Without a flush, the server would still list the previous test's processes as members.
 beforeEach(() => redis.server.command('flushall'));
 
-const protectedOn = (url: string, grace = LONG): Promise<LockService> =>
+const serviceWithGrace = (url: string, grace = LONG): Promise<LockService> =>
   serviceOn({ url, grace, commandTimeout }, { ttl: grace });
 
-/** The server grants nothing. Until the service has found it again, that is the reason. */
+/** Expects that the server refuses new locks during the grace period. Retries on the connection errors that come before that. */
 async function expectRefused(locks: LockService): Promise<void> {
   let isAnswered = false;
   await until('the refusal', async () => {
@@ -31,10 +31,10 @@ async function expectRefused(locks: LockService): Promise<void> {
   expect(isAnswered).toBe(false);
 }
 
-/** While the holder of the lock cannot be reached, and then when it has come back. */
-async function expectCompatible(lock: Lock, other: LockService, returns: () => Promise<unknown>): Promise<void> {
+/** Expects that `other` cannot get the lock, both while the holder is unreachable and after `reconnect` has restored its connection. */
+async function expectCompatible(lock: Lock, other: LockService, reconnect: () => Promise<unknown>): Promise<void> {
   await expectRefused(other);
-  await returns();
+  await reconnect();
   await other.run('free', () => undefined, { waitTimeout: '60s' });
   expect(await other.tryAcquire('k')).toBeNull();
   expect(lock.held).toBe(true);
@@ -43,7 +43,7 @@ async function expectCompatible(lock: Lock, other: LockService, returns: () => P
 }
 
 /** Kills the server and starts it again, with the data that it had before the action. */
-async function withoutTraceOf<T>(server: RedisServer, action: () => Promise<T>): Promise<T> {
+async function withLostWrites<T>(server: RedisServer, action: () => Promise<T>): Promise<T> {
   await server.command('save');
   const result = await action();
   await server.kill();
@@ -51,14 +51,14 @@ async function withoutTraceOf<T>(server: RedisServer, action: () => Promise<T>):
   return result;
 }
 
-/** How many processes have joined the server. */
+/** Returns how many processes have registered as members on the server. */
 async function members(): Promise<number> {
   return (await redis.server.command('zcard', MEMBERS)) as number;
 }
 
 describe('a server that has lost its latest writes', () => {
   const ways: Readonly<Record<string, (url: string) => Promise<LockService>>> = {
-    ioredis: protectedOn,
+    ioredis: serviceWithGrace,
     'a client of ioredis': (url) => serviceOn({ client: clientOf(url), grace: LONG, commandTimeout }, { ttl: LONG }),
     'node-redis': (url) => serviceOn({ client: createClient({ url }), grace: LONG, commandTimeout }, { ttl: LONG }),
   };
@@ -67,9 +67,9 @@ describe('a server that has lost its latest writes', () => {
     const { server } = redis;
     const proxy = await proxyOf(server);
     const [holder, other] = [await connect(proxy.url), await connect(server.url)];
-    const lock = await withoutTraceOf(server, async () => {
+    const lock = await withLostWrites(server, async () => {
       const granted = await holder.acquire('k');
-      proxy.cut(); // the other one is the first to come back
+      proxy.cut(); // so that `other` reconnects before the holder
       return granted;
     });
     await expectCompatible(lock, other, () => proxy.restore());
@@ -78,7 +78,7 @@ describe('a server that has lost its latest writes', () => {
   it('grants a lock neither to a reader, nor to a waiter when the release of an earlier holder is repeated', async () => {
     const { server } = redis;
     const proxy = await proxyOf(server);
-    const [holder, other] = [await protectedOn(proxy.url), await protectedOn(server.url)];
+    const [holder, other] = [await serviceWithGrace(proxy.url), await serviceWithGrace(server.url)];
     const waiter = await serviceOn(
       { url: server.url, grace: LONG, commandTimeout, notifications: false },
       { ttl: LONG },
@@ -90,7 +90,7 @@ describe('a server that has lost its latest writes', () => {
     await queued(server, 'k');
     const waiting = waiter.run('k', () => undefined, { waitTimeout: Infinity });
     await queued(server, 'k', 2);
-    const lock = await withoutTraceOf(server, async () => {
+    const lock = await withLostWrites(server, async () => {
       await earlier.release();
       return granted.finally(() => proxy.cut());
     });
@@ -104,7 +104,7 @@ describe('a server that has lost its latest writes', () => {
   it('does not keep a lock that a newer holder has had meanwhile', async () => {
     const { server } = redis;
     const proxy = await proxyOf(server);
-    const [holder, other] = [await protectedOn(proxy.url), await serviceOn(server.url)];
+    const [holder, other] = [await serviceWithGrace(proxy.url), await serviceOn(server.url)];
     const lock = await holder.acquire('k');
     proxy.cut();
     await server.command('del', '{nestlock:k}');
@@ -117,7 +117,7 @@ describe('a server that has lost its latest writes', () => {
   it('is told again of a lock that is older than its ttl', async () => {
     const { server } = redis;
     const ttl = 2 * SHORT;
-    const lock = await (await protectedOn(server.url)).acquire('k', { ttl });
+    const lock = await (await serviceWithGrace(server.url)).acquire('k', { ttl });
     await sleep(ttl);
     await untilRenewed(lock);
     await server.restartEmpty();
@@ -132,8 +132,8 @@ describe('a server that has lost its latest writes', () => {
 
   it('keeps shared locks and their limits', async () => {
     const { server } = redis;
-    const [a, b] = [await protectedOn(server.url), await protectedOn(server.url)];
-    const locks = await withoutTraceOf(server, () =>
+    const [a, b] = [await serviceWithGrace(server.url), await serviceWithGrace(server.url)];
+    const locks = await withLostWrites(server, () =>
       Promise.all([
         a.acquire('k', { permits: 2 }),
         b.acquire('k', { permits: 3 }),
@@ -149,8 +149,8 @@ describe('a server that has lost its latest writes', () => {
 
   it('keeps a detached lock while its process is there', async () => {
     const { server } = redis;
-    const [a, b] = [await protectedOn(server.url), await protectedOn(server.url)];
-    const ticket = await withoutTraceOf(server, async () => a.detach(await a.acquire('k')));
+    const [a, b] = [await serviceWithGrace(server.url), await serviceWithGrace(server.url)];
+    const ticket = await withLostWrites(server, async () => a.detach(await a.acquire('k')));
     expect(await b.tryAcquire('k')).toBeNull();
     await (await b.resume(ticket)).release();
   });
@@ -159,8 +159,8 @@ describe('a server that has lost its latest writes', () => {
     const { server } = redis;
     const grace = 8_000;
     const gone = await workerOn({ url: server.url, grace }, { ttl: grace });
-    const other = await protectedOn(server.url, grace);
-    await withoutTraceOf(server, async () => {
+    const other = await serviceWithGrace(server.url, grace);
+    await withLostWrites(server, async () => {
       await gone.ask('acquire', 'k', {});
       void gone.kill();
     });
@@ -171,9 +171,9 @@ describe('a server that has lost its latest writes', () => {
     const { server } = redis;
     const [gone, other] = [
       await workerOn({ url: server.url, grace: LONG }, { ttl: LONG }),
-      await protectedOn(server.url),
+      await serviceWithGrace(server.url),
     ];
-    await withoutTraceOf(server, async () => gone.kill());
+    await withLostWrites(server, async () => gone.kill());
     await until('the first process', async () => (await members()) === 1);
     await expect(other.acquire('k', { waitTimeout: '3s' })).rejects.toThrow(LockUnavailableError);
     await expect(other.tryRun('k', () => undefined, { waitTimeout: 1 })).rejects.toThrow(LockUnavailableError);
@@ -187,11 +187,11 @@ describe('a server that has lost its latest writes', () => {
 it('a server whose data is old, or whose clock is ahead, waits for all members that it knows', async () => {
   const { server } = redis;
   const proxy = await proxyOf(server);
-  const [holder, other] = [await protectedOn(proxy.url), await protectedOn(server.url)];
+  const [holder, other] = [await serviceWithGrace(proxy.url), await serviceWithGrace(server.url)];
   const known = (await server.command('zrange', MEMBERS, 0, -1)) as string[];
   const old = known.flatMap((member) => [1, member]);
   await server.command('zadd', MEMBERS, ...old);
-  const lock = await withoutTraceOf(server, async () => {
+  const lock = await withLostWrites(server, async () => {
     const granted = await holder.acquire('k');
     proxy.cut();
     return granted;
@@ -202,8 +202,8 @@ it('a server whose data is old, or whose clock is ahead, waits for all members t
 it('an empty server gives no held lock to the first process that comes back', async () => {
   const { server } = redis;
   const proxy = await proxyOf(server);
-  const grace = 20_000; // an empty server waits for all of it
-  const [holder, other] = [await protectedOn(proxy.url, grace), await protectedOn(server.url, grace)];
+  const grace = 20_000; // an empty server waits for the whole grace period
+  const [holder, other] = [await serviceWithGrace(proxy.url, grace), await serviceWithGrace(server.url, grace)];
   const lock = await holder.acquire('k');
   proxy.cut();
   await server.restartEmpty();
@@ -214,13 +214,13 @@ it('a primary that was replaced, and replaces its successor, gives no held lock 
   const [a, b] = [redis.server, await startRedis()];
   try {
     const proxy = await proxyOf(a);
-    const [holder, other] = [await protectedOn(proxy.url), await protectedOn(a.url)];
+    const [holder, other] = [await serviceWithGrace(proxy.url), await serviceWithGrace(a.url)];
     await follow(b, a);
     await b.command('replicaof', 'no', 'one');
     const lock = await holder.acquire('k');
     proxy.cut();
     await follow(a, b);
-    await a.command('client', 'kill', 'type', 'normal'); // as Sentinel does it
+    await a.command('client', 'kill', 'type', 'normal'); // as Sentinel does
     await a.command('replicaof', 'no', 'one');
     expect(await a.command('exists', '{nestlock:k}')).toBe(0);
     await expectCompatible(lock, other, () => proxy.restore());
@@ -232,7 +232,7 @@ it('a primary that was replaced, and replaces its successor, gives no held lock 
 it('a lock that another process has got meanwhile is lost at once, not with the next renewal', async () => {
   const { server } = redis;
   const proxy = await proxyOf(server);
-  const [holder, other] = [await protectedOn(proxy.url), await protectedOn(server.url)];
+  const [holder, other] = [await serviceWithGrace(proxy.url), await serviceWithGrace(server.url)];
   const lock = await holder.acquire('k');
   const lost = new Promise((resolve) => lock.signal.addEventListener('abort', resolve, { once: true }));
   proxy.cut();
@@ -245,7 +245,7 @@ it('a lock that another process has got meanwhile is lost at once, not with the 
 
 it('a process that has closed is not waited for, unless its lock lasts longer', async () => {
   const { server } = redis;
-  const [a, b] = [await protectedOn(server.url), await protectedOn(server.url)];
+  const [a, b] = [await serviceWithGrace(server.url), await serviceWithGrace(server.url)];
   expect(await members()).toBe(2);
   await a.close();
   await until('one member', async () => (await members()) === 1);
@@ -256,7 +256,7 @@ it('a process that has closed is not waited for, unless its lock lasts longer', 
 
 it('locks work while the memory is full as they do without', async () => {
   const { server } = redis;
-  const a = await protectedOn(server.url, 20_000);
+  const a = await serviceWithGrace(server.url, 20_000);
   const lock = await a.acquire('k');
   await server.command('config', 'set', 'maxmemory', 1);
   try {
@@ -273,7 +273,7 @@ describe('releases that a server has lost', () => {
     const { server } = redis;
     const [a, b] = [await serviceOn({ url: server.url, ...options }, { ttl: 60_000 }), await serviceOn(server.url)];
     const lock = await a.acquire('k');
-    await withoutTraceOf(server, () => lock.release());
+    await withLostWrites(server, () => lock.release());
     await b.run('k', () => undefined, { waitTimeout: '30s' });
   });
 });

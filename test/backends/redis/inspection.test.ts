@@ -27,10 +27,10 @@ describe('the label of a lock', () => {
     await untilRenewed(lock);
     await lock.release();
     const took = await timed(async () => {
-      const next = await waiting; // a message has come
+      const next = await waiting; // woken by a notification
       await next.release();
     });
-    expect(took).toBeLessThan(8_000); // it asks again when the lock would have ended: two thirds of `ttl` from now
+    expect(took).toBeLessThan(8_000); // without a notification, the waiter would retry at the lock's expiry, 10 s from now
   });
 
   it('does not keep a waiter from leaving the queue', async () => {
@@ -75,7 +75,7 @@ it.each(['exclusive', 'shared'] as const)('free() that is sent twice ends one lo
   await until('the next holder', () => hasBegun);
   proxy.cut(hasFreed);
   await proxy.restore();
-  await expect(next).resolves.toBe(true); // it would reject if its lock was lost
+  await expect(next).resolves.toBe(true); // `next` would reject if the repeated free() had ended its lock
   await lock.release();
 });
 
@@ -200,12 +200,12 @@ describe('a foreign value in a key of a lock', () => {
     const proxy = await proxyOf(server);
     const locks = await serviceOn(proxy.url, { ttl: SHORT });
     const refused = locks.acquire('k', terms);
-    refused.catch(() => proxy.drop('requests')); // so that it cannot tidy up
+    refused.catch(() => proxy.drop('requests')); // prevents the cleanup, as a crash would
     await expect(refused).rejects.toThrow(LockUnavailableError);
     const [key, shared, ...rest] = keysOf('nestlock:k');
     expect(await server.command('exists', key!)).toBe(lock ? 1 : 0);
     expect(await server.command('exists', shared!)).toBe(0);
-    // Whatever is left of the queue ends by itself.
+    // All remaining keys of the queue have an expiry.
     const left = rest.filter((each) => each !== foreign);
     expect(await Promise.all(left.map((each) => server.command('pttl', each)))).not.toContain(-1);
     await server.command('del', foreign);

@@ -9,7 +9,7 @@ interface Client extends RedisClient {
   disconnect(): void;
 }
 
-/** `Valkey` is the same class. */
+/** iovalkey exports the same class as `Redis` and as `Valkey`. */
 const ways = {
   'a single server': async () => {
     const server = await startRedis();

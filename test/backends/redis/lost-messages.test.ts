@@ -4,16 +4,27 @@ import { expectDeadlinesFromRequests } from '../../support/faults/slow-replies';
 import { subscribers, type Connection } from '../../support/servers/proxy';
 import type { RedisServer } from '../../support/servers/redis';
 import { until } from '../../support/servers/until';
-import { clientOf, others, proxyOf, queued, serviceOn, SHORT, silence, timed, told, useRedis } from './support';
+import {
+  clientOf,
+  others,
+  proxyOf,
+  queued,
+  serviceOn,
+  SHORT,
+  silence,
+  timed,
+  untilNotifiable,
+  useRedis,
+} from './support';
 
 const redis = useRedis();
 
-/** The one channel that somebody listens on, as soon as that has been proven. */
+/** Waits until `count` wake-up channels have a subscriber, and the waiter for "k" has verified its channel and added it to its claim. */
 async function listening(server: RedisServer, count = 1): Promise<void> {
   await until(`${count} subscriptions`, async () => {
     return ((await server.command('pubsub', 'channels', 'nestlock:wake:*')) as string[]).length === count;
   });
-  await told(server, 'k');
+  await untilNotifiable(server, 'k');
 }
 
 it('the deadline of a lock counts from the request, however slow the answer is', async () => {
@@ -38,13 +49,13 @@ describe('when requests or replies are lost', () => {
   it('a lock whose reply comes after its caller was refused is free soon', async () => {
     const { server } = redis;
     const proxy = await proxyOf(server);
-    const [unlucky, next] = [
+    const [proxied, next] = [
       await serviceOn({ url: proxy.url, commandTimeout: '1s' }, { ttl: '1h' }),
       await serviceOn(server.url),
     ];
-    await unlucky.run('before', () => undefined);
+    await proxied.run('before', () => undefined);
     proxy.hold('replies');
-    await expect(unlucky.acquire('k')).rejects.toThrow(LockUnavailableError);
+    await expect(proxied.acquire('k')).rejects.toThrow(LockUnavailableError);
     expect(await server.command('exists', '{nestlock:k}')).toBe(1);
     await proxy.restore();
     const lock = await next.acquire('k', { waitTimeout: '20s' });
@@ -55,11 +66,11 @@ describe('when requests or replies are lost', () => {
     const { server } = redis;
     const proxy = await proxyOf(server);
     const warn = jest.fn();
-    const [unlucky, next] = [
+    const [proxied, next] = [
       await serviceOn({ url: proxy.url, commandTimeout: '1s' }, { ttl: '1h', warn }),
       await serviceOn(server.url),
     ];
-    const lock = await unlucky.acquire('k');
+    const lock = await proxied.acquire('k');
     proxy.cut();
     await until('the loss of the connection', () => proxy.connections === 0);
     await lock.release();
@@ -80,7 +91,7 @@ describe('when requests or replies are lost', () => {
     await listening(server);
     proxy.cut(others);
     await until('the loss of the connection', () => client.status === 'reconnecting');
-    proxy.cut(); // the other, too; it asks again, as soon as there is a connection
+    proxy.cut(); // cuts the subscriber too, so the waiter will resend its claim once it has a connection
     leaving.abort();
     await expect(waiting).rejects.toBe(leaving.signal.reason);
     await proxy.restore();
@@ -98,14 +109,14 @@ describe('when notifications are lost', () => {
     const lock = await holder.acquire('k');
     const waiting = waiter.acquire('k');
     await listening(server);
-    proxy.drop('requests', subscribers); // no new one either
+    proxy.drop('requests', subscribers); // prevents a new subscription
     proxy.cut(subscribers);
     await until('the end of the subscription', async () => {
       return ((await server.command('pubsub', 'channels', 'nestlock:wake:*')) as string[]).length === 0;
     });
     await lock.release();
     const took = await timed(async () => (await waiting).release());
-    expect(took).toBeLessThan(12_000); // a third of its ttl is 20 s
+    expect(took).toBeLessThan(12_000); // the periodic retry would come only after 20 s (ttl / 3)
     await proxy.restore();
   });
 
@@ -117,7 +128,7 @@ describe('when notifications are lost', () => {
     const waiting = waiter.acquire('k');
     await listening(server);
     const dead = new Set<Connection>();
-    proxy.cut((each) => subscribers(each) && !dead.add(each)); // cuts none
+    proxy.cut((each) => subscribers(each) && !dead.add(each)); // only collects the connections, cuts none
     proxy.drop('both', (each) => dead.has(each));
     const [channel] = (await server.command('pubsub', 'channels', 'nestlock:wake:*')) as string[];
     await until('a subscription besides the dead one', async () => {
@@ -134,14 +145,14 @@ describe('when notifications are lost', () => {
     const proxy = await proxyOf(server);
     const [holder, waiter] = [
       await serviceOn(server.url, { ttl: '60s' }),
-      await serviceOn({ url: proxy.url, commandTimeout: '30s' }, { ttl: '60s' }), // by when it would be found out
+      await serviceOn({ url: proxy.url, commandTimeout: '30s' }, { ttl: '60s' }), // delays the detection of the silence
     ];
     let lock = await holder.acquire('k');
     let waiting = waiter.acquire('k');
     await listening(server);
     await lock.release();
     await (await waiting).release();
-    await sleep(6_000); // longer than until somebody looks once more
+    await sleep(6_000); // longer than the 5 s between two checks of the subscription
     silence(proxy, subscribers);
 
     lock = await holder.acquire('k');
@@ -185,20 +196,20 @@ describe('when notifications are lost', () => {
     const proxy = await proxyOf(server);
     const [holder, waiter] = [await serviceOn(server.url, { ttl: '60s' }), await serviceOn(proxy.url, { ttl: '60s' })];
     const [lock, busy] = [await holder.acquire('k'), await holder.acquire('busy')];
-    const patient = waiter.acquire('busy'); // who keeps the subscription going
-    await told(server, 'busy');
+    const otherWaiter = waiter.acquire('busy'); // keeps the subscription open
+    await untilNotifiable(server, 'busy');
     proxy.hold('replies', others);
     const waiting = waiter.acquire('k');
     await queued(server, 'k');
     const [id] = (await server.command('zrange', '{nestlock:k}:queue', '0', '-1')) as string[];
     await lock.release();
     await until('the grant', async () => (await server.command('get', '{nestlock:k}')) === id);
-    await sleep(300); // on its way
+    await sleep(300); // lets the notification arrive
     await proxy.restore();
     const took = await timed(async () => (await waiting).release());
-    expect(took).toBeLessThan(12_000); // a third of the ttl is 20 s
+    expect(took).toBeLessThan(12_000); // without the notification, the waiter would retry after 20 s (ttl / 3)
     await busy.release();
-    await (await patient).release();
+    await (await otherWaiter).release();
   });
 
   it('waiters of a process that gets no notifications any more are still served in order', async () => {
@@ -232,7 +243,7 @@ describe('when notifications are lost', () => {
     const duplicate = jest.spyOn(client, 'duplicate');
     const [holder, waiter] = [
       await serviceOn(server.url, { ttl: '60s' }),
-      await serviceOn({ client, commandTimeout: '1s' }, { ttl: SHORT }), // by then its claim ends, which it cannot withdraw
+      await serviceOn({ client, commandTimeout: '1s' }, { ttl: SHORT }), // the waiter cannot withdraw its claim, so the claim must expire
     ];
     const lock = await holder.acquire('k');
     const waiting = waiter.acquire('k');
@@ -242,7 +253,7 @@ describe('when notifications are lost', () => {
     own.options.retryStrategy = () => 60_000;
     proxy.cut(others);
     await until('the loss of the connection', () => own.status === 'reconnecting');
-    proxy.cut(subscribers); // which comes back, and would be proven by means of the other connection
+    proxy.cut(subscribers); // the subscriber reconnects, and verifying it would need the other connection
     await expect(waiting).rejects.toThrow(LockUnavailableError);
     const { offlineQueue } = own as unknown as { offlineQueue: { length: number } };
     expect(offlineQueue.length).toBe(0);

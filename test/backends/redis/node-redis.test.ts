@@ -4,11 +4,11 @@ import { createClient as createClient5 } from 'redis5';
 import type { NodeRedisClient } from '../../../lib/backends/redis';
 import { LockUnavailableError } from '../../../lib/core/errors';
 import { until } from '../../support/servers/until';
-import { connectionsTo, proxyOf, queued, serviceOn, silence, timed, told, useRedis } from './support';
+import { connectionsTo, proxyOf, queued, serviceOn, silence, timed, untilNotifiable, useRedis } from './support';
 
 const redis = useRedis({ conf: ['user app on >secret ~* &* +@all'] });
 
-/** How many listen to what. */
+/** Returns the number of listeners for each event. */
 function listenersOf(client: EventEmitter): Record<string, number> {
   return Object.fromEntries(client.eventNames().map((event) => [String(event), client.listenerCount(event)]));
 }
@@ -54,7 +54,7 @@ describe('a client of node-redis that was passed in', () => {
     );
     await lock.release();
     const took = await timed(async () => (await waiting).release());
-    expect(took).toBeLessThan(15_000); // a third of its ttl is 20 s
+    expect(took).toBeLessThan(15_000); // without a notification, the waiter would retry after 20 s (ttl / 3)
     expect(warn).not.toHaveBeenCalled();
     probe.destroy();
   });
@@ -78,8 +78,8 @@ describe('a client of node-redis that was passed in', () => {
     expect(await connectionsTo(server)).toHaveLength(2);
     const lock = await locks.acquire('k');
     const waiting = (await serviceOn({ client }, { ttl: 60_000 })).acquire('k');
-    await told(server, 'k');
-    expect(await connectionsTo(server)).toHaveLength(4); // another for those who wait
+    await untilNotifiable(server, 'k');
+    expect(await connectionsTo(server)).toHaveLength(4); // the waiting service also has a connection for notifications
     expect(await client.ping()).toBe('PONG');
     expect(listenersOf(client)).toEqual(listeners);
     client.destroy();
@@ -104,10 +104,10 @@ describe.each<{ version: number; create: (options: { url: string }) => NodeRedis
     await until('locks again', () => locks.run('k', () => true));
     const held = await (await serviceOn(server.url)).acquire('k');
     const waiting = locks.acquire('k');
-    await told(server, 'k');
-    proxy.cut(() => true); // all connections, but new ones are accepted
+    await untilNotifiable(server, 'k');
+    proxy.cut(() => true); // cuts all connections, but accepts new ones
     await queued(server, 'k');
-    await told(server, 'k');
+    await untilNotifiable(server, 'k');
     await held.release();
     await (await waiting).release();
   });
@@ -116,7 +116,7 @@ describe.each<{ version: number; create: (options: { url: string }) => NodeRedis
     const proxy = await proxyOf(redis.server);
     const locks = await serviceOn({ client: create({ url: proxy.url }), commandTimeout: '1s' });
     await locks.run('before', () => undefined);
-    silence(proxy, undefined, 1); // and the next one, while it is made
+    silence(proxy, undefined, 1); // also silences the next connection, during its handshake
     await until('locks again', () => locks.run('k', () => true));
   });
 

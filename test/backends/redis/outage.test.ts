@@ -5,7 +5,7 @@ import { clientOf, proxyOf, queued, serviceOn, SHORT, timed, useRedis, workerOn 
 const redis = useRedis();
 
 describe('an outage of Redis', () => {
-  /** How a service reaches Redis: by a client of its own, or by one passed in. */
+  /** How a service reaches Redis: through the backend's own client, or through a passed-in client. */
   const ways = [
     { client: 'ours', offlineQueue: true },
     { client: 'ours', offlineQueue: false },

@@ -1,7 +1,7 @@
 import type { RedisServer } from '../../support/servers/redis';
 import { onStandstill } from '../../tools/chaos/stalls';
 import { until } from '../../support/servers/until';
-import { queued, serviceOn, told, useRedis } from './support';
+import { queued, serviceOn, untilNotifiable, useRedis } from './support';
 
 const users = ['user mute on >pw ~* &* +@all -publish', 'user deaf on >pw ~* &* +@all -subscribe'];
 const redis = useRedis({ conf: users });
@@ -53,12 +53,12 @@ it('processes with and without notifications take turns in one queue', async () 
     await serviceOn({ url: server.url, notifications: false }, { ttl, warn }),
     await serviceOn(server.url, { ttl, warn }),
     await serviceOn({ url: urlOf(server, 'mute') }, { ttl, warn }),
-    await serviceOn(server.url, { ttl, warn }), // whom the one before cannot tell
+    await serviceOn(server.url, { ttl, warn }), // the previous holder cannot notify this service
     await serviceOn({ url: urlOf(server, 'deaf') }, { ttl, warn }),
     await serviceOn({ url: server.url, notifications: false }, { ttl, warn }),
   ];
-  let hasStoodStill = false; // then the one who could not be told may be too late for its turn
-  const stopLooking = onStandstill(({ from, to }) => (hasStoodStill ||= to - from > 1_000));
+  let hasStalled = false; // after a stall, the waiter that was not notified may miss its turn
+  const stopLooking = onStandstill(({ from, to }) => (hasStalled ||= to - from > 1_000));
   const lock = await services[0]!.acquire('k', { ttl: 60_000 });
   const served: number[] = [];
   const waiting: Promise<unknown>[] = [];
@@ -66,11 +66,11 @@ it('processes with and without notifications take turns in one queue', async () 
     waiting.push(locks.run('k', () => served.push(i)));
     await queued(server, 'k', i + 1);
   }
-  await told(server, 'k', 2);
+  await untilNotifiable(server, 'k', 2);
   await lock.release();
   await Promise.all(waiting);
   stopLooking();
-  expect(hasStoodStill ? [...served].sort() : served).toEqual([0, 1, 2, 3, 4, 5]);
-  expect(warn).not.toHaveBeenCalled(); // of a release that failed
+  expect(hasStalled ? [...served].sort() : served).toEqual([0, 1, 2, 3, 4, 5]);
+  expect(warn).not.toHaveBeenCalled(); // a failed release would cause a warning
   expect(warned()).toHaveLength(2);
 });

@@ -1,7 +1,7 @@
 import type { Redis } from 'ioredis';
 import { ConnectionProbe } from '../../../lib/backends/redis/connection/probe';
 import { until } from '../../support/servers/until';
-import { clientOf, onCopy, queued, serviceOn, SHORT, timed, told, useRedis, workerOn } from './support';
+import { clientOf, onCopy, queued, serviceOn, SHORT, timed, untilNotifiable, useRedis, workerOn } from './support';
 
 const redis = useRedis();
 
@@ -22,9 +22,9 @@ describe('a process that is killed', () => {
       await lock.release();
       await (await third).release();
     });
-    expect(took).toBeLessThan(20_000); // their places end after a minute
+    expect(took).toBeLessThan(20_000); // the dead waiters' claims expire only after a minute
     await queued(server, 'k', 2);
-    // They keep their places, so somebody who only tries must get by.
+    // The dead waiters are still in the queue, so tryAcquire must skip them.
     const again = await until('a try that succeeds', () => one.tryAcquire('k'), 20_000);
     await again.release();
     await server.command('del', '{nestlock:k}:queue', '{nestlock:k}:claims');
@@ -60,12 +60,12 @@ describe('a process that is stopped', () => {
     const behind = next.acquire('k');
     await queued(server, 'k', 2);
     stopped.signal('SIGSTOP');
-    await new Promise((resolve) => setTimeout(resolve, 1_200)); // until it counts as silent
+    await new Promise((resolve) => setTimeout(resolve, 1_200)); // after 1 s, the waiter counts as possibly dead
     const took = await timed(async () => {
       await lock.release();
       await (await behind).release();
     });
-    expect(took).toBeLessThan(15_000); // of its ttl of a minute
+    expect(took).toBeLessThan(15_000); // far less than the stopped waiter's ttl of 60 s
     stopped.signal('SIGCONT');
     await late;
     expect(await stopped.ask('find', 'k')).toMatchObject({ held: true });
@@ -86,7 +86,7 @@ it('an event loop that was blocked beyond commandTimeout does not make Redis una
 describe('an event loop that is blocked while a reply is on its way', () => {
   const TIMEOUT = 2_000;
 
-  /** Blocks it as soon as the client has sent this command, once. */
+  /** Blocks the event loop once, right after the client has sent this command. */
   function blockAfter(client: Redis, command: 'info' | 'publish'): void {
     const send = client[command].bind(client) as (...args: unknown[]) => Promise<never>;
     let hasBlocked = false;
@@ -122,7 +122,7 @@ describe('an event loop that is blocked while a reply is on its way', () => {
     const lock = await holder.acquire('k');
     blockAfter(copy, 'publish');
     const waiting = waiter.acquire('k');
-    await told(server, 'k');
+    await untilNotifiable(server, 'k');
     await lock.release();
     await (await waiting).release();
     expect(emitWarning).not.toHaveBeenCalled();
@@ -134,7 +134,7 @@ describe('an event loop that is blocked while a reply is on its way', () => {
     const connection = await client.client('ID');
     blockAfter(client, 'info');
     new ConnectionProbe(client, TIMEOUT).check();
-    await new Promise(setImmediate); // blocked
+    await new Promise(setImmediate); // the event loop is blocked here
     await new Promise((resolve) => setTimeout(resolve, TIMEOUT));
     expect(await client.client('ID')).toBe(connection);
   });

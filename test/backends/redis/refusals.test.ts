@@ -8,26 +8,26 @@ import { claimOf, queued, serviceOn, timed, useRedis } from './support';
 const redis = useRedis();
 const command = (...args: (string | number)[]): Promise<unknown> => redis.server.command(...(args as [string]));
 
-/** What makes Redis refuse locks, and how it is put right. */
+/** Each function makes Redis refuse locks with that error code, and resolves with a function that undoes the change. */
 const refusals: Record<string, () => Promise<() => Promise<unknown>>> = {
   async NOREPLICAS() {
     await command('config', 'set', 'min-replicas-to-write', 1);
     return () => command('config', 'set', 'min-replicas-to-write', 0);
   },
   async NOPERM() {
-    // Only the holder: a waiter that asks without rights gives up.
+    // Restrict only the holder, since a waiter without permissions would give up.
     await command('acl', 'setuser', 'holder', '-evalsha', '-eval');
     return () => command('acl', 'setuser', 'holder', '+@all');
   },
   async MISCONF() {
     const [, dir] = (await command('config', 'get', 'dir')) as [string, string];
-    const inTheWay = join(dir, 'dump.rdb');
+    const dumpPath = join(dir, 'dump.rdb');
     const isRefused = async (): Promise<boolean> =>
       command('set', 'x', 1, 'px', 1).then(
         () => false,
         (error) => String(error).includes('MISCONF'),
       );
-    await mkdir(join(inTheWay, 'x'), { recursive: true });
+    await mkdir(join(dumpPath, 'x'), { recursive: true });
     await command('config', 'set', 'save', '3600 1');
     await command('bgsave');
     await until('a snapshot that has failed', isRefused);
@@ -50,14 +50,14 @@ it.each(Object.keys(refusals))('a release that Redis refuses is retried: %s', as
   const lock = await one.acquire('k');
   const waiting = other.acquire('k');
   await queued(server, 'k');
-  const putRight = await refusals[reason]!();
+  const undo = await refusals[reason]!();
   try {
     await lock.release();
     await expect(one.acquire('free')).rejects.toThrow(LockUnavailableError);
   } finally {
-    await putRight();
+    await undo();
   }
-  expect(await timed(async () => (await waiting).release())).toBeLessThan(15_000); // a third of the ttl is 20 s
+  expect(await timed(async () => (await waiting).release())).toBeLessThan(15_000); // the periodic retry takes 20 s (ttl / 3)
 });
 
 it('locks are renewed while Redis is out of memory', async () => {

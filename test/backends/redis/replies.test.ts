@@ -12,7 +12,7 @@ import { TcpProxy } from '../../support/servers/proxy';
 import { type RedisServer, startRedis } from '../../support/servers/redis';
 import { until } from '../../support/servers/until';
 
-/** For what must be answered, however busy the machine is. */
+/** Options for requests that must not time out, however busy the machine is. */
 const PATIENT = { commandTimeout: '20s' } as const;
 
 const toStop: { stop?(): Promise<unknown>; close?(): Promise<unknown> }[] = [];
@@ -102,7 +102,7 @@ test('TLS: a boot that cannot work says what to set', async () => {
   );
   const options = { tls, connectTimeout: 100 }; // the driver's timeout fires before commandTimeout
   expect(await warningOf({ url: plain.url.replace('redis', 'rediss'), options })).toMatch(/write "redis:\/\/" instead/);
-  // Closed while TLS begins: an error that nobody hears would end the process.
+  // Close during the TLS handshake: an error event without a listener would crash the process.
   for (let i = 0; i < 60; i++) {
     const locks = serviceOn(redisBackend(url));
     void locks.open();

@@ -3,7 +3,7 @@ import { type AddressInfo, connect, createServer, type Socket } from 'node:net';
 import { HOST } from '../../support/servers/ports';
 import type { Target } from '../../support/servers/proxy';
 
-/** Like Envoy: keeps the connections of its clients when the server goes, and answers each command with an error until there is another. */
+/** Starts a proxy like Envoy: while it has no server, it keeps client connections open and replies to each command with an error. */
 export async function startReportingProxy(first: Target) {
   let target: Target | undefined = first;
   let refusals = 0;
@@ -35,8 +35,8 @@ export async function startReportingProxy(first: Target) {
     get refusals(): number {
       return refusals;
     },
-    /** @param next - nobody for an outage */
-    lead(next: Target | undefined): void {
+    /** Forwards requests to another server from now on. Pass `undefined` to simulate an outage. */
+    routeTo(next: Target | undefined): void {
       const last = target?.port;
       target = next;
       endAll((port) => port === last);

@@ -14,7 +14,7 @@ it('locks are kept while their slot moves to another node, and are free soon aft
   const [from, to] = [0, 1].map((i) => cluster.nodes[(Math.floor((slot * 3) / 16_384) + i) % 3]!) as [Node, Node];
   const [fromId, toId] = (await Promise.all([from, to].map((node) => node.command('cluster', 'myid')))) as string[];
   const { host, port } = from;
-  // ioredis follows a release from node to node for about a second before it gives up and says why.
+  // ioredis follows a release's redirections for about a second before it gives up and reports the cause.
   const backend = redisBackend({ cluster: [{ host, port }], commandTimeout: '8s' });
   const modes = [{ mode: 'exclusive' }, { mode: 'shared', permits: Infinity }, { mode: 'shared', permits: 2 }] as const;
   const claims = modes.map((mode, i) => claimOf({ key: `a}${i}`, ...mode })); // all in one slot

@@ -18,7 +18,7 @@ async function client(sentinels = group.sentinels.map(({ host, port }) => ({ hos
   return made;
 }
 
-/** Interrupts its search for the primary, as a failover does. */
+/** Interrupts the client's search for the primary, as a failover does. */
 async function disturb(disturbed: Redis): Promise<void> {
   const failed = new Promise((resolve) => disturbed.once('error', resolve));
   disturbed.once('connecting', () => disturbed.disconnect(true));
@@ -63,7 +63,7 @@ describe('a client that finds the primary by Sentinel', () => {
     const own = await client();
     own.disconnect();
     await until('its end', () => own.status === 'end');
-    await new Promise((resolve) => setTimeout(resolve, 300)); // longer than until a first try
+    await new Promise((resolve) => setTimeout(resolve, 300)); // longer than the delay before the first reconnection attempt
     expect(own.status).toBe('end');
   });
 });

@@ -11,7 +11,7 @@ import { serviceOn, timed } from './support';
 
 const NAME = 'parted';
 
-/** Two servers that do not know each other, as when the network between them is cut: one was primary before the other. */
+/** Two independent primaries, as in a network partition: `before` is the old primary, and `after` is the new one. */
 let before: RedisServer;
 let after: RedisServer;
 let replica: RedisServer;
@@ -29,7 +29,7 @@ afterEach(async () => {
 });
 afterAll(() => Promise.all([before, after, replica].map((server) => server?.stop())));
 
-/** Starts a sentinel that has heard of nothing since the server became the primary. */
+/** Starts a sentinel that considers this server the primary as of `epoch`, and knows of no later failover. */
 async function sentinelOf(server: RedisServer, epoch: number, conf: readonly string[] = []): Promise<RedisServer> {
   const watch = [
     `sentinel monitor ${NAME} ${server.host} ${server.port} 1`,
@@ -93,7 +93,7 @@ describe.each(Object.entries(ways))('sentinels that are parted from each other: 
     await sentinelOf(before, 5);
     await sentinelOf(after, 6);
     await sentinelOf(after, 6);
-    sentinels[isNodeRedis ? 2 : 0]!.pause(); // node-redis itself must find any primary first
+    sentinels[isNodeRedis ? 2 : 0]!.pause(); // node-redis must first find some primary on its own
     const took = await timed(async () => {
       const locks = await serviceOn({ ...target(), commandTimeout: '20s' });
       expect(await hasLocksOn(after, locks)).toBe(true);
@@ -107,7 +107,7 @@ describe.each(Object.entries(ways))('sentinels that are parted from each other: 
     const second = await startRedis({ conf: [`replicaof ${first.host} ${first.port}`] });
     try {
       const sentinel = await sentinelOf(first, 1);
-      // The server that locks are on does not hear of the failover.
+      // Redirect the locks to `before`, a server that the failover does not affect.
       const locks = await serviceOn(
         target({ [`${first.host}:${first.port}`]: { host: before.host, port: before.port } }),
       );
@@ -120,7 +120,7 @@ describe.each(Object.entries(ways))('sentinels that are parted from each other: 
     }
   });
 
-  if (isNodeRedis) return; // it needs what the sentinels refuse
+  if (isNodeRedis) return; // node-redis needs subcommands that the sentinels refuse in the next test
 
   it('if they do not tell how new it is, the one that most of them name counts', async () => {
     // Redis 6.2 cannot forbid a single subcommand.
@@ -179,7 +179,7 @@ it.each(['options', 'a client of node-redis'])(
     const sentinel = await sentinelOf(before, 1);
     const locks = await serviceOn({ ...ways[way]!(), grace: '5s' }, { ttl: 5_000 });
     expect(await hasLocksOn(before, locks)).toBe(true);
-    // It reports neither of these to its subscribers as a failover.
+    // The sentinel does not announce either of these commands to its subscribers as a failover.
     await sentinel.command('sentinel', 'remove', NAME);
     await sentinel.command('sentinel', 'monitor', NAME, after.host, after.port, 1);
     try {

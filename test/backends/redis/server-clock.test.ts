@@ -1,7 +1,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Lock } from '../../../lib/core/lock';
 import { until, untilRenewed } from '../../support/servers/until';
-import { proxyOf, queued, serviceOn, SHORT, timed, told, useRedis } from './support';
+import { proxyOf, queued, serviceOn, SHORT, timed, untilNotifiable, useRedis } from './support';
 
 const HOUR = 3_600_000;
 const redis = useRedis({ movableClock: true });
@@ -49,7 +49,7 @@ describe.each([
       expect(lock.signal.reason).toMatchObject({ name: 'LockLostError', reason: 'stolen' });
     } else {
       await untilRenewed(lock);
-      // A renewal makes good what the clock has added.
+      // A renewal removes the extra time that the clock jump has added to the lease.
       const left = await server.command('pttl', mode === 'exclusive' ? '{nestlock:k}' : '{nestlock:k}:shared');
       expect(left).toBeGreaterThan(0);
       if (mode === 'exclusive') expect(left).toBeLessThanOrEqual(ttl);
@@ -66,8 +66,8 @@ it('a grant right after the clock was set forward does not seem to last longer t
   await waiter.run('other', () => undefined);
   const lock = await holder.acquire('k');
   const waiting = waiter.acquire('k');
-  await told(server, 'k');
-  server.setClock(850); // of a second, after which it would be on trial
+  await untilNotifiable(server, 'k');
+  server.setClock(850); // under 1 s: after a longer silence, the waiter would get only a short trial grant
   await lock.release();
   const next = await waiting;
   const left = (await server.command('pttl', '{nestlock:k}')) as number;

@@ -8,11 +8,11 @@ import { clientOf, proxiesOf, proxyOf, serviceOn, silence, timed, useRedis } fro
 const redis = useRedis();
 
 const commandTimeout = '1s';
-/** Of that, with time for a busy machine; and less than the 10 s after which ioredis gives up to connect. */
+/** In ms: `commandTimeout` plus a margin for a busy machine, but less than ioredis's connect timeout of 10 s. */
 const SOON = 8_000;
 
-/** Fails; unless the connection has been replaced so soon that its client could send again. */
-async function tryInVain(locks: LockService): Promise<void> {
+/** Makes an attempt that normally fails. It may succeed if the connection is replaced in time for the client to resend the request. */
+async function attemptMayFail(locks: LockService): Promise<void> {
   await locks.tryAcquire('k').then(
     (lock) => lock?.release(),
     (error: unknown) => expect(error).toBeInstanceOf(LockUnavailableError),
@@ -25,7 +25,7 @@ describe('a silent connection', () => {
     const locks = await serviceOn({ url: proxy.url, commandTimeout });
     await locks.run('before', () => undefined);
     silence(proxy, undefined, andNext);
-    await tryInVain(locks);
+    await attemptMayFail(locks);
     const took = await timed(() => until('locks again', () => locks.run('k', () => true), 15_000));
     expect(took).toBeLessThan(SOON);
   });
@@ -74,7 +74,7 @@ it('behind Sentinel, a silent connection is replaced', async () => {
     });
     await locks.run('before', () => undefined);
     silence(proxy);
-    await tryInVain(locks);
+    await attemptMayFail(locks);
     await until('locks again', () => locks.run('k', () => true), SOON);
   } finally {
     await group.stop();
@@ -90,12 +90,12 @@ it('on a Cluster, only the silent connection is replaced', async () => {
     const keys = Array.from({ length: 12 }, (_, i) => `k${i}`); // some on each node
     for (const key of keys) await locks.run(key, () => undefined);
     const ids = (node: number): Promise<unknown> => cluster.nodes[node]!.command('client', 'list', 'type', 'normal');
-    const [silent, other] = [thoseOfLocks(await ids(0)), thoseOfLocks(await ids(1))];
+    const [silent, other] = [lockConnectionIds(await ids(0)), lockConnectionIds(await ids(1))];
     silence(proxies[0]!);
     await Promise.all(keys.map((key) => locks.run(key, () => true, { waitTimeout: 0 }).catch(() => false)));
     const another = async (): Promise<boolean> => {
       for (const key of keys) await locks.run(key, () => undefined);
-      return thoseOfLocks(await ids(0)).some((id) => !silent.includes(id));
+      return lockConnectionIds(await ids(0)).some((id) => !silent.includes(id));
     };
     await until('locks again, through another connection', another, SOON);
     expect(allOf(await ids(1))).toEqual(expect.arrayContaining(other));
@@ -104,8 +104,8 @@ it('on a Cluster, only the silent connection is replaced', async () => {
   }
 });
 
-/** The ids of the connections that have run our script last. */
-function thoseOfLocks(list: unknown): string[] {
+/** Returns the ids of the connections whose last command was the lock script. */
+function lockConnectionIds(list: unknown): string[] {
   return allOf(String(list).replace(/^(?!.*cmd=evalsha).*$/gm, ''));
 }
 

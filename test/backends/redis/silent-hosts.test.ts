@@ -11,7 +11,7 @@ import { until } from '../../support/servers/until';
 
 const ignore = (): void => undefined;
 
-/** Something that accepts connections, and never says a word. Calls back with each of them. */
+/** Starts a server that accepts connections and never replies. Calls `onConnection` for each connection. */
 async function silentHost(onConnection: () => void): Promise<{ port: number; close(): void }> {
   const sockets: Socket[] = [];
   const server = createServer((socket) => {
@@ -31,7 +31,7 @@ const lazyConnect = true;
 
 const createOwn = (options: RedisBackendOptions): Redis => createOwnClient(resolveRedisOptions(options)) as Redis;
 
-/** With TLS, since a connection without it counts as soon as it is accepted. */
+/** Connections to servers use TLS, because a plain connection counts as established as soon as it is accepted. */
 const ways: Record<string, (host: string, port: number) => RedisBackendOptions> = {
   'a server': (host, port) => ({ url: `rediss://${host}:${port}` }),
   'a server, by a client of ioredis': (host, port) => ({ client: new Redis({ host, port, tls, lazyConnect }) }),
@@ -57,7 +57,7 @@ it.concurrent.each(Object.entries(ways))('is tried again after commandTimeout: %
   const locks = new LockService({ backend, warn: ignore });
   try {
     await locks.open();
-    // By default, node-redis gives up after 5 s, and ioredis after 10.
+    // The default connect timeout is 5 s in node-redis and 10 s in ioredis.
     await until('two tries in 4 s', () => times.some((time, i) => i > 0 && time - times[i - 1]! < 4_000));
   } finally {
     await locks.close();

@@ -2,7 +2,7 @@ import { type RedisCluster, startCluster } from '../../support/servers/cluster';
 import { until } from '../../support/servers/until';
 import { proxiesOf, serviceOn, useRedis } from './support';
 
-useRedis(); // for what is to be closed
+useRedis(); // only for its cleanup of services and proxies
 let cluster: RedisCluster;
 beforeAll(async () => {
   cluster = await startCluster();

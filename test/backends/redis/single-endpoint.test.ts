@@ -9,7 +9,7 @@ import { freePort } from '../../support/servers/ports';
 import { type ProxyOptions, subscribers, TcpProxy } from '../../support/servers/proxy';
 import { type RedisServer, startRedis } from '../../support/servers/redis';
 import { until } from '../../support/servers/until';
-import { claimOf, serviceOn, told } from './support';
+import { claimOf, serviceOn, untilNotifiable } from './support';
 
 const KEYS = ['a', 'b', 'c'];
 
@@ -60,7 +60,7 @@ it.each<[string, () => RedisBackendOptions]>([
 
   const other = await serviceOn(target(), { warn });
   const waiting = Promise.all(KEYS.map((key) => other.run(key, () => key)));
-  for (const key of KEYS) await told(node, key);
+  for (const key of KEYS) await untilNotifiable(node, key);
   await Promise.all(held.map((lock) => lock.release()));
   expect(await waiting).toEqual(KEYS);
 
@@ -123,7 +123,7 @@ it('a real Cluster node still gives its error, even without the startup check', 
 
 it("a late grant's deadline does not depend on the clock of another lock's shard", async () => {
   const server = await startRedis();
-  let lag = 0; // of the shard that replies next, in µs
+  let lag = 0; // how far the clock of the next replying shard is behind, in µs
   const rewriteReply = (reply: Buffer): Buffer =>
     Buffer.from(
       reply.toString('latin1').replace(/:(\d{16})\r/, (_, time) => `:${Number(time) - lag}\r`),
@@ -134,11 +134,11 @@ it("a late grant's deadline does not depend on the clock of another lock's shard
   try {
     const [first, second] = [await holder.acquire('a'), await holder.acquire('b')];
     const waiting = locks.acquire('a');
-    await told(server, 'a');
+    await untilNotifiable(server, 'a');
     await locks.inspect('a'); // the reply to the claim has arrived
     lag = 500_000;
     const next = locks.run('b', () => undefined);
-    await told(server, 'b');
+    await untilNotifiable(server, 'b');
     await locks.inspect('b');
     lag = 0;
     shards.hold('replies', subscribers);

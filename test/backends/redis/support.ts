@@ -11,22 +11,22 @@ import { until } from '../../support/servers/until';
 
 export { keysIn };
 
-/** For locks that must end by themselves, in ms. All others last, however busy the machine is. */
+/** The ttl of locks that must expire during a test, in ms. All other locks outlast the test, however busy the machine is. */
 export const SHORT = 6_000;
 
 const DEFAULTS = { ttl: 60_000, waitTimeout: '20s', maxLocalHandoffs: 0 } as const;
 
 type Init = Partial<LockServiceInit>;
 
-/** The connections that operations go over. */
+/** Matches the connections that carry lock operations, that is, all except subscribers. */
 export const others = (connection: { readonly sent: string }): boolean => !subscribers(connection);
 
-/** Something that is closed after the test. */
+/** Cleanup functions that run after each test. */
 const toClose: (() => Promise<void>)[] = [];
 
 let holders = 0;
 
-/** A claim as the core makes it: exclusive, with a ttl of a minute, and waiting. */
+/** Creates a claim as the core does. By default it is exclusive, has a ttl of 60 s, and waits. */
 export function claimOf(details: Partial<Claim> = {}): Claim {
   const holder = `holder-${holders++}`;
   const { signal } = new AbortController();
@@ -34,7 +34,7 @@ export function claimOf(details: Partial<Claim> = {}): Claim {
   return { key: 'k', holder, ...rest, signal, contended: () => undefined, ...details };
 }
 
-/** A real server for the tests of a file; after each of them it must be as if nobody had ever been there. */
+/** Starts a real server for a test file. After each test, expects that no connections and no lock keys remain. */
 export function useRedis(options: RedisOptions = {}): { readonly server: RedisServer } {
   let server: RedisServer;
   beforeAll(async () => {
@@ -57,7 +57,7 @@ export function useRedis(options: RedisOptions = {}): { readonly server: RedisSe
   };
 }
 
-/** A service on the backend with these options. */
+/** Creates and opens a service with a Redis backend. The service is closed after the test. */
 export async function serviceOn(backend: string | RedisBackendOptions | Redis, init: Init = {}): Promise<LockService> {
   const options =
     typeof backend === 'string' ? { url: backend } : backend instanceof Redis ? { client: backend } : backend;
@@ -77,7 +77,7 @@ export async function proxyOf(server: RedisServer): Promise<TcpProxy> {
   return proxy;
 }
 
-/** Each node of a Cluster behind a proxy of its own, and how to reach them. */
+/** Starts a proxy for each Cluster node. Returns the proxies, and backend options that connect through them. */
 export async function proxiesOf({
   nodes,
 }: RedisCluster): Promise<{ proxies: TcpProxy[]; options: RedisBackendOptions }> {
@@ -87,7 +87,7 @@ export async function proxiesOf({
   return { proxies, options: { cluster, options: { natMap } } };
 }
 
-/** Lets the connections that there are die without a word, and the next ones, if any; all others work. */
+/** Drops all traffic of the open connections that match `which`, and of the next `andNext` new connections. Other connections work. */
 export function silence(proxy: TcpProxy, which: Which = () => true, andNext = 0): void {
   const seen = new Set<Connection>();
   const dead = new Set<Connection>();
@@ -99,7 +99,7 @@ export function silence(proxy: TcpProxy, which: Which = () => true, andNext = 0)
   proxy.cut((each) => {
     if (which(each)) dead.add(each);
     seen.add(each);
-    return false; // cuts none
+    return false; // only collects the connections, cuts none
   });
   proxy.drop('both', isDead);
 }
@@ -110,7 +110,7 @@ export async function follow(server: RedisServer, primary: RedisServer): Promise
   await until('a replica', async () => `${await server.command('info', 'replication')}`.includes('link_status:up'));
 }
 
-/** A process with a service of its own. */
+/** Starts a child process with its own lock service. */
 export async function workerOn(backend: string | RedisBackendOptions, init: Init = {}): Promise<Worker> {
   const options = typeof backend === 'string' ? { url: backend } : backend;
   const worker = await Worker.start(['redis', options], { ...DEFAULTS, ...init });
@@ -121,17 +121,17 @@ export async function workerOn(backend: string | RedisBackendOptions, init: Init
   return worker;
 }
 
-/** A client of the user's own. */
+/** Creates an ioredis client as an application would. The client is disconnected after the test. */
 export function clientOf(url: string, options: ClientOptions = {}): Redis {
   const client = new Redis(url, options);
   client.on('error', () => undefined);
   toClose.push(async () => {
-    if (client.status !== 'end') client.disconnect(); // a second time, it would keep the process alive for a while
+    if (client.status !== 'end') client.disconnect(); // a second disconnect() would keep the process alive for a while
   });
   return client;
 }
 
-/** Calls back with the connection that a service opens for its locks with the settings of this client. */
+/** Calls `listener` with each duplicate of the client. The backend uses a duplicate as its connection for locks. */
 export function onCopy(client: Redis, listener: (copy: Redis) => void): void {
   const duplicate = client.duplicate.bind(client);
   client.duplicate = (options) => {
@@ -141,29 +141,29 @@ export function onCopy(client: Redis, listener: (copy: Redis) => void): void {
   };
 }
 
-/** Resolves when so many claims wait for the lock. */
+/** Resolves when exactly `count` claims are in the lock's queue. */
 export async function queued(server: RedisServer, key: string, count = 1): Promise<void> {
   await until(`${count} in the queue of ${key}`, async () => {
     return (await server.command('zcard', `{nestlock:${key}}:queue`)) === count;
   });
 }
 
-/** Resolves when so many claims that wait for the lock would be told of a grant. */
-export async function told(server: RedisServer, key: string, count = 1): Promise<void> {
+/** Resolves when exactly `count` waiting claims have a channel on which they would be notified of a grant. */
+export async function untilNotifiable(server: RedisServer, key: string, count = 1): Promise<void> {
   await until('claims with a channel', async () => {
     const claims = (await server.command('hvals', `{nestlock:${key}}:claims`)) as string[];
     return claims.filter((claim) => claim.includes('nestlock:wake:')).length === count;
   });
 }
 
-/** How long it takes, in ms. */
+/** Returns how long the action takes, in ms. */
 export async function timed(action: () => Promise<unknown>): Promise<number> {
   const start = performance.now();
   await action();
   return performance.now() - start;
 }
 
-/** What clients are connected, besides the one that asks. */
+/** Lists the client connections, except for the one that sends this query. */
 export async function connectionsTo(server: RedisServer): Promise<string[]> {
   const lines: string[] = [];
   for (const type of ['normal', 'pubsub']) {

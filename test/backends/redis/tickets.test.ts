@@ -4,7 +4,7 @@ import { proxyOf, serviceOn, useRedis } from './support';
 
 const redis = useRedis();
 
-/** In ms: a ticket lasts much longer than the test waits. */
+/** In ms. Much longer than any test waits. */
 const ticketTtl = 600_000;
 
 it('a lock that was resumed and released stays free if the server has lost both', async () => {
@@ -15,7 +15,7 @@ it('a lock that was resumed and released stays free if the server has lost both'
   await (await worker.resume(ticket)).release();
   await server.kill();
   await server.start();
-  await (await web.acquire('export', { waitTimeout: '40s' })).release(); // earlier than its ttl would end
+  await (await web.acquire('export', { waitTimeout: '40s' })).release(); // long before the ticket's ttl ends
 });
 
 it('a lock whose resumption the server has lost is free when it is released', async () => {
@@ -27,7 +27,7 @@ it('a lock whose resumption the server has lost is free when it is released', as
   await server.kill();
   await server.start();
   await lock.release();
-  await (await web.acquire('export', { waitTimeout: '40s' })).release(); // earlier than its ttl would end
+  await (await web.acquire('export', { waitTimeout: '40s' })).release(); // long before the ticket's ttl ends
 });
 
 it('a request to resume that is late does not take the lock from the next try', async () => {
@@ -40,7 +40,7 @@ it('a request to resume that is late does not take the lock from the next try', 
   await expect(slow.resume(ticket)).rejects.toThrow(LockUnavailableError);
   const lock = await worker.resume(ticket);
   await proxy.restore();
-  await slow.run('after', () => undefined, { waitTimeout: '60s' }); // on the same connection
+  await slow.run('after', () => undefined, { waitTimeout: '60s' }); // uses the same connection, so the late request has arrived
   await lock.release();
   await (await worker.acquire('export')).release();
 });
@@ -63,8 +63,8 @@ it.each([false, true])(
       await until('two heartbeats, which forget it', async () => (await heard()) > before + 6_000);
     }
     await server.restartEmpty();
-    await (await web.acquire('export', { waitTimeout: '40s' })).release(); // earlier than its ttl would end
-    await server.command('flushall'); // of the membership
+    await (await web.acquire('export', { waitTimeout: '40s' })).release(); // long before the ticket's ttl ends
+    await server.command('flushall'); // removes the membership keys
   },
 );
 
@@ -72,7 +72,7 @@ it('with grace, a reader whose lock an operator has ended does not record it aga
   const { server } = redis;
   const proxy = await proxyOf(server);
   const [reader, operator] = [
-    await serviceOn({ url: proxy.url, grace: '60s' }, { ttl: 60_000 }), // its next renewal is far away
+    await serviceOn({ url: proxy.url, grace: '60s' }, { ttl: 60_000 }), // the next renewal is not due soon
     await serviceOn({ url: server.url, grace: '60s' }),
   ];
   for (const options of [{ mode: 'shared' }, { permits: 3 }] as const) {

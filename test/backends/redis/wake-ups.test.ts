@@ -23,7 +23,7 @@ async function opened<T extends LockBackend>(backend: T, use: (backend: T) => Pr
   }
 }
 
-/** Waiters of processes that are gone, but whose connections are still open: they are heard of no more. */
+/** Queues `count` waiters of a dead process: their subscription is still open, but they never resend their claims. */
 async function deadWaiters(count: number): Promise<Redis> {
   const [, , queue, claims] = keysOf('k');
   const [seconds] = (await server.command('time')) as [string];
@@ -48,7 +48,7 @@ it('each dead waiter in the queue costs the next one a short trial, not a third 
     const began = performance.now();
     await held.release({ ok: true });
     const granted = (await waiting)!;
-    expect(performance.now() - began).toBeLessThan(15_000); // a third of the ttl is 20 s
+    expect(performance.now() - began).toBeLessThan(15_000); // the periodic retry would come only after 20 s (ttl / 3)
     await granted.release({ ok: true });
     listener.disconnect();
   });
@@ -60,7 +60,7 @@ it('a waiter that listens on a replica by mistake still gets a valid grant', asy
   const client = new Redis(server.url);
   client.duplicate = (options) => {
     const own = new Redis(server.url, options!);
-    own.duplicate = (options) => new Redis(replica.url, options!); // for messages
+    own.duplicate = (options) => new Redis(replica.url, options!); // the subscriber connects to the replica
     return own;
   };
   await opened(redisBackend({ client, commandTimeout: '10s' }), async (misled) => {
@@ -70,7 +70,7 @@ it('a waiter that listens on a replica by mistake still gets a valid grant', asy
       const waiting = misled.acquire(claim);
       const hasChannel = async (): Promise<boolean> =>
         String(await server.command('hvals', keysOf('k')[3]!)).includes('nestlock:wake');
-      await until('a waiter that believes to be told', hasChannel, 1_000).catch(() => undefined); // it better does not
+      await until('a waiter that believes to be told', hasChannel, 1_000).catch(() => undefined); // ideally, this never happens
       await held.release({ ok: true });
       const grant = (await waiting)!;
       expect(await server.command('get', keysOf('k')[0]!)).toBe(claim.holder);

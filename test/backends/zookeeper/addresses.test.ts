@@ -2,7 +2,7 @@ import type dns from 'node:dns/promises';
 import { once } from 'node:events';
 import { type AddressInfo, createServer } from 'node:net';
 import { until } from '../../support/servers/until';
-import { lined, proxyOf, serviceOn, useZooKeeper } from './support';
+import { untilQueued, proxyOf, serviceOn, useZooKeeper } from './support';
 
 const mockLookup = jest.fn();
 jest.mock('node:dns/promises', () => {
@@ -22,7 +22,7 @@ it('a failing name server costs no lock and no place in the queue', async () => 
   const other = await serviceOn(server.connectString);
   const theirs = await other.acquire('b');
   const waiting = service.acquire('b');
-  await lined(server, 'b', 2);
+  await untilQueued(server, 'b', 2);
   mockLookup.mockImplementation(() => Promise.reject(new Error('getaddrinfo EAI_AGAIN localhost')));
   proxy.cut();
   await proxy.restore();
@@ -39,7 +39,7 @@ it.each([false, true])('a silent server is skipped; in the given order: %s', asy
   const { port } = silent.address() as AddressInfo;
   const connect = `127.0.0.1:${port},${zookeeper.server.connectString}`;
   const options = { host_order_deterministic: isOrdered };
-  // Left to itself, the client would stay with it for two thirds of the session.
+  // On its own, the driver would wait for the silent server for two thirds of the session timeout.
   const service = await serviceOn({ connect, sessionTimeout: 20_000, commandTimeout: '10s', options });
   expect(await service.run('k', () => 'done')).toBe('done');
   silent.close();

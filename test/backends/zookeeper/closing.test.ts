@@ -3,7 +3,17 @@ import { systemClock } from '../../../lib/core/runtime/clock';
 import { zookeeperBackend } from '../../../lib/backends/zookeeper';
 import { LockService } from '../../../lib/core/lock-service';
 import { until } from '../../support/servers/until';
-import { lined, nodesOn, proxyOf, serviceOn, SESSION, sessionsOn, timed, useZooKeeper, workerOn } from './support';
+import {
+  untilQueued,
+  nodesOn,
+  proxyOf,
+  serviceOn,
+  SESSION,
+  sessionsOn,
+  timed,
+  useZooKeeper,
+  workerOn,
+} from './support';
 
 const zookeeper = useZooKeeper();
 
@@ -20,7 +30,7 @@ describe('close()', () => {
     await locks.run('k', async () => expect(await clientsOf()).toBe(1));
     const lock = await locks.acquire('j');
     await lock.release();
-    expect(await timed(() => locks.close())).toBeLessThan(10_000); // of its session of a minute
+    expect(await timed(() => locks.close())).toBeLessThan(10_000); // far less than the session timeout of 60 s
     await until('nobody', async () => String(await operatorsView()) === String([[], [], 0]), 10_000);
   });
 
@@ -32,16 +42,16 @@ describe('close()', () => {
     let end = (): void => undefined;
     let validUntil = 0;
     const body = locks.run('k', async (lock) => {
-      await sleep(SESSION); // it has been renewed
+      await sleep(SESSION); // long enough for a renewal
       validUntil = systemClock.now() + lock.remainingTime();
       await new Promise<void>((resolve) => (end = resolve));
     });
     body.catch(() => undefined);
-    await lined(server, 'k', 1);
+    await untilQueued(server, 'k', 1);
     const waiting = next.acquire('k');
     await until('a body that runs', () => validUntil > 0);
     await locks.close();
-    await lined(server, 'k', 2);
+    await untilQueued(server, 'k', 2);
     const lock = await waiting;
     expect(systemClock.now()).toBeGreaterThan(validUntil - 5);
     expect(systemClock.now()).toBeLessThan(validUntil + sessionTimeout + 10_000);
@@ -53,17 +63,17 @@ describe('close()', () => {
 
   it('lets the process end by itself, even if it holds a lock and waits for another', async () => {
     const { server } = zookeeper;
-    const options = { connect: server.connectString, commandTimeout: '60s' }; // no timer of that length is left
+    const options = { connect: server.connectString, commandTimeout: '60s' }; // a leftover timer would delay the exit by 60 s
     const worker = await workerOn(options, { shutdownTimeout: 100 });
     const holder = await serviceOn(server.connectString);
     const lock = await holder.acquire('j');
     await worker.ask('acquire', 'k', {});
     void worker.ask('acquire', 'j', {});
-    await lined(server, 'j', 2);
+    await untilQueued(server, 'j', 2);
     expect(await timed(() => worker.close())).toBeLessThan(20_000);
     expect(worker.uncaught).toEqual([]);
     await (await holder.acquire('k', { waitTimeout: '20s' })).release();
-    await lined(server, 'j', 1);
+    await untilQueued(server, 'j', 1);
     expect(lock.held).toBe(true);
     await lock.release();
   });

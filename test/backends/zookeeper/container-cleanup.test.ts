@@ -3,10 +3,10 @@ import type { LockService } from '../../../lib/core/lock-service';
 import { until } from '../../support/servers/until';
 import { operatorOn, serviceOn, timed, useZooKeeper } from './support';
 
-/** A session, and a ttl, that a busy machine does not bring to an end, in ms. */
+/** A session timeout and ttl that do not expire on a busy machine, in ms. */
 const LONG = 20_000;
 
-// Containers that are empty vanish at once, which takes a minute elsewhere.
+// The server deletes empty container nodes every 20 ms, instead of once a minute.
 const zookeeper = useZooKeeper({ containerCheckInterval: 20 });
 
 describe('containers that vanish when they are empty', () => {
@@ -41,7 +41,7 @@ describe('containers that vanish when they are empty', () => {
     const work = async (i: number): Promise<void> => {
       const key = `k${i % 4}`;
       for (let n = 0; n < 40; n++) {
-        await sleep((n * i) % 23); // now and then nobody is there
+        await sleep((n * i) % 23); // leaves the lock's container empty now and then
         const [inside, outside] = [`${key} in`, key];
         await services[i % 3]!.run(key, async ({ fencingToken }) => {
           expect(newest[inside]).toBeUndefined();

@@ -2,14 +2,14 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { LockUnavailableError } from '../../../lib/core/errors';
 import { until } from '../../support/servers/until';
 import type { ZooKeeperServer } from '../../support/servers/zookeeper';
-import { lined, nodesOn, serviceOn, sessionsOn, useEnsemble, workerOn } from './support';
+import { untilQueued, nodesOn, serviceOn, sessionsOn, useEnsemble, workerOn } from './support';
 
 const zookeeper = useEnsemble();
-/** Longer than an election. */
+/** The session timeout, in ms. Longer than a leader election takes. */
 const SESSION = 10_000;
 const init = { ttl: SESSION, waitTimeout: '90s' };
 
-/** Options for a service that prefers this server to the others. */
+/** Returns options for a service that tries this server first. */
 function preferring(server: ZooKeeperServer) {
   const others = zookeeper.ensemble.servers.filter((each) => each !== server);
   const connect = [server, ...others].map(({ connectString }) => connectString).join();
@@ -35,9 +35,9 @@ describe('when one of three servers is killed', () => {
       const tokens = [BigInt(await holder.ask('acquire', 'k', {}))];
       const shared = await first.acquire('shared', { mode: 'shared' });
       const waiting = [first.acquire('k')];
-      await lined(victim, 'k', 2);
+      await untilQueued(victim, 'k', 2);
       waiting.push(second.acquire('k'));
-      await lined(await ensemble.leader(), 'k', 3);
+      await untilQueued(await ensemble.leader(), 'k', 3);
       const before = await nodesOn(await ensemble.leader());
       // Wait until any session that none of the three clients uses has expired.
       const sessions = await until('three sessions', async () => {
@@ -49,10 +49,10 @@ describe('when one of three servers is killed', () => {
       await victim.kill();
       const leader = await ensemble.leader();
       await until('all connections', async () => {
-        const counts = await Promise.all(survivors.map(connectionsTo)); // whichever of them a client came to
+        const counts = await Promise.all(survivors.map(connectionsTo)); // a client may have moved to either server
         return counts[0]! + counts[1]! === 3;
       });
-      await sleep(SESSION); // none of them lives on what it has proven before
+      await sleep(SESSION); // by now, every lock depends on renewals made after the kill
       expect(await holder.ask('find', 'k')).toMatchObject({ held: true, aborted: false });
       expect(shared.held).toBe(true);
       expect(await nodesOn(leader)).toEqual(before);
@@ -76,8 +76,8 @@ it('without a majority, locks are unavailable; afterwards, held locks and waiter
   const holder = await serviceOn({ connect, sessionTimeout: 30_000, commandTimeout: '4s' }, { ttl: 30_000 });
   const lock = await holder.acquire('k');
   const waiting = holder.acquire('k', { waitTimeout: '90s' });
-  const nodes = await lined(await ensemble.leader(), 'k', 2);
-  // Until it watches the node before its own, the claim may still be told that there is no connection.
+  const nodes = await untilQueued(await ensemble.leader(), 'k', 2);
+  // Until the waiter watches the preceding node, a lost connection could still make its claim fail.
   await until('a watch', async () => {
     const watches = await Promise.all(ensemble.servers.map((server) => server.fourLetter('wchp')));
     return nodes.some((node) => watches.join().includes(node));

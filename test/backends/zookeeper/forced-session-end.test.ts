@@ -1,11 +1,11 @@
 import { execFileSync } from 'node:child_process';
 import type ZooKeeper from 'zookeeper';
 import { until } from '../../support/servers/until';
-import { lined, serviceOn, timed, useZooKeeper } from './support';
+import { untilQueued, serviceOn, timed, useZooKeeper } from './support';
 
 const zookeeper = useZooKeeper();
 
-/** Every client that the backend makes, for its credentials. */
+/** Every client that the backend creates. `endSession` needs a client's session id and password. */
 const mockClients: ZooKeeper[] = [];
 jest.mock('zookeeper', () => {
   return class extends jest.requireActual<typeof ZooKeeper>('zookeeper') {
@@ -45,7 +45,7 @@ describe('when a session is closed by force', () => {
     let waiting: Promise<bigint> | undefined;
     const run = locks.run('k', async (lock) => {
       waiting = other.run('k', async (next) => next.fencingToken);
-      await lined(server, 'k', 2);
+      await untilQueued(server, 'k', 2);
       endSession();
       const took = await timed(() => until('the aborted signal', () => lock.signal.aborted));
       expect(took).toBeLessThan(LONG / 3); // long before the lock expires
@@ -62,10 +62,10 @@ describe('when a session is closed by force', () => {
     const [one, other] = [await longService(), await longService()];
     const lock = await one.acquire('k');
     const waiting = other.acquire('k');
-    const [, before] = await lined(server, 'k', 2);
+    const [, before] = await untilQueued(server, 'k', 2);
     endSession();
     const [, after] = await until('another place', async () => {
-      const nodes = await lined(server, 'k', 2);
+      const nodes = await untilQueued(server, 'k', 2);
       return nodes[1] !== before && nodes;
     });
     expect(after).not.toBe(before);

@@ -4,7 +4,7 @@ import { operatorOn, serviceOn, useZooKeeper } from './support';
 
 const zookeeper = useZooKeeper();
 const EPHEMERAL = 1;
-const NOBODY = [{ perms: 4, scheme: 'world', auth: 'anyone' }]; // may only create children
+const NOBODY = [{ perms: 4, scheme: 'world', auth: 'anyone' }]; // allows only creating children
 
 async function listed(locks: LockService): Promise<Record<string, Omit<ListedLock, 'key'>>> {
   const found: Record<string, Omit<ListedLock, 'key'>> = {};
@@ -73,6 +73,6 @@ it('list, inspect and free wait for a server that is away', async () => {
   for (const answer of await Promise.all(asked)) expect(JSON.stringify(answer)).toContain('"exclusive"');
   expect(await freed).toBe(true);
   expect((await locks.inspect('lost')).holders).toEqual([]);
-  await lost.release().catch(() => undefined); // it may know already
+  await lost.release().catch(() => undefined); // the holder may already know of the loss
   await lock.release();
 });

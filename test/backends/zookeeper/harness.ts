@@ -12,7 +12,7 @@ import { until } from '../../support/servers/until';
 import { CUTTABLE, PATIENT, UNREACHABLE } from '../../support/conformance/command-timeouts';
 import type { ZooKeeperServer } from '../../support/servers/zookeeper';
 
-/** All but leases of their own: locks end with the session of their process. */
+/** The backend's capabilities. It has no leases per lock: a lock ends with the session of its process. */
 export const SESSIONS: readonly LockBackendCapability[] = [
   'acquire',
   'shared',
@@ -23,10 +23,10 @@ export const SESSIONS: readonly LockBackendCapability[] = [
 ];
 
 const ROOT = '/nestlock';
-/** In ms. Long enough for a machine that does other things as well: much of it is spent without any heartbeat. */
+/** The session timeout, in ms. Long enough for a busy machine, since much of it passes without a heartbeat. */
 const SESSION = 15_000;
 
-/** Some servers that keep locks together, and a client that looks into them. */
+/** The servers of a ZooKeeper deployment, and a plain client (`eye`) with which tests inspect their nodes. */
 export interface ZooKeeperPlace {
   readonly servers: readonly ZooKeeperServer[];
   readonly eye: ZooKeeper;
@@ -41,7 +41,7 @@ export async function placeAt(servers: readonly ZooKeeperServer[]): Promise<ZooK
   return { servers, eye };
 }
 
-/** Plays a case of the kit. It looks after its own keys only, so that others may be played at the same time. */
+/** Runs a conformance case. Checks only that case's keys, so that cases can run concurrently. */
 export async function runCaseOn(
   { servers, eye }: ZooKeeperPlace,
   run: LockBackendCase['run'],
@@ -71,10 +71,10 @@ export async function runCaseOn(
       return { backend: backendAt(proxies, CUTTABLE), cut: () => proxies.forEach((proxy) => proxy.cut()) };
     },
     async unreachable() {
-      const nobody = createServer((socket) => socket.destroy()); // a port that is just free may soon be another's
-      await once(nobody.listen(0, HOST), 'listening');
-      closers.push(() => nobody.close());
-      return backendAt([{ host: HOST, port: (nobody.address() as AddressInfo).port }], UNREACHABLE);
+      const rejecting = createServer((socket) => socket.destroy()); // occupies the port: another process could take a free one
+      await once(rejecting.listen(0, HOST), 'listening');
+      closers.push(() => rejecting.close());
+      return backendAt([{ host: HOST, port: (rejecting.address() as AddressInfo).port }], UNREACHABLE);
     },
     residue: async () =>
       (await Promise.all([...keys].map((key) => childrenOf(eye, join(ROOT, nodeNameOf(key)))))).flat(),
@@ -86,7 +86,7 @@ export async function runCaseOn(
   }
 }
 
-/** Expects no sessions but that of the eye and no ephemeral nodes, when all cases have been played; closes the eye. */
+/** Expects that no backend sessions and no ephemeral nodes remain. Call it after all cases have run. */
 export async function expectNothingLeft({ servers, eye }: ZooKeeperPlace): Promise<void> {
   await until('sessions that have ended', async () => (await childrenOf(eye, `${ROOT}/%sessions`)).length === 0);
   for (const server of servers) {

@@ -3,7 +3,17 @@ import { Code } from '../../../lib/backends/zookeeper/client';
 import { ZooKeeperError } from '../../../lib/backends/zookeeper/failures';
 import { Requests } from '../../../lib/backends/zookeeper/requests';
 import { until } from '../../support/servers/until';
-import { lined, nodesOn, operatorOn, proxyOf, serviceOn, SESSION, sessionsOn, timed, useZooKeeper } from './support';
+import {
+  untilQueued,
+  nodesOn,
+  operatorOn,
+  proxyOf,
+  serviceOn,
+  SESSION,
+  sessionsOn,
+  timed,
+  useZooKeeper,
+} from './support';
 
 const zookeeper = useZooKeeper();
 const ANY = -1;
@@ -16,10 +26,10 @@ describe('when an operator', () => {
     const run = one.run(
       'k',
       async (lock) => {
-        const [node] = await lined(server, 'k', 1);
+        const [node] = await untilQueued(server, 'k', 1);
         await operator.delete_(node!, ANY);
         const took = await timed(() => until('the news', () => lock.signal.aborted));
-        expect(took).toBeLessThan(SESSION); // by the next renewal, or at once if there was one
+        expect(took).toBeLessThan(SESSION); // at the next renewal, or at once if the lock was already renewed
         return lock.fencingToken;
       },
       { mode },
@@ -34,7 +44,7 @@ describe('when an operator', () => {
     const locks = await serviceOn({ connect: server.connectString, sessionTimeout: 20_000 }, { ttl: 15_000 });
     const operator = await operatorOn(server);
     const lock = await locks.acquire('k');
-    const [node] = await lined(server, 'k', 1);
+    const [node] = await untilQueued(server, 'k', 1);
     await until('a watch', async () => (await server.fourLetter('wchp')).includes(node!));
     await operator.delete_(node!, ANY);
     expect(await timed(() => until('the news', () => lock.signal.aborted))).toBeLessThan(4_000);
@@ -49,7 +59,7 @@ describe('when an operator', () => {
     const locks = await serviceOn({ connect: proxy.connectString, sessionTimeout: 10_000 }, { ttl: 10_000 });
     const operator = await operatorOn(server);
     const lock = await locks.acquire('k');
-    const [node] = await lined(server, 'k', 1);
+    const [node] = await untilQueued(server, 'k', 1);
     const isWatched = async (): Promise<boolean> => (await server.fourLetter('wchp')).includes(node!);
     await until('a watch', isWatched);
     proxy.cut();
@@ -66,7 +76,7 @@ describe('when an operator', () => {
     const locks = await serviceOn(server.connectString);
     const operator = await operatorOn(server);
     const lock = await locks.acquire('k');
-    const [node] = await lined(server, 'k', 1);
+    const [node] = await untilQueued(server, 'k', 1);
     for (let i = 0; i < 3; i++) {
       await until('a watch', async () => (await server.fourLetter('wchp')).includes(node!));
       await operator.set(node!, 'mine', ANY);
@@ -86,14 +96,14 @@ describe('when an operator', () => {
     const waiting: Promise<unknown>[] = [];
     for (const i of [1, 2]) {
       waiting.push(services[i]!.run('k', () => served.push(i)));
-      await lined(server, 'k', i + 1);
+      await untilQueued(server, 'k', i + 1);
     }
-    await operator.delete_((await lined(server, 'k', 3))[1]!, ANY);
-    await sleep(300); // the last one has looked again, and still waits for the holder
+    await operator.delete_((await untilQueued(server, 'k', 3))[1]!, ANY);
+    await sleep(300); // the last waiter has reread the queue, and still waits for the holder
     expect(served).toEqual([]);
     await lock.release();
     await Promise.all(waiting);
-    expect(served).toEqual([2, 1]); // the first one has seen it when its turn seemed to have come
+    expect(served).toEqual([2, 1]); // the first waiter noticed the deletion only when the holder released
   });
 
   it('deletes a lock with all its nodes, holders learn it, waiters get the lock, and tokens increase', async () => {
@@ -103,9 +113,9 @@ describe('when an operator', () => {
     const operator = await operatorOn(server);
     const lock = await services[0]!.acquire('k');
     const waiting = [services[1]!.acquire('k')];
-    await lined(server, 'k', 2);
+    await untilQueued(server, 'k', 2);
     waiting.push(services[2]!.acquire('k'));
-    const nodes = await lined(server, 'k', 3);
+    const nodes = await untilQueued(server, 'k', 3);
     await Promise.all([...nodes, '/nestlock/nestlock:k'].map((path) => operator.delete_(path, ANY)));
     const tokens: bigint[] = [];
     await Promise.all(
@@ -132,7 +142,7 @@ describe('when an operator', () => {
     for (let i = 0; i < 3; i++) {
       const [proof] = await until('a proof', async () => (await proofs()).length === 1 && proofs());
       const both = [`/nestlock/%sessions/${proof}`, ...(i === 1 ? ['/nestlock/%sessions'] : [])];
-      await Promise.all(both.map((path) => operator.delete_(path, ANY))); // before another one is made
+      await Promise.all(both.map((path) => operator.delete_(path, ANY))); // together, before a new node is created
     }
     await until('a proof', async () => (await proofs()).length === 1);
     await sleep(SESSION);
@@ -149,7 +159,7 @@ it('free() whose answer was lost does not end the lock of the next holder when i
   const [holder, next, operator] = [await serviceOn(connect), await serviceOn(connect), await serviceOn(connect)];
   const stuck = await holder.acquire('k');
   const waiting = next.acquire('k');
-  const [, second] = await lined(server, 'k', 2);
+  const [, second] = await untilQueued(server, 'k', 2);
   const { remove } = Requests.prototype;
   const spy = jest.spyOn(Requests.prototype, 'remove').mockImplementationOnce(async function (this: Requests, path) {
     await remove.call(this, path);

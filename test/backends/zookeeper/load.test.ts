@@ -1,7 +1,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { LockService } from '../../../lib/core/lock-service';
 import { until } from '../../support/servers/until';
-import { lined, proxyOf, serviceOn, timed, useZooKeeper } from './support';
+import { untilQueued, proxyOf, serviceOn, timed, useZooKeeper } from './support';
 
 const zookeeper = useZooKeeper();
 
@@ -20,7 +20,7 @@ it('while connections break all the time, locks stay exclusive, all callers are 
       await sleep(20);
       proxy.cut();
       await proxy.restore();
-      // On a slow machine it takes longer to come back, and some work has to be done in between.
+      // Reconnecting takes longer on a slow machine. Scale the pause, so that the callers make progress between two faults.
       const away = await timed(() => until('a connection', () => isOver || proxy.connections > 0));
       await sleep(2 * away);
     }
@@ -44,5 +44,5 @@ it('while connections break all the time, locks stay exclusive, all callers are 
   isOver = true;
   await Promise.all(breaking);
   expect(count).toBe(48);
-  await lined(server, 'k', 0);
+  await untilQueued(server, 'k', 0);
 });

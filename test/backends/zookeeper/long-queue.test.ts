@@ -3,14 +3,14 @@ import { connect, createServer, type AddressInfo } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
 import ZooKeeper from 'zookeeper';
 import type { ZooKeeperServer } from '../../support/servers/zookeeper';
-import { lined, operatorOn, serviceOn, SESSION, sessionsOn, useZooKeeper } from './support';
+import { untilQueued, operatorOn, serviceOn, SESSION, sessionsOn, useZooKeeper } from './support';
 
 const zookeeper = useZooKeeper();
 const { ZOO_EPHEMERAL_SEQUENTIAL } = ZooKeeper.constants;
 const PIECE = 16 * 1_024;
 
-/** A network that is not fast: what the server says comes in pieces. */
-async function slowWayTo(server: ZooKeeperServer): Promise<string> {
+/** Starts a proxy that simulates a slow network by splitting the server's replies into chunks. Returns the proxy's address. */
+async function slowProxyTo(server: ZooKeeperServer): Promise<string> {
   const way = createServer((client) => {
     const upstream = connect(server.port, server.host);
     const end = (): void => void (client.destroy(), upstream.destroy());
@@ -28,7 +28,7 @@ async function slowWayTo(server: ZooKeeperServer): Promise<string> {
   return `${server.host}:${(way.address() as AddressInfo).port}`;
 }
 
-/** The session of a client ends if the server has too much to answer at once. */
+/** Sends the requests 100 at a time, because a client's session ends if the server has too many requests to answer at once. */
 async function inBatches(requests: readonly (() => Promise<unknown>)[]): Promise<void> {
   for (let i = 0; i < requests.length; i += 100)
     await Promise.all(requests.slice(i, i + 100).map((request) => request()));
@@ -36,7 +36,7 @@ async function inBatches(requests: readonly (() => Promise<unknown>)[]): Promise
 
 it('a queue whose list arrives in many pieces does not end the session', async () => {
   const { server } = zookeeper;
-  const locks = await serviceOn({ connect: await slowWayTo(server), commandTimeout: '10s', sessionTimeout: 30_000 });
+  const locks = await serviceOn({ connect: await slowProxyTo(server), commandTimeout: '10s', sessionTimeout: 30_000 });
   await locks.run('k', () => undefined);
   const held = await locks.acquire('j');
   const [session] = await sessionsOn(server);
@@ -44,8 +44,8 @@ it('a queue whose list arrives in many pieces does not end the session', async (
   const name = `/nestlock/nestlock:k/_c_${'a'.repeat(400)}-__WRIT__`;
   await inBatches(Array.from({ length: 2_000 }, () => () => operator.create(name, '', ZOO_EPHEMERAL_SEQUENTIAL)));
   const waiting = locks.acquire('k');
-  const nodes = await lined(server, 'k', 2_001);
-  await sleep(SESSION); // time enough for the whole list
+  const nodes = await untilQueued(server, 'k', 2_001);
+  await sleep(SESSION); // long enough for the whole list of children to arrive
   expect(await sessionsOn(server)).toContain(session);
   expect(held.held).toBe(true);
   await held.release();

@@ -3,38 +3,38 @@ import { systemClock } from '../../../lib/core/runtime/clock';
 import type { Lock } from '../../../lib/core/lock';
 import type { LockService } from '../../../lib/core/lock-service';
 import { until } from '../../support/servers/until';
-import { lined, serviceOn, useEnsemble } from './support';
+import { untilQueued, serviceOn, useEnsemble } from './support';
 
-// A follower tells the leader every half tick whom it has heard from: what was heard last may never be told.
+// A follower reports its active sessions to the leader every half tick, so the leader may never learn of the latest heartbeat.
 const zookeeper = useEnsemble({ tickTime: 2_000, syncLimit: 10 });
 const KEYS = Array.from({ length: 40 }, (_, i) => `k${i}`);
 const commandTimeout = '20s';
 
-/** The latest end that each lock has promised; kept up to date until it is lost. */
-function promisesOf(locks: readonly Lock[]): number[] {
-  const promises = locks.map(() => 0);
+/** Returns the latest deadline that each lock has reported through `remainingTime()`. Updates the array until all locks are lost. */
+function trackDeadlines(locks: readonly Lock[]): number[] {
+  const deadlines = locks.map(() => 0);
   const timer = setInterval(() => {
     locks.forEach((lock, i) => {
-      if (lock.held) promises[i] = Math.max(promises[i]!, systemClock.now() + lock.remainingTime());
+      if (lock.held) deadlines[i] = Math.max(deadlines[i]!, systemClock.now() + lock.remainingTime());
     });
     if (!locks.some(({ held }) => held)) clearInterval(timer);
   }, 5);
-  return promises;
+  return deadlines;
 }
 
-/** All hold a lock, `next` waits for each, and the holders have heard from their server for `ms`. */
+/** Makes each holder acquire a lock and `next` wait for each of these locks. Then lets the holders renew for `ms`. */
 async function holdAll(holders: readonly LockService[], next: LockService, ms: number) {
   const locks: Lock[] = [];
   for (const [i, holder] of holders.entries()) {
     locks.push(await holder.acquire(KEYS[i]!));
     await sleep(15); // so that they are renewed at different times
   }
-  const promises = promisesOf(locks);
+  const deadlines = trackDeadlines(locks);
   const waiting = KEYS.map(async (key, i) => {
     const lock = await next.acquire(key);
-    return { lock, late: promises[i]! - systemClock.now(), held: locks[i]!.held };
+    return { lock, late: deadlines[i]! - systemClock.now(), held: locks[i]!.held };
   });
-  await lined(await zookeeper.ensemble.leader(), KEYS.at(-1)!, 2);
+  await untilQueued(await zookeeper.ensemble.leader(), KEYS.at(-1)!, 2);
   await sleep(ms);
   return { locks, waiting };
 }
@@ -50,13 +50,13 @@ it('holders whose server is cut off while ticks are long lose their locks before
   const others = ensemble.servers.filter((server) => server !== follower).map((server) => server.connectString);
   const holders: LockService[] = [];
   for (const i of KEYS.keys()) {
-    const sessionTimeout = 4_000 + i * 25; // which the leader rounds up to whole ticks
+    const sessionTimeout = 4_000 + i * 25; // the leader rounds this up to whole ticks
     holders.push(await serviceOn({ connect: follower!.connectString, sessionTimeout, commandTimeout }));
   }
   const next = await serviceOn({ connect: others.join(), commandTimeout });
   let all = await holdAll(holders, next, 4_300);
   while (all.locks.filter(({ held }) => held).length <= KEYS.length / 2) {
-    await releaseAll(all); // a busy machine has kept most of them from renewing
+    await releaseAll(all); // on a busy machine, most holders failed to renew: try again
     all = await holdAll(holders, next, 4_300);
   }
 

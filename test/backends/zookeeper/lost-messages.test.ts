@@ -2,32 +2,32 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { LockUnavailableError } from '../../../lib/core/errors';
 import type { LockService } from '../../../lib/core/lock-service';
 import { until } from '../../support/servers/until';
-import { lined, nodesOn, proxyOf, serviceOn, useZooKeeper } from './support';
+import { untilQueued, nodesOn, proxyOf, serviceOn, useZooKeeper } from './support';
 
 const zookeeper = useZooKeeper();
 
 type Proxy = Awaited<ReturnType<typeof proxyOf>>;
 
-/** One whose connection can be broken, and one whose connection is well. */
+/** Creates two services: `proxied`, whose connection the test can break, and `next`, which connects directly. */
 async function two({ commandTimeout = '20s', sessionTimeout = 6_000 } = {}): Promise<{
   proxy: Proxy;
-  unlucky: LockService;
+  proxied: LockService;
   next: LockService;
   warn: jest.Mock;
 }> {
   const { server } = zookeeper;
   const proxy = await proxyOf(server);
   const warn = jest.fn();
-  const unlucky = await serviceOn(
+  const proxied = await serviceOn(
     { connect: proxy.connectString, sessionTimeout, commandTimeout },
     { ttl: sessionTimeout, warn },
   );
   const next = await serviceOn({ connect: server.connectString, sessionTimeout }, { ttl: sessionTimeout });
-  await unlucky.run('k', () => undefined); // so that the lock's node is there
-  return { proxy, unlucky, next, warn };
+  await proxied.run('k', () => undefined); // creates the lock's parent node
+  return { proxy, proxied, next, warn };
 }
 
-async function breakOff(proxy: Proxy): Promise<void> {
+async function breakConnection(proxy: Proxy): Promise<void> {
   proxy.cut();
   await proxy.restore();
 }
@@ -35,16 +35,16 @@ async function breakOff(proxy: Proxy): Promise<void> {
 describe('when the reply to the creation of a node is lost', () => {
   it.each(['exclusive', 'shared'] as const)('the claim is granted once, by one node: %s', async (mode) => {
     const { server } = zookeeper;
-    const { proxy, unlucky, next } = await two();
+    const { proxy, proxied, next } = await two();
     proxy.drop('replies');
-    const asked = unlucky.acquire('k', { mode });
-    const nodes = await lined(server, 'k', 1);
-    await breakOff(proxy);
+    const asked = proxied.acquire('k', { mode });
+    const nodes = await untilQueued(server, 'k', 1);
+    await breakConnection(proxy);
     const lock = await asked;
     await sleep(300);
     expect(await nodesOn(server, 'k')).toEqual(nodes);
     const waiting = next.acquire('k');
-    await lined(server, 'k', 2);
+    await untilQueued(server, 'k', 2);
     expect(lock.held).toBe(true);
     await lock.release();
     const other = await waiting;
@@ -54,14 +54,14 @@ describe('when the reply to the creation of a node is lost', () => {
 
   it('the claim keeps its place in the queue', async () => {
     const { server } = zookeeper;
-    const { proxy, unlucky, next } = await two();
+    const { proxy, proxied, next } = await two();
     const lock = await next.acquire('k');
     proxy.drop('replies');
-    const second = unlucky.acquire('k');
-    const nodes = await lined(server, 'k', 2);
+    const second = proxied.acquire('k');
+    const nodes = await untilQueued(server, 'k', 2);
     const third = next.acquire('k');
-    const all = await lined(server, 'k', 3);
-    await breakOff(proxy);
+    const all = await untilQueued(server, 'k', 3);
+    await breakConnection(proxy);
     await sleep(300);
     expect(await nodesOn(server, 'k')).toEqual(all);
     expect(all.slice(0, 2)).toEqual(nodes);
@@ -72,15 +72,15 @@ describe('when the reply to the creation of a node is lost', () => {
 
   it('and the connection breaks again and again, there is still one node and one grant', async () => {
     const { server } = zookeeper;
-    const { proxy, unlucky, next } = await two();
+    const { proxy, proxied, next } = await two();
     proxy.drop('replies');
-    const asked = unlucky.acquire('k');
-    const nodes = await lined(server, 'k', 1);
+    const asked = proxied.acquire('k');
+    const nodes = await untilQueued(server, 'k', 1);
     for (let i = 0; i < 5; i++) {
       proxy.cut();
       proxy.drop('replies');
       await proxy.restore();
-      await sleep(50 * i); // somewhere on the way to the answer
+      await sleep(50 * i); // varies the moment at which the connection breaks
     }
     const lock = await asked;
     expect(await nodesOn(server, 'k')).toEqual(nodes);
@@ -91,25 +91,25 @@ describe('when the reply to the creation of a node is lost', () => {
 
   it('a claim whose caller was refused leaves no node', async () => {
     const { server } = zookeeper;
-    const { proxy, unlucky, next } = await two({ commandTimeout: '4s', sessionTimeout: 15_000 });
+    const { proxy, proxied, next } = await two({ commandTimeout: '4s', sessionTimeout: 15_000 });
     proxy.drop('replies');
-    await expect(unlucky.acquire('k')).rejects.toThrow(LockUnavailableError);
-    await lined(server, 'k', 1);
-    await breakOff(proxy);
-    await lined(server, 'k', 0);
+    await expect(proxied.acquire('k')).rejects.toThrow(LockUnavailableError);
+    await untilQueued(server, 'k', 1);
+    await breakConnection(proxy);
+    await untilQueued(server, 'k', 0);
     await (await next.acquire('k', { waitTimeout: 0 })).release();
   });
 
   it('a claim of tryAcquire leaves no node', async () => {
     const { server } = zookeeper;
-    const { proxy, unlucky, next } = await two();
+    const { proxy, proxied, next } = await two();
     const lock = await next.acquire('k');
     proxy.drop('replies');
-    const tried = unlucky.tryAcquire('k');
-    await lined(server, 'k', 2);
-    await breakOff(proxy);
+    const tried = proxied.tryAcquire('k');
+    await untilQueued(server, 'k', 2);
+    await breakConnection(proxy);
     expect(await tried).toBeNull();
-    await lined(server, 'k', 1);
+    await untilQueued(server, 'k', 1);
     await lock.release();
   });
 });
@@ -117,17 +117,17 @@ describe('when the reply to the creation of a node is lost', () => {
 describe('when the connection breaks during a release', () => {
   it.each(['answer', 'request'])('and the %s is lost, the lock is free and does not count as lost', async (what) => {
     const { server } = zookeeper;
-    const { proxy, unlucky, next, warn } = await two();
+    const { proxy, proxied, next, warn } = await two();
     let begun = false;
-    const done = unlucky.run('k', async () => {
+    const done = proxied.run('k', async () => {
       proxy.drop(what === 'answer' ? 'replies' : 'requests');
       begun = true;
       return 'done';
     });
     await until('the body', () => begun);
-    if (what === 'answer') await lined(server, 'k', 0);
+    if (what === 'answer') await untilQueued(server, 'k', 0);
     else await until('a request', () => proxy.dropped > 0);
-    await breakOff(proxy);
+    await breakConnection(proxy);
     await (await next.acquire('k', { waitTimeout: '5s' })).release();
     expect(await done).toBe('done');
     expect(warn).not.toHaveBeenCalled();
@@ -135,13 +135,13 @@ describe('when the connection breaks during a release', () => {
 
   it('release() resolves without an answer, and the lock is free later', async () => {
     const { server } = zookeeper;
-    const { proxy, unlucky, next } = await two({ commandTimeout: '4s', sessionTimeout: 15_000 });
-    const lock = await unlucky.acquire('k');
+    const { proxy, proxied, next } = await two({ commandTimeout: '4s', sessionTimeout: 15_000 });
+    const lock = await proxied.acquire('k');
     proxy.drop('requests');
     await lock.release();
-    await lined(server, 'k', 1);
+    await untilQueued(server, 'k', 1);
     const waiting = next.acquire('k');
-    await breakOff(proxy);
+    await breakConnection(proxy);
     await (await waiting).release();
   });
 });

@@ -1,6 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Connection } from '../../support/servers/proxy';
-import { lined, nodesOn, proxyOf, serviceOn, sessionsOn, useZooKeeper } from './support';
+import { untilQueued, nodesOn, proxyOf, serviceOn, sessionsOn, useZooKeeper } from './support';
 
 const zookeeper = useZooKeeper();
 
@@ -11,7 +11,7 @@ describe('a short outage of ZooKeeper', () => {
     const [one, other] = [await serviceOn(options, { ttl: 30_000 }), await serviceOn(options, { ttl: 30_000 })];
     const lock = await one.acquire('k');
     const waiting = other.acquire('k');
-    const nodes = await lined(server, 'k', 2);
+    const nodes = await untilQueued(server, 'k', 2);
     const sessions = await sessionsOn(server);
     await server.kill();
     const asked = other.acquire('new');
@@ -35,7 +35,7 @@ it('a silent connection is replaced in time to keep the lock', async () => {
   const lock = await locks.acquire('k');
   const sessions = await sessionsOn(server);
   const dead = new Set<Connection>();
-  proxy.cut((each) => !dead.add(each)); // cuts none
+  proxy.cut((each) => !dead.add(each)); // only collects the connections, cuts none
   proxy.drop('both', (each) => dead.has(each));
   await locks.run('j', () => undefined);
   expect(await sessionsOn(server)).toEqual(sessions);

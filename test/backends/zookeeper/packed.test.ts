@@ -6,7 +6,7 @@ import { describeTypes } from '../../package/entries';
 import { makeProject, type Project } from '../../package/project';
 import { zookeeper } from '../../package/consumer-sources';
 
-/** Locks, waits, hands on. */
+/** Returns the source of a script in which one service acquires a lock, and a second service waits for it and gets it. */
 const use = (connect: string): string => `
 async function main({ LockService }, { zookeeperBackend }) {
   const [a, b] = [1, 2].map(() => new LockService({ backend: zookeeperBackend('${connect}') }));

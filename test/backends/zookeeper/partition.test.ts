@@ -1,9 +1,9 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { until } from '../../support/servers/until';
 import type { ZooKeeperServer } from '../../support/servers/zookeeper';
-import { expectNoOverlap, lined, SESSION, useEnsemble, workerOn } from './support';
+import { expectNoOverlap, untilQueued, SESSION, useEnsemble, workerOn } from './support';
 
-// A follower bears the silence of its leader for 16 s, in which it goes on answering reads.
+// A follower tolerates a silent leader for 16 s, and keeps serving reads during that time.
 const zookeeper = useEnsemble({ tickTime: 100, syncLimit: 160 });
 
 async function sides(): Promise<{ follower: ZooKeeperServer; others: string }> {
@@ -23,14 +23,14 @@ describe('a holder whose server is cut off from the others', () => {
     const token = BigInt(await holder.ask('acquire', 'k', {}));
     const observed = holder.ask('observed', 'k');
     const waiting = next.ask('acquire', 'k', {});
-    await lined(await ensemble.leader(), 'k', 2);
-    await sleep(sessionTimeout); // so that it lives by what it has proven meanwhile
+    await untilQueued(await ensemble.leader(), 'k', 2);
+    await sleep(sessionTimeout); // by now, the lock depends on renewals
     expect(await holder.ask('find', 'k')).toMatchObject({ held: true });
 
     ensemble.isolate(follower);
     const nextToken = BigInt(await waiting);
     expect(nextToken).toBeGreaterThan(token);
-    expect(await follower.serves()).toBe(true); // so it was not the end of the connection that told the holder
+    expect(await follower.serves()).toBe(true); // so the holder did not learn of the loss from a closed connection
     const lost = await observed;
     void next.ask('release', 'k');
     expectNoOverlap(lost, (await next.ask('observed', 'k')).since);
@@ -53,7 +53,7 @@ it('a holder whose leader is cut off loses its lock before the next holder gets 
   const observed = holder.ask('observed', 'k');
   await sleep(SESSION);
   ensemble.isolate(leader);
-  expect(await ensemble.leader()).not.toBe(leader); // as soon as the others have lost patience
+  expect(await ensemble.leader()).not.toBe(leader); // the others elect a new leader after their timeout
   expect(BigInt(await next.ask('acquire', 'k', {}))).toBeGreaterThan(token);
   const lost = await observed;
   void next.ask('release', 'k');

@@ -1,5 +1,5 @@
 import { until } from '../../support/servers/until';
-import { lined, operatorOn, serviceOn, useZooKeeper } from './support';
+import { untilQueued, operatorOn, serviceOn, useZooKeeper } from './support';
 
 const zookeeper = useZooKeeper();
 
@@ -11,9 +11,9 @@ it('a waiter for a permit whose node is deleted queues again, and gets the permi
   const held = await holder.acquire('k', { permits: 1 });
   const waiting = waiter.acquire('k', { permits: 1 });
   for (let i = 0; i < 2; i++) {
-    const [, node] = await lined(server, 'k', 2);
+    const [, node] = await untilQueued(server, 'k', 2);
     await operator.delete_(node!, -1);
-    await until('another node', async () => (await lined(server, 'k', 2))[1] !== node);
+    await until('another node', async () => (await untilQueued(server, 'k', 2))[1] !== node);
   }
   await held.release();
   await (await waiting).release();

@@ -1,5 +1,5 @@
 import { setTimeout as sleep } from 'node:timers/promises';
-import { lined, serviceOn, stamp, useZooKeeper, workerOn } from './support';
+import { untilQueued, serviceOn, stamp, useZooKeeper, workerOn } from './support';
 
 const zookeeper = useZooKeeper();
 
@@ -10,12 +10,12 @@ describe('a process that is stopped for longer than its session', () => {
     const holder = await serviceOn(server.connectString);
     const lock = await holder.acquire('k');
     const late = stopped.ask('acquire', 'k', {});
-    await lined(server, 'k', 2);
+    await untilQueued(server, 'k', 2);
     stopped.signal('SIGSTOP');
-    await lock.release(); // now its node is the first one
+    await lock.release(); // the stopped process's node is now first in the queue
     const next = await holder.acquire('k');
     stopped.signal('SIGCONT');
-    await lined(server, 'k', 2);
+    await untilQueued(server, 'k', 2);
     const released = stamp();
     await next.release();
     expect(BigInt(await late)).toBeGreaterThan(next.fencingToken);

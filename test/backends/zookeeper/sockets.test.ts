@@ -1,7 +1,8 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { proxyOf, SESSION, useZooKeeper, workerOn } from './support';
 
-// The client closes sockets that are still polled, and opens others that may get their numbers (see connection.ts).
+// The native client closes sockets that are still polled, and new sockets may reuse their file descriptors.
+// See lib/backends/zookeeper/connection.ts.
 const zookeeper = useZooKeeper();
 const MS = 12_000;
 
@@ -17,7 +18,7 @@ it.each(faults)(
   async ({ strike, every }) => {
     const proxy = await proxyOf(zookeeper.server);
     const worker = await workerOn(proxy.connectString, { waitTimeout: '2s' });
-    const bustling = worker.ask('churnSockets', MS);
+    const churning = worker.ask('churnSockets', MS);
     const striving = ['a', 'b', 'c', 'd', 'e', 'f'].map((key) => worker.ask('strive', key, MS));
     for (const end = performance.now() + MS - 2_000; performance.now() < end;) {
       strike(proxy);
@@ -25,7 +26,7 @@ it.each(faults)(
       await proxy.restore();
       await sleep(every);
     }
-    const { answered, unanswered } = await bustling;
+    const { answered, unanswered } = await churning;
     expect(unanswered).toBe(0);
     expect(answered).toBeGreaterThan(50);
     await Promise.all(striving);

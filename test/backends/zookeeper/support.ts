@@ -12,18 +12,18 @@ import {
   type ZooKeeperEnsemble,
 } from '../../support/servers/zookeeper-ensemble';
 
-/** How long a session of these tests lasts unless a test says otherwise, in ms. */
+/** The default session timeout of these tests, in ms. */
 export const SESSION = 4_000;
 const DEFAULTS = { ttl: SESSION, waitTimeout: '30s', maxLocalHandoffs: 0 } as const;
 
 type Init = Partial<LockServiceInit>;
 type Target = string | ZooKeeperBackendOptions;
 
-/** Something that is closed after the test. */
+/** Cleanup functions that run after each test. */
 const toClose: (() => Promise<unknown>)[] = [];
 const proxies: TcpProxy[] = [];
 
-/** A real server for the tests of a file; after each of them it must be as if nobody had ever been there. */
+/** Starts a real server for a test file. After each test, expects that no sessions and no ephemeral nodes remain. */
 export function useZooKeeper(options: ZooKeeperOptions = {}): { readonly server: ZooKeeperServer } {
   let server: ZooKeeperServer;
   beforeAll(async () => {
@@ -32,7 +32,7 @@ export function useZooKeeper(options: ZooKeeperOptions = {}): { readonly server:
   afterEach(async () => {
     await closeAll();
     if (!server.running) await server.start();
-    await nobodyOn(server);
+    await expectNoSessions(server);
   });
   afterAll(() => server?.stop());
   return {
@@ -42,7 +42,7 @@ export function useZooKeeper(options: ZooKeeperOptions = {}): { readonly server:
   };
 }
 
-/** The same with three servers, all of which are well again after each test. */
+/** Like `useZooKeeper`, but starts an ensemble of three servers. Reconnects and restarts them as needed after each test. */
 export function useEnsemble(options: EnsembleOptions = {}): { readonly ensemble: ZooKeeperEnsemble } {
   let ensemble: ZooKeeperEnsemble;
   beforeAll(async () => {
@@ -53,7 +53,7 @@ export function useEnsemble(options: EnsembleOptions = {}): { readonly ensemble:
     for (const server of ensemble.servers) await ensemble.heal(server);
     await Promise.all(ensemble.servers.filter(({ running }) => !running).map((server) => server.start()));
     await until('three servers', async () => (await ensemble.leader()) && (await ensemble.followers()).length === 2);
-    await nobodyOn(await ensemble.leader());
+    await expectNoSessions(await ensemble.leader());
   });
   afterAll(() => ensemble?.stop());
   return {
@@ -63,7 +63,7 @@ export function useEnsemble(options: EnsembleOptions = {}): { readonly ensemble:
   };
 }
 
-/** A service on the backend with these options. */
+/** Creates and opens a service with a ZooKeeper backend. The service is closed after the test. */
 export async function serviceOn(target: Target, init: Init = {}): Promise<LockService> {
   const service = new LockService({ backend: zookeeperBackend(optionsFor(target)), ...DEFAULTS, ...init });
   toClose.push(() => service.close());
@@ -71,7 +71,7 @@ export async function serviceOn(target: Target, init: Init = {}): Promise<LockSe
   return service;
 }
 
-/** A process with a service of its own. */
+/** Starts a child process with its own lock service. */
 export async function workerOn(target: Target, init: Init = {}): Promise<Worker> {
   const worker = await Worker.start(['zookeeper', optionsFor(target)], { ...DEFAULTS, ...init });
   toClose.push(async () => {
@@ -82,8 +82,8 @@ export async function workerOn(target: Target, init: Init = {}): Promise<Worker>
 }
 
 /**
- * A client that is closed lets nothing else run until the server has answered; not even a proxy in the same process, so that
- * it waits for 1.5 s. Proxies are therefore closed before the services, whose sessions then end by their time-out.
+ * Starts a proxy for the server. Closing a client blocks the event loop until the server replies. That also blocks a proxy in this
+ * process, so the client would wait for 1.5 s. Proxies are therefore closed before the services, whose sessions then time out.
  */
 export async function proxyOf(server: ZooKeeperServer): Promise<TcpProxy & { readonly connectString: string }> {
   const proxy = await startProxy(server);
@@ -91,7 +91,7 @@ export async function proxyOf(server: ZooKeeperServer): Promise<TcpProxy & { rea
   return Object.assign(proxy, { connectString: `${proxy.host}:${proxy.port}` });
 }
 
-/** A client of an operator's, who may do everything. */
+/** Connects a plain client, with which a test changes nodes as an operator would. */
 export async function operatorOn(server: ZooKeeperServer): Promise<ZooKeeper> {
   const client = new ZooKeeper({ connect: server.connectString, timeout: 10_000, debug_level: 0 });
   const connected = new Promise((resolve) => client.once('connect', resolve));
@@ -101,17 +101,17 @@ export async function operatorOn(server: ZooKeeperServer): Promise<ZooKeeper> {
   return client;
 }
 
-/** The nodes that end with a session, as `path`s, but for those that prove the sessions. */
+/** Returns the paths of the ephemeral nodes of one lock or all locks, by sequence number. Omits the heartbeat nodes of sessions. */
 export async function nodesOn(server: ZooKeeperServer, key?: string): Promise<string[]> {
   const paths = [...(await server.fourLetter('dump')).matchAll(/^\t(\/.*)$/gm)].map(([, path]) => path!);
   const folder = key === undefined ? '/' : `/nestlock/nestlock:${key}/`;
   return paths.filter((path) => path.startsWith(folder) && !path.includes('/%sessions/')).sort(byNumber);
 }
 
-/** The ids of the sessions that the server (or the leader) knows of. */
+/** Returns the ids of the sessions that the server knows. In an ensemble, pass the leader. */
 export async function sessionsOn(server: ZooKeeperServer): Promise<string[]> {
   const ids = new Set<string>();
-  // A session that shows a sign of life is moved within the list, and one answer may lack it.
+  // A heartbeat moves a session within the server's list, so a single dump may miss that session.
   for (let i = 0; i < 3; i++) {
     const sessions = (await server.fourLetter('dump')).split('ephemeral nodes dump')[0]!;
     for (const [id] of sessions.matchAll(/0x[\da-f]+/g)) ids.add(id);
@@ -119,22 +119,22 @@ export async function sessionsOn(server: ZooKeeperServer): Promise<string[]> {
   return [...ids];
 }
 
-/** Resolves when the lock has so many nodes: of those who have it and those who wait for it. */
-export async function lined(server: ZooKeeperServer, key: string, count: number): Promise<string[]> {
+/** Waits until the lock has exactly `count` nodes, for holders and waiters together. Returns their paths. */
+export async function untilQueued(server: ZooKeeperServer, key: string, count: number): Promise<string[]> {
   return until(`${count} in the line of ${key}`, async () => {
     const nodes = await nodesOn(server, key);
     return nodes.length === count && nodes;
   });
 }
 
-/** How long it takes, in ms. */
+/** Returns how long the action takes, in ms. */
 export async function timed(action: () => Promise<unknown>): Promise<number> {
   const start = performance.now();
   await action();
   return performance.now() - start;
 }
 
-/** Fails unless the one holder knew of its loss, by every sign there is, before the other one had the lock. */
+/** Expects that the old holder's `held`, `remainingTime()` and `signal` all showed the loss before the next holder acquired at `since`. */
 export function expectNoOverlap(before: Observation, since: string): void {
   const ms = (stamp: string): number => Number(BigInt(stamp) - BigInt(since)) / 1e6;
   expect(ms(before.heldAt!)).toBeLessThan(0);
@@ -143,7 +143,7 @@ export function expectNoOverlap(before: Observation, since: string): void {
   expect(ms(before.abortedAt!)).toBeLessThan(0);
 }
 
-/** The present, on the clock that all processes share. */
+/** Returns the current time in ns, on the monotonic clock that all processes share. */
 export function stamp(): string {
   return String(process.hrtime.bigint());
 }
@@ -160,8 +160,8 @@ async function closeAll(): Promise<void> {
   if (failures.length > 0) throw failures[0];
 }
 
-/** What was cut off ends with its session. */
-async function nobodyOn(server: ZooKeeperServer): Promise<void> {
+/** Waits until all sessions have ended, and expects no ephemeral nodes. The session of a disconnected client must time out first. */
+async function expectNoSessions(server: ZooKeeperServer): Promise<void> {
   await until('the end of all sessions', async () => (await sessionsOn(server)).length === 0, 90_000);
   expect(await nodesOn(server)).toEqual([]);
 }

@@ -2,22 +2,22 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { Requests } from '../../../lib/backends/zookeeper/requests';
 import type { LockService } from '../../../lib/core/lock-service';
 import { until } from '../../support/servers/until';
-import { lined, serviceOn, useZooKeeper } from './support';
+import { untilQueued, serviceOn, useZooKeeper } from './support';
 
 const zookeeper = useZooKeeper();
-/** So long that nothing is renewed meanwhile: holders watch their own nodes then. */
+/** Long enough that no renewal happens during a test. After a renewal, holders would add watches on their own nodes. */
 const options = { sessionTimeout: 60_000 };
 const init = { ttl: 60_000 };
 
-/** How often anybody has looked at the line of a lock. */
-const looks = jest.spyOn(Requests.prototype, 'children');
+/** Counts how often any service reads the queue of a lock. */
+const queueReads = jest.spyOn(Requests.prototype, 'children');
 
 async function watches(): Promise<number> {
   return Number(/Total watches:(\d+)/.exec(await zookeeper.server.fourLetter('wchs'))![1]);
 }
 
-/** All who wait have looked, and sleep now. */
-async function asleep(count: number): Promise<void> {
+/** Waits until the server has `count` watches, which means that all waiters have read the queue and are idle. */
+async function untilWatches(count: number): Promise<void> {
   await until(`${count} watches`, async () => (await watches()) === count);
 }
 
@@ -36,16 +36,16 @@ it('each exclusive waiter has one watch, and each release wakes one waiter', asy
   const waiting: Promise<Awaited<ReturnType<LockService['acquire']>>>[] = [];
   for (const [i, each] of others.entries()) {
     waiting.push(each.acquire('k'));
-    await lined(server, 'k', i + 2);
+    await untilQueued(server, 'k', i + 2);
   }
-  await asleep(COUNT);
+  await untilWatches(COUNT);
   for (let left = COUNT; left > 0; left--) {
     expect(await watches()).toBe(left);
-    looks.mockClear();
+    queueReads.mockClear();
     await lock.release();
     lock = await waiting[COUNT - left]!;
     await sleep(100);
-    expect(looks).toHaveBeenCalledTimes(1);
+    expect(queueReads).toHaveBeenCalledTimes(1);
   }
   expect(await watches()).toBe(0);
   await lock.release();
@@ -56,21 +56,21 @@ it('readers behind two writers are woken only when the second writer leaves', as
   const [first, second, readers, more] = await services(4);
   const one = await first!.acquire('k');
   const waiting = second!.acquire('k');
-  await lined(server, 'k', 2);
+  await untilQueued(server, 'k', 2);
   const shared = { mode: 'shared' } as const;
   const reading = Array.from({ length: 10 }, (_, i) => (i % 2 ? readers! : more!).acquire('k', shared));
-  await lined(server, 'k', 12);
-  await asleep(3); // one of the second writer, and one for each session with readers
-  looks.mockClear();
+  await untilQueued(server, 'k', 12);
+  await untilWatches(3); // one watch for the second writer, and one for each session with readers
+  queueReads.mockClear();
   await one.release();
   const two = await waiting;
   await sleep(300);
-  expect(looks).toHaveBeenCalledTimes(1);
+  expect(queueReads).toHaveBeenCalledTimes(1);
   expect(await watches()).toBe(2);
-  looks.mockClear();
+  queueReads.mockClear();
   await two.release();
   const held = await Promise.all(reading);
-  expect(looks).toHaveBeenCalledTimes(10);
+  expect(queueReads).toHaveBeenCalledTimes(10);
   expect(await watches()).toBe(0);
   for (const lock of held) await lock.release();
 });
@@ -82,16 +82,16 @@ it('a waiter that gives up wakes only the one behind it, which goes on waiting',
   const leaving = new AbortController();
   const gone = leaver!.acquire('k', { signal: leaving.signal });
   gone.catch(() => undefined);
-  await lined(server, 'k', 2);
+  await untilQueued(server, 'k', 2);
   const waiting = last!.acquire('k');
-  await lined(server, 'k', 3);
-  await asleep(2);
-  looks.mockClear();
+  await untilQueued(server, 'k', 3);
+  await untilWatches(2);
+  queueReads.mockClear();
   leaving.abort();
   await expect(gone).rejects.toBe(leaving.signal.reason);
-  await until('a look', () => looks.mock.calls.length > 0);
+  await until('a look', () => queueReads.mock.calls.length > 0);
   await sleep(300);
-  expect(looks).toHaveBeenCalledTimes(1);
+  expect(queueReads).toHaveBeenCalledTimes(1);
   expect(lock.held).toBe(true);
   await lock.release();
   await (await waiting).release();
@@ -103,19 +103,19 @@ it('waiters for permits are woken together, and each process looks only once for
   const terms = { permits: 3 };
   const held = await Promise.all([1, 2, 3].map(() => holders!.acquire('k', terms)));
   const waiting = [1, 2, 3].map(() => waiters!.acquire('k', terms));
-  await lined(server, 'k', 6);
+  await untilQueued(server, 'k', 6);
   await until('that all have looked', async () => {
-    looks.mockClear();
+    queueReads.mockClear();
     await sleep(300);
-    return looks.mock.calls.length === 0;
+    return queueReads.mock.calls.length === 0;
   });
   await held[1]!.release();
   await Promise.race(waiting);
   await sleep(300);
-  expect(looks).toHaveBeenCalledTimes(1);
+  expect(queueReads).toHaveBeenCalledTimes(1);
   await held[0]!.release();
   await held[2]!.release();
   const got = await Promise.all(waiting);
-  expect(looks.mock.calls.length).toBeLessThanOrEqual(3);
+  expect(queueReads.mock.calls.length).toBeLessThanOrEqual(3);
   for (const lock of got) await lock.release();
 });

@@ -21,7 +21,7 @@ function claimOf(holder: string, mode: RowClaim['mode'] = 'exclusive', permits =
   return { row: 'lease:k', holder, mode, permits, ttl: 30_000, fences: 1, label: `label of ${holder}` };
 }
 
-/** After the claims have acquired the lease one after the other. */
+/** Returns the row after the claims have acquired the lease one after the other. */
 function heldBy(...claims: RowClaim[]): LeaseRow {
   return claims.reduce((row, claim) => acquiredBy(claim, row, 0)!, free);
 }
@@ -94,7 +94,7 @@ test('a lock that is resumed has another holder, and a greater token', () => {
   const next = claimOf('5b1c0000-0000-0000-0000-000000000002');
   expect(resumedBy(next, row)).toMatchObject({ holder: next.holder, fence: row.fence + 1 });
   expect(resumedBy(claimOf('another-family-0000-0000-000000000002'), row)).toBeUndefined();
-  expect(resumedBy(next, { ...row, now: row.expiresAt })).toBeUndefined(); // its time is over
+  expect(resumedBy(next, { ...row, now: row.expiresAt })).toBeUndefined(); // the lease has expired
 });
 
 test('a lock is freed from the holders that were seen, not from later ones', () => {

@@ -1,4 +1,4 @@
-// The waiting rule of `kit/lease`, in virtual time, for services that poll one row. `sql/lease-order` tests each database's statements.
+// Tests how `kit/lease` orders waiters that poll one row, in virtual time. `sql/lease-order.test.ts` tests each database's statements.
 import { LeaseStrategy } from '../../../../lib/backends/kit/lease/lease.strategy';
 import {
   acquiredBy,

@@ -8,7 +8,7 @@ let emitWarning: jest.SpiedFunction<typeof process.emitWarning>;
 beforeEach(() => (emitWarning = jest.spyOn(process, 'emitWarning').mockReturnValue()));
 afterEach(() => emitWarning.mockRestore());
 
-/** A waiter has come, and the first test notification is on its way. The test delivers it, or does not. */
+/** Starts with one waiter, and with the first test notification sent but not delivered. Call `deliver` to deliver it. */
 async function started() {
   const clock = new FakeClock();
   const scene = { hasWaiters: true, sent: [] as string[], changes: [] as boolean[] };

@@ -29,7 +29,8 @@ describe('a user with the rights of the first release', () => {
   });
 
   beforeAll(async () => {
-    server = await startRedis({ conf: [`user locks on >pw ~* &nestlock:wake:* ${RIGHTS} +scan`] }); // the cases have other keys, and one calls `list()`
+    // `~*` because the cases use other key prefixes, and `+scan` because one case calls `list()`.
+    server = await startRedis({ conf: [`user locks on >pw ~* &nestlock:wake:* ${RIGHTS} +scan`] });
   });
   afterAll(() => server?.stop());
 

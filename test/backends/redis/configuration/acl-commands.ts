@@ -1,4 +1,4 @@
-/** What the first release asked for. Its users have no other rights, and are not asked for more by an upgrade. */
+/** The ACL commands that the first release required. An upgrade must not require more, since existing Redis users have no others. */
 export const RIGHTS =
   '+evalsha +eval +info +publish +subscribe +pubsub +wait +time +exists +get +set +del +pexpire +pexpireat +pttl ' +
   '+hget +hset +hdel +zadd +zrem +zcard +zscore +zrange +zrangebyscore';

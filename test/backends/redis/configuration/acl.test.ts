@@ -5,9 +5,9 @@ import { redisBackend } from 'nestlock/redis';
 import { startCluster } from '../../../support/servers/cluster';
 import { type RedisServer, startRedis } from '../../../support/servers/redis';
 import { until, untilRenewed } from '../../../support/servers/until';
-import { bootWith, patient } from './rejected-configurations';
+import { bootWith, withLongTimeout } from './rejected-configurations';
 
-/** As docs/backends/redis.md gives it to users. */
+/** The ACL rules that docs/backends/redis.md recommends. */
 const [rules] = /(?<=^ACL SETUSER locks ).*$/m.exec(
   readFileSync(join(__dirname, '../../../../docs/backends/redis.md'), 'utf8'),
 )!;
@@ -27,7 +27,7 @@ async function urlFor(...more: string[]): Promise<string> {
 test('with the documented rights, locks are granted, waited for, handed on and renewed', async () => {
   const url = await urlFor();
   expect(await bootWith(url)).toEqual([]);
-  const [a, b, c] = [1, 2, 3].map(() => new LockService({ backend: redisBackend(patient(url)), ttl: '15s' }));
+  const [a, b, c] = [1, 2, 3].map(() => new LockService({ backend: redisBackend(withLongTimeout(url)), ttl: '15s' }));
   const first = await a!.acquire('k');
   const waiting = b!.acquire('k', { mode: 'shared' });
   const limited = c!.acquire('k', { permits: 2 });
@@ -43,7 +43,7 @@ test('with the documented rights, locks are granted, waited for, handed on and r
 });
 
 test('with the documented rights and SCAN, the locks can be listed', async () => {
-  const locks = new LockService({ backend: redisBackend(patient(await urlFor('+scan'))) });
+  const locks = new LockService({ backend: redisBackend(withLongTimeout(await urlFor('+scan'))) });
   const lock = await locks.acquire('order:1');
   const listed: string[] = [];
   for await (const { key } of locks.list()) listed.push(key);
@@ -60,7 +60,7 @@ test('with the documented rights for a Cluster, locks are granted and waited for
     const redisOptions = { username: 'locks', password: 'pw' };
     const target = { cluster: cluster.nodes.map(({ host, port }) => ({ host, port })), options: { redisOptions } };
     expect(await bootWith(target)).toEqual([]);
-    const [a, b] = [1, 2].map(() => new LockService({ backend: redisBackend(patient(target)) }));
+    const [a, b] = [1, 2].map(() => new LockService({ backend: redisBackend(withLongTimeout(target)) }));
     const first = await a!.acquire('k');
     const waiting = b!.acquire('k');
     await first.release();
@@ -73,7 +73,7 @@ test('with the documented rights for a Cluster, locks are granted and waited for
 
 test('keys with another prefix are refused, and the error says what to do', async () => {
   const url = await urlFor();
-  const locks = new LockService({ backend: redisBackend(patient(url)), prefix: 'other:' });
+  const locks = new LockService({ backend: redisBackend(withLongTimeout(url)), prefix: 'other:' });
   await expect(locks.acquire('k')).rejects.toThrow(
     /NOPERM .*Allow this user to run EVALSHA, EVAL and the commands in the script/,
   );
@@ -82,7 +82,7 @@ test('keys with another prefix are refused, and the error says what to do', asyn
 
 test('a user who may not run a command of the script is refused, and the error says what to do', async () => {
   const url = await urlFor('-set');
-  const locks = new LockService({ backend: redisBackend(patient(url)) });
+  const locks = new LockService({ backend: redisBackend(withLongTimeout(url)) });
   await expect(locks.acquire('k')).rejects.toThrow(/Redis cannot be used.*Allow this user to run EVALSHA, EVAL/);
   await locks.close();
 });
@@ -90,14 +90,14 @@ test('a user who may not run a command of the script is refused, and the error s
 test('without rights on channels, waiters poll, and one warning says so', async () => {
   const url = await urlFor('resetchannels');
   const warn = jest.spyOn(process, 'emitWarning').mockImplementation();
-  const [a, b] = [1, 2].map(() => new LockService({ backend: redisBackend(patient(url)), ttl: '60s' }));
+  const [a, b] = [1, 2].map(() => new LockService({ backend: redisBackend(withLongTimeout(url)), ttl: '60s' }));
   const first = await a!.acquire('k');
   const waiting = b!.acquire('k');
   await until('a warning', () => warn.mock.calls.length > 0);
   const start = performance.now();
   await first.release();
   await (await waiting).release();
-  expect(performance.now() - start).toBeLessThan(10_000); // a third of the ttl is 20 s
+  expect(performance.now() - start).toBeLessThan(10_000); // well below the usual retry interval of 20 s (ttl / 3)
   await Promise.all([a, b].map((each) => each!.close()));
   const said = warn.mock.calls.map(([message]) => String(message));
   warn.mockRestore();

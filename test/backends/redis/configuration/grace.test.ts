@@ -2,13 +2,13 @@ import { LockService } from 'nestlock';
 import { redisBackend, type RedisBackendOptions } from 'nestlock/redis';
 import { startCluster } from '../../../support/servers/cluster';
 import { startRedis } from '../../../support/servers/redis';
-import { bootWith, patient } from './rejected-configurations';
+import { bootWith, withLongTimeout } from './rejected-configurations';
 import { RIGHTS } from './acl-commands';
 
 const grace = '30s';
 
 async function expectLocks(options: RedisBackendOptions, prefix = 'nestlock:'): Promise<void> {
-  const locks = new LockService({ backend: redisBackend(patient(options)), prefix });
+  const locks = new LockService({ backend: redisBackend(withLongTimeout(options)), prefix });
   await expect(locks.run('k', () => 'done')).resolves.toBe('done');
   await locks.close();
 }
@@ -51,7 +51,7 @@ test('with a Cluster, the boot warns that "grace" has no effect, and locks work'
 test('a lock that lasts longer than "grace" causes one warning', async () => {
   const server = await startRedis();
   const emitWarning = jest.spyOn(process, 'emitWarning').mockReturnValue();
-  const locks = new LockService({ backend: redisBackend(patient({ url: server.url, grace: '5s' })) });
+  const locks = new LockService({ backend: redisBackend(withLongTimeout({ url: server.url, grace: '5s' })) });
   await locks.run('short', () => undefined, { ttl: '5s' });
   expect(emitWarning).not.toHaveBeenCalled();
   await locks.run('long', () => undefined);

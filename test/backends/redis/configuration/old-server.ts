@@ -2,7 +2,7 @@ import { once } from 'node:events';
 import { type AddressInfo, createServer, type Socket } from 'node:net';
 import { HOST } from '../../../support/servers/ports';
 
-/** As much of an old Redis as a client looks at before it begins. */
+/** Starts a mock of an old Redis version, which implements only a client's handshake. */
 export async function startOldRedis(version: string): Promise<{ url: string; close(): void }> {
   const sockets = new Set<Socket>();
   const info = `# Server\r\nredis_version:${version}\r\nredis_mode:standalone\r\nloading:0\r\nrole:master\r\n`;

@@ -8,7 +8,7 @@ import { type RedisServer, startRedis } from '../../../support/servers/redis';
 import { type SentinelGroup, startSentinel } from '../../../support/servers/sentinel';
 import { until } from '../../../support/servers/until';
 
-/** What a user says; the server knows "ada" with the password "right". */
+/** Invalid credentials. The server only accepts the user "ada" with the password "right". */
 const WRONG = {
   'a wrong password': { username: 'ada', password: 'wr0ng' },
   'no password': {},
@@ -20,20 +20,20 @@ type Credentials = Partial<typeof RIGHT>;
 
 const USERS = ['user default off', `user ada on >${RIGHT.password} ~* &* +@all`];
 
-/** The same target, whose answers may take longer than by default, as on a busy machine. */
-export function patient(target: string | RedisClient | RedisBackendOptions): RedisBackendOptions {
+/** Returns options for the target with a longer default `commandTimeout`, since replies are slow on a busy machine. */
+export function withLongTimeout(target: string | RedisClient | RedisBackendOptions): RedisBackendOptions {
   const options = typeof target === 'string' ? { url: target } : 'duplicate' in target ? { client: target } : target;
   return { commandTimeout: '10s', ...options };
 }
 
-/** Boots an application with these locks. Resolves to what the log said; rejects as the boot does. */
+/** Boots and closes an application with this Redis target. Resolves with the logged warnings, or rejects with the boot error. */
 export async function bootWith(target: string | RedisClient | RedisBackendOptions): Promise<string[]> {
-  const app = await boot({ imports: [LockModule.forRoot({ backend: redisBackend(patient(target)) })] });
+  const app = await boot({ imports: [LockModule.forRoot({ backend: redisBackend(withLongTimeout(target)) })] });
   await app.close();
   return log.warnings;
 }
 
-/** Credentials that are refused, on their way through every kind of set-up, with the installed version of ioredis. */
+/** Defines tests of invalid credentials for every way to configure the connection, with the test file's version of ioredis. */
 export function refusals(): void {
   let server: RedisServer;
   let cluster: RedisCluster;
@@ -83,7 +83,7 @@ export function refusals(): void {
         /^Redis cannot be used \((.* )?(NOAUTH|WRONGPASS) .*\): check the user and password\.$/,
       );
       expect(error.name).toBe('LockConfigError');
-      expect(inspect(error, { depth: 9 })).not.toContain('wr0ng'); // as in a log
+      expect(inspect(error, { depth: 9 })).not.toContain('wr0ng'); // a logger would print the error like this
     });
 
     test('with the right credentials boots without a warning', async () => {
@@ -93,10 +93,11 @@ export function refusals(): void {
 
   test.each(Object.keys(ways))('waiters get notifications: %s', async (way) => {
     const nodes = [server, ...cluster.nodes, ...group.nodes];
-    const eyes = nodes.map(({ host, port }) => own(new Redis({ host, port, ...RIGHT })));
-    const told = async (eye: Redis): Promise<boolean> => (await eye.pubsub('CHANNELS', 'nestlock:wake:*')).length > 0;
+    const inspectors = nodes.map(({ host, port }) => own(new Redis({ host, port, ...RIGHT })));
+    const hasSubscriber = async (inspector: Redis): Promise<boolean> =>
+      (await inspector.pubsub('CHANNELS', 'nestlock:wake:*')).length > 0;
     const locks = new LockService({
-      backend: redisBackend(patient(ways[way]!(RIGHT))),
+      backend: redisBackend(withLongTimeout(ways[way]!(RIGHT))),
       maxLocalHandoffs: 0,
       shutdownTimeout: 0,
     });
@@ -104,7 +105,7 @@ export function refusals(): void {
     const lock = await locks.acquire('k');
     const waiting = locks.acquire('k');
     waiting.catch(() => undefined);
-    await until('a subscription', async () => (await Promise.all(eyes.map(told))).includes(true));
+    await until('a subscription', async () => (await Promise.all(inspectors.map(hasSubscriber))).includes(true));
     await lock.release();
     await (await waiting).release();
   });

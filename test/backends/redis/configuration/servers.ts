@@ -7,7 +7,7 @@ import { type SentinelGroup, startSentinel } from '../../../support/servers/sent
 import { startOldRedis } from './old-server';
 import { bootWith } from './rejected-configurations';
 
-/** Servers that are not what they are taken for, with the installed version of ioredis. */
+/** Defines tests for servers that are unreachable or of the wrong kind, with the test file's version of ioredis. */
 export function servers(): void {
   let group: SentinelGroup;
   let cluster: RedisCluster;
@@ -17,7 +17,7 @@ export function servers(): void {
   });
   afterAll(() => Promise.all([group, cluster].map((each) => each?.stop())));
 
-  // First, since timers of ioredis outlive failed connections for 2 s.
+  // These tests run first, because ioredis keeps timers running for 2 s after a failed connection.
   describe('without a server, the boot warns, and locks are unavailable in time', () => {
     test.each(['url', 'cluster', 'sentinels'] as const)('%s', async (source) => {
       const nowhere = { host: HOST, port: await freePort() };

@@ -115,7 +115,7 @@ describe.each(['ioredis', 'node-redis'])('required replicas, with %s', (driver) 
     const promise = serviceWith(3, 300).acquire('k');
     await expect(promise).rejects.toThrow(LockUnavailableError);
     await expect(promise).rejects.toThrow('replicas confirmed the lock within 300 ms');
-    // Nothing is left of it: others need not wait for its ttl.
+    // The failed attempt leaves no lock behind, so other callers need not wait for its ttl.
     const lock = await serviceWith(2).acquire('k', { waitTimeout: 8_000 });
     await lock.release();
   });

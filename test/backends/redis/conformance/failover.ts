@@ -7,15 +7,15 @@ import { LockService } from '../../../../lib/core/lock-service';
 import { until } from '../../../support/servers/until';
 import type { RedisPlace } from './harness';
 
-/** In ms: longer than a failover takes. */
+/** In ms. Longer than a failover takes. */
 const TTL = 6_000;
 
 /**
- * One holds a lock and two wait for it, each in a process of its own, while another server becomes the primary. The holder
- * keeps the lock, or is told that it has lost it; then the others get it, one after the other, with greater tokens.
- * (A rejection that nobody handles fails a test anyway.)
+ * Runs a failover while one service holds a lock and two others wait for it, each with its own backend. Expects that the holder
+ * keeps the lock or gets a `LockLostError`, and that the waiters then get the lock in turn, with increasing fencing tokens.
+ * Unhandled rejections need no check here, since they fail the test anyway.
  */
-export async function holdThrough(place: RedisPlace, failover: () => Promise<unknown>): Promise<void> {
+export async function expectSafeFailover(place: RedisPlace, failover: () => Promise<unknown>): Promise<void> {
   const processes = [1, 2, 3].map(() => {
     const backend = redisBackend({ commandTimeout: '30s', ...place.reach((server) => server) });
     return new LockService({ backend, prefix: '', ttl: TTL, waitTimeout: Infinity, shutdownTimeout: 0 });
@@ -35,7 +35,7 @@ export async function holdThrough(place: RedisPlace, failover: () => Promise<unk
       await finished;
       lock.assertHeld();
     });
-    const told = holding.then(
+    const holderOutcome = holding.then(
       () => 'kept',
       (error: unknown) => error,
     );
@@ -44,11 +44,11 @@ export async function holdThrough(place: RedisPlace, failover: () => Promise<unk
     await sleep(200);
 
     await failover();
-    await sleep(TTL / 2); // a renewal, and a question of those who wait
+    await sleep(TTL / 2); // long enough for the holder to renew and for the waiters to retry
     const kept = locks[0]!.held;
     finish();
-    const outcome = await told;
-    // It may be told as late as at its release, if the new primary had not heard of the lock.
+    const outcome = await holderOutcome;
+    // If the lock was not replicated to the new primary, the holder may learn of the loss only when it releases.
     assert.ok(
       (kept && outcome === 'kept') || outcome instanceof LockLostError,
       `expected the truth, got ${String(outcome)}`,

@@ -25,16 +25,16 @@ export const EVERYTHING: readonly LockBackendCapability[] = [
   'reacquire',
 ];
 
-/** Where a server is found: at home, behind a proxy, or nowhere. */
+/** Returns the address that a client uses for a server: the real address, a proxy's, or an unreachable one. */
 export type At = (server: RedisServer) => Readonly<RedisAddress>;
 
-/** Some servers that keep locks together. */
+/** A Redis deployment: a single server, a Sentinel group or a Cluster. */
 export interface RedisPlace {
-  /** Those that have keys. */
+  /** The servers that store keys. */
   readonly nodes: readonly RedisServer[];
-  /** Those that only know where the nodes are. */
+  /** The sentinels, which store no keys and only report the addresses of the nodes. */
   readonly guides?: readonly RedisServer[];
-  /** How long timers of ioredis outlive connections to them that never came about, in ms. */
+  /** How long ioredis keeps timers running after a failed connection attempt, in ms. */
   readonly lingers?: number;
   reach(at: At): RedisBackendOptions;
 }
@@ -71,12 +71,12 @@ export const addressOf = (at: At) => (server: RedisServer) => {
   return { host, port };
 };
 
-/** What a client makes of the addresses that servers tell it. */
+/** Maps the addresses that servers announce to the addresses that the client must use. */
 export function natMap(servers: readonly RedisServer[], at: At): Record<string, RedisAddress> {
   return Object.fromEntries(servers.map((server) => [`${server.host}:${server.port}`, addressOf(at)(server)]));
 }
 
-/** Plays a case of the kit. It looks after its own keys only, so that others may be played at the same time. */
+/** Runs a conformance case. Checks only that case's keys, so that cases can run concurrently. */
 export async function runCaseOn(place: RedisPlace, run: LockBackendCase['run']): Promise<void> {
   const closers: (() => unknown)[] = [];
   const keys = new Set<string>();
@@ -105,14 +105,14 @@ export async function runCaseOn(place: RedisPlace, run: LockBackendCase['run']):
       };
     },
     async unreachable() {
-      const nobody = createServer((socket) => socket.destroy()); // a port that is just free may soon be another's
-      await once(nobody.listen(0, HOST), 'listening');
-      closers.push(() => nobody.close());
-      const { port } = nobody.address() as AddressInfo;
+      const rejecting = createServer((socket) => socket.destroy()); // occupies the port: another process could take a free one
+      await once(rejecting.listen(0, HOST), 'listening');
+      closers.push(() => rejecting.close());
+      const { port } = rejecting.address() as AddressInfo;
       return backendAt(({ host }) => ({ host, port }), UNREACHABLE);
     },
     residue: async () => {
-      // Again if need be: after a failover Sentinels end the connections of the server that they make a replica.
+      // Retry on errors: after a failover, the sentinels close the connections of the server that they demote to a replica.
       const left = await until('the keys of all servers', () => all(place.nodes, keysIn));
       return left.filter((key) => keys.has(key));
     },
@@ -124,7 +124,7 @@ export async function runCaseOn(place: RedisPlace, run: LockBackendCase['run']):
   }
 }
 
-/** Expects no keys and no connections of clients, when all cases have been played. */
+/** Expects that no keys and no client connections remain. Call it after all cases have run. */
 export async function expectNothingLeft({ nodes, lingers = 0 }: RedisPlace): Promise<void> {
   await sleep(lingers);
   await until(
@@ -134,13 +134,13 @@ export async function expectNothingLeft({ nodes, lingers = 0 }: RedisPlace): Pro
   assert.deepEqual(await all(nodes, keysIn), []);
 }
 
-/** All keys but those that outlive a lock on purpose. */
+/** Returns all keys, except for keys that are meant to outlive a lock. */
 export async function keysIn(node: RedisServer): Promise<string[]> {
   const keys = (await node.command('keys', '*')) as string[];
   return keys.filter((key) => !/:(fence|done|server|members|wait)$/.test(key));
 }
 
-/** What clients are connected, besides other servers and the one that asks. */
+/** Lists the client connections, except for those of other servers and the one that sends this query. */
 export async function connectionsTo(node: RedisServer): Promise<string[]> {
   const lines = ((await node.command('client', 'list')) as string).split('\n');
   // Redis 6.2 omits the subcommand, so the asking client is the one whose command still has arguments in memory.

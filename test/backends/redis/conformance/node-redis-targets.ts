@@ -4,7 +4,7 @@ import type { RedisServer } from '../../../support/servers/redis';
 import type { SentinelGroup } from '../../../support/servers/sentinel';
 import { addressOf, natMap, type RedisPlace } from './harness';
 
-// Places that are reached by clients of node-redis, of whichever version, that are passed in. Nobody connects them.
+// Deployments that the backend reaches through a passed-in node-redis client of any version. These clients are never connected.
 
 type Addresses = Record<string, RedisAddress>;
 
@@ -18,7 +18,7 @@ interface NodeRedis {
   }): NodeRedisClient;
 }
 
-/** Makes one client for all backends with the same options: they only duplicate it, and node-redis takes long to make it. */
+/** Shares one client among all backends with the same options: they only duplicate it, and node-redis is slow to create one. */
 function sharing<O>(create: (options: O) => NodeRedisClient): (options: O) => RedisBackendOptions {
   const clients = new Map<string, NodeRedisClient>();
   return (options) => {

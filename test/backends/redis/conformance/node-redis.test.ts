@@ -6,7 +6,7 @@ import { EVERYTHING } from './harness';
 import { describeCluster, describeStandalone, describeSentinel } from './suites';
 import { every } from '../../../support/conformance/case-samples';
 
-// Few behind sentinels: node-redis computes for 0.1 s each time that it asks them.
+// Only a few cases run with Sentinel, because node-redis uses 0.1 s of CPU time whenever it queries the sentinels.
 const cases = lockBackendCases(EVERYTHING);
 
 describe('redis, with node-redis 6', () => describeStandalone(every(5, cases), oneServerBy(redis)));

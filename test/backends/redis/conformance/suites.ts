@@ -2,20 +2,20 @@ import type { LockBackendCase } from '../../../../lib/testing';
 import { startCluster } from '../../../support/servers/cluster';
 import { startRedis } from '../../../support/servers/redis';
 import { type SentinelGroup, startSentinel } from '../../../support/servers/sentinel';
-import { holdThrough } from './failover';
+import { expectSafeFailover } from './failover';
 import { expectNothingLeft, onCluster, onOneServer, onSentinel, runCaseOn, type RedisPlace } from './harness';
 
-// What is played with each version of ioredis, which a test file chooses: only there can it be mocked. `on` says how the
-// servers are reached, if not by ioredis.
+// The suites that run with each version of ioredis. The test file selects the version, since only a test file can mock the module.
+// Pass `on` to reach the servers with a driver other than ioredis.
 
 type Cases = readonly LockBackendCase[];
 
 export function describeStandalone(cases: Cases, on = onOneServer): void {
-  playAll(cases, startRedis, on);
+  testOnNewServers(cases, startRedis, on);
 }
 
 export function describeCluster(cases: Cases, on = onCluster): void {
-  playAll(cases, startCluster, on);
+  testOnNewServers(cases, startCluster, on);
 }
 
 export function describeSentinel(cases: Cases, on = onSentinel): void {
@@ -28,16 +28,16 @@ export function describeSentinel(cases: Cases, on = onSentinel): void {
   });
   afterAll(() => group?.stop());
 
-  describe('on the first primary', () => playEach(cases.slice(0, half), place));
+  describe('on the first primary', () => testEachCase(cases.slice(0, half), place));
   test('during a failover, a holder keeps its lock or is told that it is lost', () =>
-    holdThrough(place(), () => group.failover()));
-  describe('on the next primary', () => playEach(cases.slice(half), place));
-  lookForRemains(place);
+    expectSafeFailover(place(), () => group.failover()));
+  describe('on the next primary', () => testEachCase(cases.slice(half), place));
+  testNothingLeft(place);
   test('when the primary is killed, a holder keeps its lock or is told that it is lost', () =>
-    holdThrough(place(), () => group.killPrimary()));
+    expectSafeFailover(place(), () => group.killPrimary()));
 }
 
-function playAll<S extends { stop(): Promise<unknown> }>(
+function testOnNewServers<S extends { stop(): Promise<unknown> }>(
   cases: Cases,
   start: () => Promise<S>,
   on: (servers: S) => RedisPlace,
@@ -50,14 +50,14 @@ function playAll<S extends { stop(): Promise<unknown> }>(
   });
   afterAll(() => servers?.stop());
 
-  playEach(cases, place);
-  lookForRemains(place);
+  testEachCase(cases, place);
+  testNothingLeft(place);
 }
 
-function playEach(cases: Cases, place: () => RedisPlace): void {
+function testEachCase(cases: Cases, place: () => RedisPlace): void {
   for (const { name, run } of cases) test.concurrent(name, () => runCaseOn(place(), run));
 }
 
-function lookForRemains(place: () => RedisPlace): void {
+function testNothingLeft(place: () => RedisPlace): void {
   test('no key and no connection is left', () => expectNothingLeft(place()));
 }

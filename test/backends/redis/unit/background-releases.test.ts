@@ -12,7 +12,7 @@ function releaseWith(request: () => Promise<never>, clock: FakeClock): Backgroun
   return releases;
 }
 
-/** How often a release is sent within ten seconds if it always fails with this cause. */
+/** Returns how often a release is sent within 10 s if it always fails with this cause. */
 async function triesWith(cause?: Error): Promise<number> {
   const clock = new FakeClock();
   let tries = 0;
@@ -28,7 +28,7 @@ async function triesWith(cause?: Error): Promise<number> {
   return tries;
 }
 
-const replyError = (text: string): Error => Object.assign(new Error(text), { name: 'a' }); // as in minified code
+const replyError = (text: string): Error => Object.assign(new Error(text), { name: 'a' }); // the name is mangled, as in minified code
 
 test.each([
   undefined,

@@ -1,7 +1,7 @@
 import { ClockBound } from '../../../../lib/backends/redis/clock-bound';
 import { FakeClock } from '../../../../lib/testing';
 
-/** Our clock is ahead of the server's by this, in ms: what the bound must never exceed. */
+/** The local clock minus the server's clock, in ms. The bound must never exceed this offset. */
 const AHEAD = -1_000_000;
 
 function start() {

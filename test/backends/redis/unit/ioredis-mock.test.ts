@@ -1,7 +1,7 @@
 import { redisBackend } from '../../../../lib/backends/redis';
 import { LockService } from '../../../../lib/core/lock-service';
 
-/** Without types that fit our version of ioredis. */
+/** Loaded without its types, which do not match our version of ioredis. */
 const RedisMock = jest.requireActual<{ default: new () => never }>('ioredis-mock').default;
 
 test('locks work in a client of ioredis-mock', async () => {

@@ -1,7 +1,7 @@
 import fc from 'fast-check';
 import { keysOf } from '../../../../lib/backends/redis/keys';
 
-/** What a Cluster hashes of a key: the text between the first brace and the next closing one, if there is any. */
+/** Returns the part of a key that a Cluster hashes: the text between the first "{" and the next "}", if any, or else the whole key. */
 function hashTag(key: string): string {
   const open = key.indexOf('{');
   const close = key.indexOf('}', open + 1);

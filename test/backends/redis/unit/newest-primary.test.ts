@@ -3,7 +3,7 @@ import { systemClock } from '../../../../lib/core/runtime/clock';
 
 const at = (port: number, epoch: number, isDown = false): PrimaryAddress => ({ host: 'redis', port, epoch, isDown });
 
-/** What the sentinels answer; nothing for one that is silent. */
+/** Returns the port of the primary that is chosen from these sentinel replies. `undefined` stands for a sentinel that never replies. */
 const chosenBy = async (...answers: (PrimaryAddress | undefined)[]): Promise<number | undefined> => {
   const asked = answers.map((answer) => (answer ? Promise.resolve(answer) : new Promise<never>(() => undefined)));
   return (await newestOf(asked))?.port;

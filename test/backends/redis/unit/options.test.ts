@@ -6,7 +6,7 @@ import { LockConfigError } from '../../../../lib/core/errors';
 const URL = 'redis://localhost:6379';
 const address = { host: '10.0.0.1', port: 6379 };
 
-/** Nothing is opened in this file: these are refused when the backend is made. */
+/** Returns the error that `redisBackend()` throws for the target. No test in this file opens a connection. */
 const errorOf = (target: unknown): LockConfigError => {
   try {
     redisBackend(target as RedisBackendOptions);
@@ -108,7 +108,7 @@ describe('redisBackend refuses', () => {
   });
 });
 
-/** What other clients look like, as far as it matters. */
+/** Unsupported clients, or stubs with the properties that identify them. */
 const OTHERS: readonly [string, object, RegExp][] = [
   [
     'node-redis 4',

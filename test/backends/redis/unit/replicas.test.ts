@@ -1,7 +1,7 @@
 import type { OwnRedisClient } from '../../../../lib/backends/redis/connection/client';
 import { Confirmations } from '../../../../lib/backends/redis/failover/replicas';
 
-/** A client whose replicas answer `WAIT` like this. */
+/** Creates a stub client whose `WAIT` reports `confirmed` replicas. */
 const clientWith = (confirmed: number): OwnRedisClient =>
   ({ pipeline: () => ({ exec: () => Promise.resolve([[null, confirmed]]) }) }) as never;
 

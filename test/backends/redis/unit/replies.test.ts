@@ -8,7 +8,7 @@ import {
 } from '../../../../lib/backends/redis/connection/failures';
 import { resolveRedisOptions } from '../../../../lib/backends/redis/connection/options';
 
-/** What servers, proxies and clients say word for word, whether a retry helps, and what a person reads. */
+/** Verbatim errors of servers, proxies and clients, each with whether a retry can help and the advice that nestlock adds. */
 const ANSWERS: [from: string, text: string, mayRetry: boolean, advice: RegExp][] = [
   ['Redis 7', "READONLY You can't write against a read only replica.", true, /This is a replica/],
   ['Redis 6.2', "@user_script: 22: -READONLY You can't write against a read only replica.", true, /This is a replica/],

@@ -10,7 +10,7 @@ let ada: Inspector;
 let nobody: Inspector;
 const options = (root: string, auth?: string): ZooKeeperBackendOptions => ({
   connect: server.connectString,
-  commandTimeout: '1m', // nobody waits that long
+  commandTimeout: '1m', // the errors must come without waiting for this timeout
   root,
   ...(auth === undefined ? {} : { auth }),
 });
@@ -66,7 +66,7 @@ test('nodes that are made with "auth" can be used by that user only', async () =
     await expect(nobody.remove(`/new/root/a/${name}`)).rejects.toThrow('not authenticated');
     expect(lock.held).toBe(true);
     await lock.release();
-    // The root is theirs, what is above it everybody's.
+    // Only the root is restricted to its user. Its parent nodes stay open to everybody.
     expect(await nobody.children('/new')).toEqual(['root']);
     await withLocks(options('/new/root', ADA), async (others) => {
       await (await others.acquire('a')).release();

@@ -4,20 +4,20 @@ import { Inspector } from './inspector';
 import { bootWith, withLocks } from './support';
 
 let server: ZooKeeperServer;
-let eye: Inspector;
+let inspector: Inspector;
 
 beforeAll(async () => {
   server = await startZooKeeper();
-  eye = await Inspector.open(server.connectString);
+  inspector = await Inspector.open(server.connectString);
 });
 afterAll(async () => {
-  eye?.close();
+  inspector?.close();
   await server?.stop();
 });
 
 describe('a path (chroot) behind the addresses', () => {
   test('that does not exist fails the boot, makes locks unavailable, and both errors say why', async () => {
-    const target = { connect: `${server.connectString}/missing`, commandTimeout: '1m' }; // nobody waits that long
+    const target = { connect: `${server.connectString}/missing`, commandTimeout: '1m' }; // the errors must not wait for it
     const boot = bootWith(target);
     await expect(boot).rejects.toThrow(
       /^ZooKeeper cannot be used: .* Check that the path \(chroot\) at the end of "connect" exists/,
@@ -28,13 +28,13 @@ describe('a path (chroot) behind the addresses', () => {
       await expect(claim).rejects.toThrow(/could not be acquired: .* Check that the path \(chroot\) .* exists/);
       await expect(claim).rejects.toMatchObject({ name: 'LockUnavailableError' });
     });
-    expect(await eye.children('/')).not.toContain('missing');
+    expect(await inspector.children('/')).not.toContain('missing');
   });
 
   test('that is created later is used without a restart', async () => {
     await withLocks({ connect: `${server.connectString}/later`, sessionTimeout: '2s' }, async (locks) => {
       await expect(locks.acquire('a')).rejects.toMatchObject({ name: 'LockUnavailableError' });
-      await eye.create('/later');
+      await inspector.create('/later');
       const lock = await until('a lock', () => locks.acquire('a'));
       expect(lock.held).toBe(true);
       await lock.release();
@@ -42,15 +42,15 @@ describe('a path (chroot) behind the addresses', () => {
   });
 
   test('that exists contains all nodes', async () => {
-    await eye.create('/app');
+    await inspector.create('/app');
     expect(await bootWith(`${server.connectString}/app`)).toEqual([]);
     await withLocks(`${server.connectString}/app`, async (locks) => {
       const lock = await locks.acquire('a');
-      expect(await eye.children('/app')).toEqual(['nestlock']);
-      expect(await eye.children('/app/nestlock')).toEqual(['%sessions', 'a']);
-      expect(await eye.children('/app/nestlock/a')).toHaveLength(1);
+      expect(await inspector.children('/app')).toEqual(['nestlock']);
+      expect(await inspector.children('/app/nestlock')).toEqual(['%sessions', 'a']);
+      expect(await inspector.children('/app/nestlock/a')).toHaveLength(1);
       await lock.release();
-      expect(await eye.children('/app/nestlock/a')).toEqual([]);
+      expect(await inspector.children('/app/nestlock/a')).toEqual([]);
     });
   });
 });
@@ -63,17 +63,17 @@ describe('the root', () => {
   ])('%s contains the locks', async (root, path) => {
     await withLocks({ connect: server.connectString, root }, async (locks) => {
       const lock = await locks.acquire('a', { label: 'night shift' });
-      const [name] = await eye.children(path);
-      expect(await eye.data(`${path}/${name}`)).toBe('night shift');
-      expect(await eye.children(root)).toContain('%sessions');
+      const [name] = await inspector.children(path);
+      expect(await inspector.data(`${path}/${name}`)).toBe('night shift');
+      expect(await inspector.children(root)).toContain('%sessions');
       await lock.release();
-      expect(await eye.children(path)).toEqual([]);
+      expect(await inspector.children(path)).toEqual([]);
     });
   });
 
   test('may exist already, with other nodes in it', async () => {
-    await eye.create('/shared');
-    await eye.create('/shared/b');
+    await inspector.create('/shared');
+    await inspector.create('/shared/b');
     await withLocks({ connect: server.connectString, root: '/shared' }, async (locks) => {
       await (await locks.acquire('a')).release();
       await (await locks.acquire('b')).release();

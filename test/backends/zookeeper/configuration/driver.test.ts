@@ -6,7 +6,7 @@ const failure = (message: string, code: string): Error => Object.assign(new Erro
 
 beforeEach(() => jest.resetModules());
 
-/** Expects that the boot fails, with this to say. */
+/** Expects that the boot fails with a `LockConfigError` that contains this advice. */
 async function expectAdvice(advice: string): Promise<void> {
   const boot = bootWith(target);
   await expect(boot).rejects.toThrow(advice);

@@ -4,19 +4,19 @@ import ZooKeeper from 'zookeeper';
 const { ZOO_CONTAINER, ZOO_EPHEMERAL } = ZooKeeper.constants;
 const OWNER_ONLY = [{ perms: 31, scheme: 'auth', auth: '' }];
 
-/** A client that looks into the store, and changes something there. */
+/** A plain ZooKeeper client with which tests read and change nodes. */
 export class Inspector {
   private constructor(private readonly client: ZooKeeper) {}
 
-  /** @param auth - `user:password`; default: nobody in particular */
+  /** @param auth - `user:password`. Default: no authentication. */
   static async open(connect: string, auth?: string): Promise<Inspector> {
     const client = new ZooKeeper({ connect, timeout: 30_000, debug_level: 0 });
-    const eye = new Inspector(client);
+    const inspector = new Inspector(client);
     const connected = new Promise((resolve) => client.once('connect', resolve));
     client.init({});
-    if (auth !== undefined) client.add_auth('digest', auth, () => undefined); // comes before all that is asked later
-    await eye.after(connected);
-    return eye;
+    if (auth !== undefined) client.add_auth('digest', auth, () => undefined); // is sent before all later requests
+    await inspector.after(connected);
+    return inspector;
   }
 
   async children(path: string): Promise<string[]> {
@@ -29,12 +29,12 @@ export class Inspector {
     return data.toString();
   }
 
-  /** One that stays; with `isPassing`, one that goes with this client. */
-  async create(path: string, isPassing = false): Promise<void> {
-    await this.after(this.client.create(path, '', isPassing ? ZOO_EPHEMERAL : 0));
+  /** Creates a persistent node, or with `isEphemeral` a node that is deleted when this client's session ends. */
+  async create(path: string, isEphemeral = false): Promise<void> {
+    await this.after(this.client.create(path, '', isEphemeral ? ZOO_EPHEMERAL : 0));
   }
 
-  /** One that nobody else may do anything with. */
+  /** Creates a node that only this client's user may access. */
   async createOwned(path: string): Promise<void> {
     await this.after(this.client.create(path, '', ZOO_CONTAINER));
     const isRestricted = new Promise<boolean>((resolve) => {
@@ -51,7 +51,7 @@ export class Inspector {
     this.client.close();
   }
 
-  /** The client answers in the middle of its work, where others of its kind must not be touched. */
+  /** Awaits a reply and then the next event loop turn: the native client calls back mid-operation, when other clients must not be used. */
   private async after<T>(answer: Promise<T>): Promise<T> {
     try {
       return await answer;

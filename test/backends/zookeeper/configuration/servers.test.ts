@@ -9,10 +9,10 @@ import { bootWith, withLocks } from './support';
 
 const NOT_YET = /^ZooKeeper is not available yet \(.*\): until it is, every lock fails with LockUnavailableError\.$/;
 const commandTimeout = 500;
-/** More than any `commandTimeout` of these tests, and than a slow machine needs besides. */
+/** In ms: `commandTimeout` plus a margin for a slow machine. */
 const IN_TIME = 5_000;
 
-/** Expects that locks fail as those do that cannot be asked for, and soon enough. */
+/** Expects that attempts reject with `LockUnavailableError` within `IN_TIME`. */
 async function expectUnavailable(connect: string, why: RegExp): Promise<void> {
   await withLocks({ connect, commandTimeout }, async (locks) => {
     for (let i = 0; i < 2; i++) {
@@ -29,7 +29,7 @@ async function expectUnavailable(connect: string, why: RegExp): Promise<void> {
 
 describe('without ZooKeeper, the boot warns, and locks are unavailable in time:', () => {
   const servers: Server[] = [];
-  /** The address of something that listens. */
+  /** Makes the server listen on a free port, and returns its address. */
   const listening = async (server: Server): Promise<string> => {
     servers.push(server);
     await once(server.listen(0, HOST), 'listening');

@@ -2,14 +2,14 @@ import { LockModule, LockService } from 'nestlock';
 import { zookeeperBackend, type ZooKeeperBackendOptions } from 'nestlock/zookeeper';
 import { boot, log } from '../../../nest/support';
 
-/** Boots an application with these locks. Resolves to what the log said; rejects as the boot does. */
+/** Boots and closes an application with this ZooKeeper target. Resolves with the logged warnings, or rejects with the boot error. */
 export async function bootWith(target: string | ZooKeeperBackendOptions): Promise<string[]> {
   const app = await boot({ imports: [LockModule.forRoot({ backend: zookeeperBackend(target) })] });
   await app.close();
   return log.warnings;
 }
 
-/** Gives a lock to the body, by a service with these locks and keys as they are. */
+/** Calls `body` with a service for this target that has no key prefix, and closes the service afterwards. */
 export async function withLocks<T>(
   target: string | ZooKeeperBackendOptions,
   body: (locks: LockService) => Promise<T>,

@@ -1,4 +1,4 @@
-// Run by curator.ts: takes and gives back locks of Apache Curator as the lines of its input say, with tabs between words.
+// Run by curator.ts. Acquires and releases Apache Curator locks. Reads one tab-separated command per line from stdin.
 import java.io.BufferedReader;
 import java.io.InputStreamReader;
 import java.util.HashMap;
@@ -13,7 +13,7 @@ import org.apache.curator.framework.recipes.locks.InterProcessReadWriteLock;
 import org.apache.curator.retry.RetryOneTime;
 
 public final class CuratorWorker {
-    /** A lock and the thread that it belongs to. */
+    /** A lock and the thread that owns it. */
     private record Holder(InterProcessMutex lock, ExecutorService thread) {}
 
     private interface Action {

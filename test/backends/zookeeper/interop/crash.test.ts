@@ -1,6 +1,6 @@
 import { startCurator } from './curator';
 import { startNestlock } from './nestlock';
-import { type Curator, inLine, newPath, nodesAt, RECIPES, type Side, SIDES, useInterop } from './support';
+import { type Curator, untilQueuedAt, newPath, nodesAt, RECIPES, type Side, SIDES, useInterop } from './support';
 import type { LockWorker } from './worker';
 
 const sessionTimeout = 3_000;
@@ -23,7 +23,7 @@ describe.each(RECIPES)('curator: %p and %s', (curator, _recipe, [[kind]]) => {
     const other = interop.sides(curator)[second];
     expect(await victim.acquire(kind, path)).toBeDefined();
     const next = other.acquire(kind, path);
-    await inLine(interop.server, path, 2);
+    await untilQueuedAt(interop.server, path, 2);
     await victim.kill();
     await other.release((await next)!);
     expect(await nodesAt(interop.server, path)).toEqual([]);
@@ -35,9 +35,9 @@ describe.each(RECIPES)('curator: %p and %s', (curator, _recipe, [[kind]]) => {
     const other = interop.sides(curator)[second];
     const held = await other.acquire(kind, path);
     victim.acquire(kind, path).catch(() => undefined);
-    await inLine(interop.server, path, 2);
+    await untilQueuedAt(interop.server, path, 2);
     const next = other.acquire(kind, path);
-    await inLine(interop.server, path, 3);
+    await untilQueuedAt(interop.server, path, 3);
     await victim.kill();
     await other.release(held!);
     await other.release((await next)!);

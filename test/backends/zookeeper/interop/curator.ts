@@ -8,7 +8,7 @@ import { cachedFolder } from '../../../package/cached-folder';
 import { file, program } from '../../../support/servers/program';
 import { LockWorker, type WorkerOptions } from './worker';
 
-/** A compiler, Curator, whose manifest names all other libraries that it needs, and what these log with. */
+/** Finds the Java compiler, Curator's jar (whose manifest lists its dependencies), and the jar of a logger. */
 export async function javaWithCurator(): Promise<{ compiler: string; jar: string; logger: string }> {
   const compiler = await program('javac', 'default-jdk-headless');
   const jar = await file('/usr/share/java/curator-recipes.jar', 'libcurator-recipes-java');
@@ -16,17 +16,17 @@ export async function javaWithCurator(): Promise<{ compiler: string; jar: string
   return { compiler, jar, logger };
 }
 
-/** The folder of the compiled worker. Java could compile it at each start, but that takes longer than all else. */
+/** Compiles the worker and returns its cached folder. Compiling at each start would take longer than everything else. */
 async function compiledWorker(compiler: string, jar: string): Promise<string> {
   const source = join(__dirname, 'CuratorWorker.java');
   const digest = createHash('sha1')
-    .update(compiler) // its path has its version
+    .update(compiler) // the path contains the compiler's version
     .update(await readFile(source))
     .digest('hex');
   return cachedFolder(`curator-${digest}`, (made) => promisify(execFile)(compiler, ['-cp', jar, '-d', made, source]));
 }
 
-/** Starts a process with locks of Apache Curator: `InterProcessMutex`, and the two of `InterProcessReadWriteLock`. */
+/** Starts a child process that uses Apache Curator's `InterProcessMutex` and `InterProcessReadWriteLock`. */
 export async function startCurator(connectString: string, options: WorkerOptions = {}): Promise<LockWorker> {
   const { compiler, jar, logger } = await javaWithCurator();
   const javac = realpathSync(compiler);

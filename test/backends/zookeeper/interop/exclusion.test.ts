@@ -1,4 +1,4 @@
-import { inLine, newPath, nodesAt, RECIPES, SIDES, useInterop } from './support';
+import { untilQueuedAt, newPath, nodesAt, RECIPES, SIDES, useInterop } from './support';
 import type { LockKind, LockWorker } from './worker';
 
 const interop = useInterop();
@@ -12,9 +12,9 @@ describe.each(RECIPES)('curator: %p and %s', (curator, _recipe, pairs) => {
       const lock = await sides[first].acquire(held, path);
       expect(await sides[second].acquire(wanted, path, 0)).toBeUndefined();
       expect(await sides[second].acquire(wanted, path, 300)).toBeUndefined();
-      await inLine(server, path, 1);
+      await untilQueuedAt(server, path, 1);
       const next = sides[second].acquire(wanted, path);
-      await inLine(server, path, 2);
+      await untilQueuedAt(server, path, 2);
       await sides[first].release(lock!);
       await sides[second].release((await next)!);
       expect(await nodesAt(server, path)).toEqual([]);
@@ -53,7 +53,7 @@ test.each(SIDES)('%s and %s read together, and a writer of either waits for both
   const one = await sides[first].acquire('read', path);
   const other = await sides[second].acquire('read', path);
   const writer = sides[first].acquire('write', path);
-  await inLine(server, path, 3);
+  await untilQueuedAt(server, path, 3);
   await sides[first].release(one!);
   expect(await sides[second].acquire('write', path, 300)).toBeUndefined();
   await sides[second].release(other!);

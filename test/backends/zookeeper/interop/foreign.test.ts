@@ -6,28 +6,28 @@ import type { LockKind, LockWorker } from './worker';
 
 const interop = useInterop();
 let kazoo: LockWorker;
-let eye: Inspector;
+let inspector: Inspector;
 
 beforeAll(async () => {
   kazoo = await startKazoo(interop.server.connectString);
-  eye = await Inspector.open(interop.server.connectString);
+  inspector = await Inspector.open(interop.server.connectString);
 });
 afterAll(async () => {
   await kazoo?.stop();
-  eye?.close();
+  inspector?.close();
 });
 
-/** Expects that our locks refuse to stand in line with this one, and leave it to itself. */
+/** Expects that nestlock refuses to queue with the foreign node at this path, and leaves that node untouched. */
 async function expectRefusal(curator: Curator, path: string, kind: LockKind): Promise<void> {
-  const [other] = await eye.children(path);
+  const [other] = await inspector.children(path);
   for (const timeout of [0, 5_000]) {
     const claim = interop.sides(curator).nestlock.acquire(kind, path, timeout);
     await expect(claim).rejects.toThrow(
       `LockConfigError: The node of this lock has a child "${other}", but { curator:`,
     );
   }
-  await until('no node of ours', async () => (await eye.children(path)).length === 1);
-  expect(await eye.children(path)).toEqual([other]);
+  await until('no node of ours', async () => (await inspector.children(path)).length === 1);
+  expect(await inspector.children(path)).toEqual([other]);
 }
 
 const OTHERS: readonly [Curator, string, LockKind][] = [
@@ -51,7 +51,7 @@ test.each(OTHERS)(
     await expectRefusal(curator, path, 'write');
     await worker.release(lock!);
     const { nestlock } = interop.sides(curator);
-    await nestlock.release((await nestlock.acquire('write', path))!); // all is well again
+    await nestlock.release((await nestlock.acquire('write', path))!); // works again without the foreign node
   },
 );
 
@@ -59,10 +59,10 @@ test.each<Curator>(['readWrite', 'mutex'])(
   'curator: %p refuses to wait in a queue with any unknown node',
   async (curator) => {
     const path = newPath();
-    await eye.create(path);
-    await eye.create(`${path}/foo`);
+    await inspector.create(path);
+    await inspector.create(`${path}/foo`);
     await expectRefusal(curator, path, 'write');
-    await eye.remove(`${path}/foo`);
+    await inspector.remove(`${path}/foo`);
     const { nestlock } = interop.sides(curator);
     await nestlock.release((await nestlock.acquire('write', path))!);
   },
@@ -74,12 +74,12 @@ test('a waiter rejects and leaves the queue when it finds an unknown node', asyn
   const lock = await nestlock.acquire('write', path);
   const waiting = nestlock.acquire('write', path);
   waiting.catch(() => undefined);
-  await until('two in line', async () => (await eye.children(path)).length === 2);
-  await eye.create(`${path}/foo`);
+  await until('two in line', async () => (await inspector.children(path)).length === 2);
+  await inspector.create(`${path}/foo`);
   await nestlock.release(lock!);
   await expect(waiting).rejects.toThrow('LockConfigError: The node of this lock has a child "foo"');
-  await until('no node of ours', async () => (await eye.children(path)).length === 1);
-  await eye.remove(`${path}/foo`);
+  await until('no node of ours', async () => (await inspector.children(path)).length === 1);
+  await inspector.remove(`${path}/foo`);
 });
 
 test('a shared lock with curator: "mutex" is refused before a node is created', async () => {
@@ -88,5 +88,5 @@ test('a shared lock with curator: "mutex" is refused before a node is created', 
   await expect(claim).rejects.toThrow(
     "LockConfigError: Locks with { curator: 'mutex' } are exclusive. For shared locks",
   );
-  await expect(eye.children(path)).rejects.toThrow('no node');
+  await expect(inspector.children(path)).rejects.toThrow('no node');
 });

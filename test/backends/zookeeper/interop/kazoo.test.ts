@@ -1,5 +1,5 @@
 import { startKazoo } from './kazoo';
-import { inLine, newPath, nodesAt, useInterop } from './support';
+import { untilQueuedAt, newPath, nodesAt, useInterop } from './support';
 import type { LockWorker } from './worker';
 
 const interop = useInterop();
@@ -26,7 +26,7 @@ describe('a subclass of kazoo’s Lock with the names of Curator', () => {
     const lock = await first.acquire('mutex', path);
     expect(await second.acquire('mutex', path, 300)).toBeUndefined();
     const next = second.acquire('mutex', path);
-    await inLine(interop.server, path, 2);
+    await untilQueuedAt(interop.server, path, 2);
     await first.release(lock!);
     await second.release((await next)!);
     expect(await nodesAt(interop.server, path)).toEqual([]);
@@ -45,7 +45,7 @@ describe('a subclass of kazoo’s Lock with the names of Curator', () => {
         await worker.release(mine!);
       };
       line.push(served());
-      await inLine(interop.server, path, i + 2);
+      await untilQueuedAt(interop.server, path, i + 2);
     }
     await nestlock.release(lock!);
     await Promise.all(line);
@@ -57,7 +57,7 @@ describe('a subclass of kazoo’s Lock with the names of Curator', () => {
     const { nestlock } = interop.sides('mutex');
     await kazoo.acquire('mutex', path);
     const next = nestlock.acquire('mutex', path);
-    await inLine(interop.server, path, 2);
+    await untilQueuedAt(interop.server, path, 2);
     await kazoo.kill();
     await nestlock.release((await next)!);
   });
@@ -69,11 +69,11 @@ test('a plain Lock of kazoo ignores nestlock; with extra_lock_patterns it waits,
   const path = newPath();
   const lock = await nestlock.acquire('mutex', path);
   const theirs = await plain.acquire('mutex', path, 5_000);
-  expect(theirs).toBeDefined(); // two have it: which is why the documentation warns
+  expect(theirs).toBeDefined(); // both hold the lock, which is why the documentation warns
   await plain.release(theirs!);
   expect(await heeding.acquire('mutex', path, 300)).toBeUndefined();
   const next = heeding.acquire('mutex', path);
-  await inLine(interop.server, path, 2);
+  await untilQueuedAt(interop.server, path, 2);
   await expect(nestlock.acquire('mutex', path)).rejects.toThrow('LockConfigError: The node of this lock has a child');
   await nestlock.release(lock!);
   await heeding.release((await next)!);

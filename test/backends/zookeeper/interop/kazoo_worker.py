@@ -1,4 +1,4 @@
-# Run by kazoo.ts: takes and gives back locks of kazoo as the lines of its input say, with tabs between words.
+# Run by kazoo.ts. Acquires and releases kazoo locks. Reads one tab-separated command per line from stdin.
 import sys
 from threading import Lock as ThreadLock, Thread
 

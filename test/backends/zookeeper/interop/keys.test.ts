@@ -1,9 +1,9 @@
 import { ROOT } from './nestlock';
-import { inLine, nodesAt, useInterop } from './support';
+import { untilQueuedAt, nodesAt, useInterop } from './support';
 
 const interop = useInterop();
 
-/** What a Java program has to call the lock of a key, below the root. */
+/** Keys, each with the node name below the root that a Java program must use for the same lock. */
 const NAMES: readonly [key: string, name: string][] = [
   ['nestlock:order:7', 'nestlock:order:7'],
   ['order/7', 'order%2F7'],
@@ -22,7 +22,7 @@ test.each(NAMES)('a Java program shares the lock of the key %j by the node %j', 
   const path = `${ROOT}/${name}`;
   const lock = await Curator.acquire('write', path);
   const ours = nestlock.acquire('write', `${ROOT}/${key}`);
-  await inLine(interop.server, path, 2);
+  await untilQueuedAt(interop.server, path, 2);
   await Curator.release(lock!);
   const held = await ours;
   expect(await Curator.acquire('read', path, 0)).toBeUndefined();

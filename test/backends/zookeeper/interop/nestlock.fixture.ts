@@ -1,4 +1,4 @@
-// Run by nestlock.ts: takes and gives back locks of our own as the lines of its input say, with tabs between words.
+// Run by nestlock.ts. Acquires and releases nestlock locks. Reads one tab-separated command per line from stdin.
 import { createInterface } from 'node:readline';
 import { zookeeperBackend, type ZooKeeperBackendOptions } from '../../../../lib/backends/zookeeper';
 import { LockTimeoutError } from '../../../../lib/core/errors';
@@ -11,7 +11,7 @@ const locks = new Map<string, Promise<Lock>>();
 const services: LockService[] = [];
 const say = (...words: readonly string[]): void => console.log(words.join('\t'));
 
-/** Each acquisition has a service of its own, so that all of them wait in ZooKeeper. */
+/** Creates a service. Each acquisition gets its own, so that all of them wait in ZooKeeper and not in a local queue. */
 function service(): LockService {
   const made = new LockService({ backend, prefix: '', maxLocalHandoffs: 0, shutdownTimeout: 0 });
   services.push(made);

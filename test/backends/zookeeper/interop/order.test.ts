@@ -1,4 +1,4 @@
-import { inLine, newPath, RECIPES, type Side, SIDES, useInterop } from './support';
+import { untilQueuedAt, newPath, RECIPES, type Side, SIDES, useInterop } from './support';
 import type { LockKind } from './worker';
 
 const interop = useInterop();
@@ -18,7 +18,7 @@ describe.each(RECIPES)('curator: %p and %s', (curator, _recipe, [[kind]]) => {
         await sides[side].release(mine!);
       };
       line.push(served());
-      await inLine(server, path, i + 2);
+      await untilQueuedAt(server, path, i + 2);
     }
     expect(order).toEqual([]);
     await sides[first].release(lock!);
@@ -38,7 +38,7 @@ test.each(SIDES)('readers of %s and %s go together, and nobody overtakes a write
     const lock = sides[side].acquire(kind, path);
     line.push({ side, lock });
     void lock.then(() => order.push(i));
-    await inLine(server, path, line.length);
+    await untilQueuedAt(server, path, line.length);
   };
   const leave = async (i: number): Promise<void> => {
     const { side, lock } = line[i]!;

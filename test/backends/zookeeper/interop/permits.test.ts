@@ -2,7 +2,7 @@ import { zookeeperBackend } from '../../../../lib/backends/zookeeper';
 import { LockTimeoutError } from '../../../../lib/core/errors';
 import { LockService } from '../../../../lib/core/lock-service';
 import { ROOT } from './nestlock';
-import { inLine, newPath, nodesAt, useInterop } from './support';
+import { untilQueuedAt, newPath, nodesAt, useInterop } from './support';
 
 const interop = useInterop();
 let locks: LockService;
@@ -13,7 +13,7 @@ beforeAll(() => {
 });
 afterAll(() => locks?.close());
 
-/** A lock with the key that belongs to its path. */
+/** Returns the path of an unused lock, and the nestlock key for that path. */
 function fresh(): { path: string; key: string } {
   const path = newPath();
   return { path, key: path.slice(ROOT.length + 1) };
@@ -25,7 +25,7 @@ test('a writer of Curator waits for all holders of a permit', async () => {
   const [one, other] = [await locks.acquire(key, { permits: 3 }), await locks.acquire(key, { permits: 3 })];
   expect((await nodesAt(interop.server, path)).every((name) => /-p3-__READ__\d{10}$/.test(name))).toBe(true);
   const writer = Curator.acquire('write', path);
-  await inLine(interop.server, path, 3);
+  await untilQueuedAt(interop.server, path, 3);
   await one.release();
   expect(await Curator.acquire('write', path, 300)).toBeUndefined();
   await other.release();
@@ -37,11 +37,11 @@ test('a claim with permits waits for a writer of Curator, and does not overtake 
   const { Curator } = interop.sides('readWrite');
   const first = await locks.acquire(key, { permits: 2 });
   const writer = Curator.acquire('write', path);
-  await inLine(interop.server, path, 2);
+  await untilQueuedAt(interop.server, path, 2);
   const timely = locks.acquire(key, { permits: 2, waitTimeout: 300 });
   await expect(timely).rejects.toBeInstanceOf(LockTimeoutError);
   const second = locks.acquire(key, { permits: 2 });
-  await inLine(interop.server, path, 3);
+  await untilQueuedAt(interop.server, path, 3);
   await first.release();
   const lock = await writer;
   expect(await locks.tryAcquire(key, { permits: 2 })).toBeNull();
@@ -57,7 +57,7 @@ test('a reader of Curator does not wait for a permit, but uses one', async () =>
   const reader = await Curator.acquire('read', path);
   expect(await locks.tryAcquire(key, { permits: 2 })).toBeNull();
   const next = locks.acquire(key, { permits: 2 });
-  await inLine(interop.server, path, 3);
+  await untilQueuedAt(interop.server, path, 3);
   const another = await Curator.acquire('read', path);
   await Curator.release(reader!);
   const two = await next;

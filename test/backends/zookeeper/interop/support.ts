@@ -11,7 +11,7 @@ export const SIDES: readonly [Side, Side][] = [
   ['Curator', 'nestlock'],
 ];
 
-/** How the recipes of both sides are called, and which of their locks exclude each other. */
+/** Each recipe's name in nestlock and in Curator, and the pairs of lock kinds that exclude each other. */
 export const RECIPES = [
   ['mutex', 'InterProcessMutex', [['mutex', 'mutex']]],
   [
@@ -27,7 +27,7 @@ export const RECIPES = [
 
 export interface Interop {
   readonly server: ZooKeeperServer;
-  /** A process of each side, for this recipe. */
+  /** Returns the nestlock process and the Curator process for this recipe. */
   sides(curator: Curator): Readonly<Record<Side, LockWorker>>;
 }
 
@@ -35,12 +35,12 @@ export type Curator = 'mutex' | 'readWrite';
 
 let paths = 0;
 
-/** The path of a lock that nobody has used. */
+/** Returns the path of an unused lock. */
 export function newPath(): string {
   return `${ROOT}/${++paths}`;
 }
 
-/** A server with processes of both sides, for all tests of a file. */
+/** Starts a server, and nestlock and Curator processes, for all tests of a file. */
 export function useInterop(sessionTimeout?: number): Interop {
   let server: ZooKeeperServer;
   let workers: LockWorker[] = [];
@@ -64,13 +64,13 @@ export function useInterop(sessionTimeout?: number): Interop {
   };
 }
 
-/** The ephemeral nodes below a path. */
+/** Returns the names of the ephemeral nodes below a path. */
 export async function nodesAt(server: ZooKeeperServer, path: string): Promise<string[]> {
   const lines = (await server.fourLetter('dump')).split('\n').map((line) => line.trim());
   return lines.filter((line) => line.startsWith(`${path}/`)).map((line) => line.slice(path.length + 1));
 }
 
-/** Resolves when so many have a node there. */
-export async function inLine(server: ZooKeeperServer, path: string, count: number): Promise<void> {
+/** Resolves when the lock at this path has exactly `count` nodes, for holders and waiters together. */
+export async function untilQueuedAt(server: ZooKeeperServer, path: string, count: number): Promise<void> {
   await until(`${count} in line at ${path}`, async () => (await nodesAt(server, path)).length === count);
 }

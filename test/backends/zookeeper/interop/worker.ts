@@ -5,16 +5,16 @@ import { createInterface } from 'node:readline';
 export type LockKind = 'mutex' | 'read' | 'write';
 
 export interface WorkerOptions {
-  /** How long it may be dead or silent until it loses its locks, in ms. Default: 10,000. */
+  /** How long the process may be dead or unresponsive before it loses its locks, in ms. Default: 10,000. */
   readonly sessionTimeout?: number | undefined;
 }
 
 type Answer = readonly [word: string, ...rest: string[]];
 
-/** A process that uses another library's locks, as it is told to. It ends with the test at the latest. */
+/** A child process that acquires and releases locks of one library on command. It exits with the test process at the latest. */
 export class LockWorker {
-  /** What the library has complained of. */
-  complaints = '';
+  /** Everything that the process has written to stderr. */
+  stderr = '';
   private readonly child: ChildProcess;
   private readonly ended: Promise<unknown>;
   private readonly questions = new Map<string, { resolve(answer: Answer): void; reject(error: Error): void }>();
@@ -23,22 +23,22 @@ export class LockWorker {
   private constructor([program = '', ...args]: readonly string[]) {
     this.child = spawn(program, args, { stdio: ['pipe', 'pipe', 'pipe'] });
     this.ended = once(this.child, 'close');
-    this.child.stdin!.on('error', () => {}); // it has ended, as all questions learn
-    this.child.stderr!.on('data', (data: Buffer) => (this.complaints += data.toString()));
+    this.child.stdin!.on('error', () => {}); // the process has exited: the 'close' handler rejects pending requests
+    this.child.stderr!.on('data', (data: Buffer) => (this.stderr += data.toString()));
     createInterface(this.child.stdout!).on('line', (line) => this.hear(line.split('\t') as unknown as Answer));
     this.child.on('close', () => {
       for (const { reject } of this.questions.values()) reject(this.end());
     });
   }
 
-  /** Resolves when it is connected. */
+  /** Starts the process, and resolves when it has connected to ZooKeeper. */
   static async start(command: readonly string[]): Promise<LockWorker> {
     const worker = new LockWorker(command);
     await worker.answerTo('ready');
     return worker;
   }
 
-  /** Resolves to what `release` needs, or to undefined after `timeout` ms without the lock. Default: no such limit. */
+  /** Resolves with the id to pass to `release`, or with `undefined` after `timeout` ms without the lock. Default: no timeout. */
   async acquire(kind: LockKind, path: string, timeout?: number): Promise<string | undefined> {
     const id = `${++this.count}`;
     const [word] = await this.ask('acquire', id, kind, path, ...(timeout === undefined ? [] : [`${timeout}`]));
@@ -49,13 +49,13 @@ export class LockWorker {
     await this.ask('release', id);
   }
 
-  /** Ends it as a crash would: its locks are free when its session times out. */
+  /** Kills the process to simulate a crash. Its locks are released when its session times out. */
   async kill(): Promise<void> {
     this.child.kill('SIGKILL');
     await this.ended;
   }
 
-  /** Ends it in good order: its locks are free. */
+  /** Shuts the process down gracefully, which releases its locks. */
   async stop(): Promise<void> {
     this.child.stdin!.end();
     await this.ended;
@@ -73,7 +73,7 @@ export class LockWorker {
   }
 
   private end(): Error {
-    return new Error(`the worker has ended: ${this.complaints}`);
+    return new Error(`the worker has ended: ${this.stderr}`);
   }
 
   private hear([word, ...rest]: Answer): void {

@@ -7,7 +7,7 @@ import { track } from '../../../unit/support';
 
 const SESSION = 10_000;
 
-/** A claim that finds the lock free, in a session that so many heartbeats prove to be alive. */
+/** Starts a claim on a free lock, in a session that counts as alive only after `heartbeats` renewals. */
 function scene(heartbeats: number) {
   const clock = new FakeClock();
   const created: string[] = [];

@@ -9,7 +9,7 @@ import {
 
 const { readWrite, mutex } = RECIPES;
 const uuid = (n: number): string => `00000000-0000-4000-8000-${String(n).padStart(12, '0')}`;
-/** As `String.format("%010d")` of Java writes it, which counts the minus sign. */
+/** Formats a sequence number like Java's `String.format("%010d")`, where the minus sign counts towards the width. */
 const digits = (n: number): string => (n < 0 ? `-${String(-n).padStart(9, '0')}` : String(n).padStart(10, '0'));
 
 let made = 0;
@@ -18,7 +18,7 @@ const read = (n: number, permits?: number): string =>
   `${prefixOf(uuid(++made))}${tagOf(readWrite, { mode: 'shared', permits: permits ?? Infinity })}${digits(n)}`;
 const lock = (n: number): string => `${prefixOf(uuid(++made))}lock-${digits(n)}`;
 
-/** The position of the last of them, whatever the order in which the server lists them. */
+/** Returns the queue position of the last name, and expects that it does not depend on the order in which the server lists nodes. */
 function positionOfLast(...names: string[]): unknown {
   const own = names.at(-1)!;
   const positions = [names, [...names].reverse(), [...names].sort()].map((list) => positionOf(own, list, readWrite));

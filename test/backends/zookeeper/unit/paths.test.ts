@@ -1,7 +1,7 @@
 import fc from 'fast-check';
 import { faultOf, heartbeatPath, join, nodeNameOf, parentOf } from '../../../../lib/backends/zookeeper/paths';
 
-/** Characters that mean something to somebody, and any others. */
+/** Generates arbitrary keys, and keys made of characters that are special in paths or in the encoding. */
 const keys = fc.oneof(
   fc.string({ unit: 'binary', minLength: 1, maxLength: 20 }),
   fc.string({
@@ -27,8 +27,8 @@ const keys = fc.oneof(
   }),
 );
 
-/** What the documentation of ZooKeeper's data model rules out, and what would be another node. */
-function isTaken(name: string): boolean {
+/** Returns whether ZooKeeper's documented data model allows the name, and the name refers to a direct child node. */
+function isValidName(name: string): boolean {
   if (name === '' || name === '.' || name === '..' || name.includes('/')) return false;
   return [...Array(name.length).keys()].every((i) => {
     const unit = name.charCodeAt(i);
@@ -39,7 +39,7 @@ function isTaken(name: string): boolean {
 
 describe('the name of the node for a key', () => {
   test('has only characters that ZooKeeper allows', () => {
-    fc.assert(fc.property(keys, (key) => expect([key, isTaken(nodeNameOf(key))]).toEqual([key, true])));
+    fc.assert(fc.property(keys, (key) => expect([key, isValidName(nodeNameOf(key))]).toEqual([key, true])));
   });
 
   test('can be decoded to the key, so no two keys have the same', () => {

@@ -10,7 +10,7 @@ describe('the proven lifetime of a ZooKeeper session', () => {
     lease = new SessionLease();
   });
 
-  /** Heartbeats as they are when all is well: each answered at once. */
+  /** Records heartbeats that are sent at these times, and are each acknowledged after 10 ms. */
   function beat(...times: number[]): void {
     for (const time of times) lease.written(time, time + 10);
   }
