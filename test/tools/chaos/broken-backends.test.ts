@@ -1,17 +1,17 @@
-import { brokenPlace } from './redis-deployments';
+import { brokenDeployment } from './redis-deployments';
 import { type Report, run } from './run';
 
-async function reportOn(mistake: Parameters<typeof brokenPlace>[0], seed = 1): Promise<Report> {
-  const place = await brokenPlace(mistake);
+async function reportOn(mistake: Parameters<typeof brokenDeployment>[0], seed = 1): Promise<Report> {
+  const deployment = await brokenDeployment(mistake);
   try {
-    return await run({ place, seed, duration: 22_000, members: 3, membersOnly: true });
+    return await run({ deployment, seed, duration: 22_000, members: 3, membersOnly: true });
   } finally {
-    await place.stop();
+    await deployment.stop();
   }
 }
 
 test.concurrent('the check detects a backend that releases locks without checking their holder', async () => {
-  // It takes one who comes too late to give it back, while another has it, and a third who waits.
+  // Detection needs three callers: one releases too late, while a second holds the lock and a third waits.
   for (let seed = 1; seed <= 8; seed++) {
     const { violations } = await reportOn('releases-unchecked', seed);
     if (violations.some((violation) => violation.includes('held it at once'))) return;

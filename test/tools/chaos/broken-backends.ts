@@ -7,11 +7,11 @@ const POLL = 10;
 const DELETE = `if redis.call('get', KEYS[1]) == ARGV[1] then return redis.call('del', KEYS[1]) end return 0`;
 const RENEW = `if redis.call('get', KEYS[1]) == ARGV[1] then return redis.call('pexpire', KEYS[1], ARGV[2]) end return 0`;
 
-/** SET NX PX, as often written, with one of two mistakes that are as often made. */
+/** Creates a typical hand-written `SET NX PX` lock with one of two common bugs. */
 export function brokenBackend([mistake, { url }]: BrokenChoice): LockBackend {
   const redis = new Redis(url);
   redis.on('error', () => undefined);
-  let tokens = 0n; // of this process
+  let tokens = 0n; // counts only within this process
   const isHolder = async (script: string, { key, holder }: Claim, ...args: number[]): Promise<boolean> =>
     (await redis.eval(script, 1, key, holder, ...args)) === 1;
   const claims = new Map<Grant, Claim>();

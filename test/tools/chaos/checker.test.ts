@@ -9,14 +9,14 @@ interface Story {
   readonly key?: string;
   readonly keys?: readonly string[];
   readonly asked: number;
-  /** From when to when it was held, and until when it was promised. */
+  /** When the hold began and ended, and the deadline that the lock reported. */
   readonly held?: readonly [from: number, to: number, until?: number];
   readonly token?: number;
   readonly lost?: string;
-  /** When it was answered; `null` if it never was. Default: right after. */
+  /** When the call returned, or `null` if it never did. Default: at the end of the hold, or 1 ms after the call. */
   readonly answered?: number | null;
   readonly error?: string;
-  /** Default: it has failed if there is an error. */
+  /** Default: `'failed'` if there is an error, otherwise `'done'`. */
   readonly outcome?: 'unknown';
   readonly shared?: boolean;
   readonly deadline?: number;
@@ -128,7 +128,7 @@ describe('exclusion', () => {
     expect(verdictOn([{ asked: 0, held: [0, 10, 500] }, second]).violations).toEqual([]);
     const stolen: Story = { asked: 0, held: [0, 10, 500], lost: 'stolen', answered: 15 };
     const failover = { kind: 'failover', from: 5, to: 8 };
-    const forgetful = { disturbances: [failover], forgetfulAfter: ['failover'] };
+    const forgetful = { disturbances: [failover], losesDataAfter: ['failover'] };
     expect(verdictOn([stolen, second], forgetful).violations).toEqual([]);
   });
 
@@ -138,11 +138,11 @@ describe('exclusion', () => {
       { asked: 0, held: [0, 10] },
       { member: 'B', asked: 0, held: [9, 20] },
     ];
-    const forgiven = verdictOn(stories, { disturbances: [failover], forgetfulAfter: ['failover'] });
+    const forgiven = verdictOn(stories, { disturbances: [failover], losesDataAfter: ['failover'] });
     expect(forgiven).toMatchObject({ violations: [], knownOverlaps: 1, longestKnownOverlap: 1 });
     expect(verdictOn(stories, { disturbances: [failover] }).violations).toHaveLength(1);
     expect(
-      verdictOn(stories, { disturbances: [{ ...failover, from: 12 }], forgetfulAfter: ['failover'] }).violations,
+      verdictOn(stories, { disturbances: [{ ...failover, from: 12 }], losesDataAfter: ['failover'] }).violations,
     ).toHaveLength(1);
     const cut: Story[] = [{ asked: 0, held: [0, 10], lost: 'session' }, stories[1]!];
     expect(verdictOn(cut, { frees: 'at once' }).violations).toEqual([]);
@@ -209,7 +209,7 @@ describe('tokens', () => {
       { asked: 0, held: [20, 30], token: 4 },
     ];
     const disturbances = [{ kind: 'failover', from: 15, to: 18 }];
-    const known = verdictOn(stories, { disturbances, forgetfulAfter: ['failover'] });
+    const known = verdictOn(stories, { disturbances, losesDataAfter: ['failover'] });
     expect(known).toMatchObject({ violations: [], knownRegressions: 1 });
     expect(verdictOn(stories, { disturbances }).violations).toHaveLength(1);
   });
@@ -312,7 +312,7 @@ describe('a free lock', () => {
 
 describe('turns', () => {
   const waiting: Story = { member: 'A', asked: 0, held: [2_000, 2_010] };
-  /** Sections of two other processes by turns, after one at the beginning. */
+  /** Returns sections that alternate between two other processes. */
   const others = (turns: number): Story[] =>
     Array.from({ length: turns }, (_, i) => ({
       member: i % 2 === 0 ? 'B' : 'C',

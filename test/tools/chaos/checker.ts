@@ -3,52 +3,60 @@ import { type Overlap, overlapsAmong, regressionsAmong } from './exclusion';
 import type { Disturbance, Section } from './history';
 import { length, overlaps } from './intervals';
 import { median, pausesOf } from './pauses';
-import { STANDSTILL } from './stalls';
-import { concerning, felt, lateness, leaving, longestIdle, turnsOf, unlucky } from './wait-analysis';
+import { STALL } from './stalls';
+import {
+  affecting,
+  withAftereffects,
+  lateness,
+  releaseDelay,
+  longestIdle,
+  turnsOf,
+  starvedMembers,
+} from './wait-analysis';
 
-/** What a place promises, which the checker holds it to. */
+/** The guarantees of a deployment, which the checker verifies. */
 export interface Promises {
   /** In ms: how long a lock outlives its holder. */
   readonly ttl: number;
-  /** Default: in time. */
+  /** When the store frees the locks of a dead process. Default: `'in time'`. */
   readonly frees?: Frees;
-  /** Whether holders exclude each other from the start. Default: true. */
+  /** Whether holders exclude each other. False for optimistic locks. Default: true. */
   readonly excludes?: boolean;
-  /** Whether waiters get their turns in order. Default: true. */
+  /** Whether waiters get the lock in the order of arrival. Default: true. */
   readonly isFair?: boolean;
-  /** Faults after which the store may have forgotten who holds what: then overlaps are counted, and are no violations. */
-  readonly forgetfulAfter?: readonly string[];
+  /** Faults after which the store may have lost its locks. The resulting overlaps are counted, but are not violations. */
+  readonly losesDataAfter?: readonly string[];
 }
 
-/** What a run was like. A promise that was broken is among the violations. */
+/** The statistics of a run. `violations` lists the broken guarantees. */
 export interface Verdict {
-  /** How many sections got their locks. */
+  /** How many critical sections got their locks. */
   readonly sections: number;
-  /** How often each error was the answer. */
+  /** How often callers got each error, by error name. */
   readonly errors: Readonly<Record<string, number>>;
-  /** How many overlaps broke a promise. */
+  /** How many overlaps violated a guarantee. */
   readonly overlaps: number;
-  /** How many overlaps the store is known to allow there were. */
+  /** How many overlaps resulted from a known limitation of the store. */
   readonly knownOverlaps: number;
   /** In ms. */
   readonly longestKnownOverlap: number;
-  /** How many tokens came out of order when the store is known to allow it. */
+  /** How many fencing tokens were out of order because of a known limitation of the store. */
   readonly knownRegressions: number;
-  /** The longest time that a lock was free while somebody waited, in ms. */
+  /** The longest time that a lock was free while a caller waited for it, in ms. */
   readonly longestIdle: number;
-  /** How long nobody got any lock after a fault of the servers, in ms. */
+  /** The median time without any grant after a server fault, in ms. */
   readonly usualPause: number;
   readonly longestPause: number;
-  /** By how much later than its deadline an answer came at most, in ms. */
+  /** The longest delay of a call's result after its deadline, in ms. */
   readonly latest: number;
-  /** How often a waiter was passed by the same process at most, and how many could be looked at. */
+  /** How often one process overtook a waiter at most. `waits` is the number of waits that could be checked. */
   readonly mostPasses: number;
   readonly waits: number;
   readonly violations: readonly string[];
 }
 
-/** What callers may be told. */
-const ERRORS = [
+/** The errors that callers may get. */
+const EXPECTED_ERRORS = [
   'LockTimeoutError',
   'LockUnavailableError',
   'LockLostError',
@@ -58,18 +66,18 @@ const ERRORS = [
   'BodyError',
 ];
 
-/** How long a fault may be felt when it is over, in ms: clients connect again, servers elect a leader. */
+/** How long a fault may have effects after it ends, in ms: clients reconnect, and servers elect a leader. */
 const GRACE = 6_000;
-/** What a busy machine may add to every bound, in ms. */
+/** The tolerance that time limits allow for a busy machine, in ms. */
 const SLACK = 5_000;
-/** How long a lock may stay free while somebody waits for it, besides the ttl of one who was given it and never knew, in ms. */
-const IDLE = 3_000;
-/** How much later than another process, that gets the lock, the holder may hear of the end of its connection, in ms. */
-const NEWS = 1_000;
-/** Who asks so often in vain while nothing is wrong will never get a lock. */
-const OFTEN = 20;
-/** A claim may be in the line already when its process has its turn. */
-const PASSES = 2;
+/** How long a lock may stay free while a caller waits, in ms. One ttl is added, for a grant that never reached its caller. */
+const MAX_IDLE = 3_000;
+/** How long after the next process gets the lock the previous holder may still be unaware of its lost connection, in ms. */
+const DETECTION_DELAY = 1_000;
+/** A member counts as starved if it makes this many calls outside faults and never gets a lock. */
+const STARVATION_CALLS = 20;
+/** How often a process may overtake a waiter. A process may already have a request in the queue when it takes its turn. */
+const MAX_PASSES = 2;
 
 export function check(sections: readonly Section[], disturbances: readonly Disturbance[], promises: Promises): Verdict {
   const { ttl, frees = 'in time', excludes = true, isFair = true } = promises;
@@ -84,27 +92,27 @@ export function check(sections: readonly Section[], disturbances: readonly Distu
   let knownRegressions = 0;
   for (const [key, list] of claims) {
     for (const claim of excludes ? regressionsAmong(list) : []) {
-      // Of two servers that both give locks, one may be heard later than the other, and so its token.
-      if (hasForgotten(claim.from, claim.from, disturbances, promises)) knownRegressions++;
+      // If two servers both grant locks, their replies, and so their tokens, may arrive out of order.
+      if (mayHaveLostData(claim.from, claim.from, disturbances, promises)) knownRegressions++;
       else
         violations.push(`${key}: ${claim.section.asked.id} got the token ${claim.token}, not greater than all before`);
     }
   }
 
-  const allFelt = felt(disturbances, ttl, GRACE);
+  const extended = withAftereffects(disturbances, ttl, GRACE);
   let latest = 0;
   for (const section of sections) {
     const late = lateness(section, disturbances);
     if (late > SLACK) violations.push(`${section.asked.id} had no answer ${late} ms after its deadline`);
     else latest = Math.max(latest, late);
-    const end = leaving(section, disturbances);
+    const end = releaseDelay(section, disturbances);
     if (end > ttl + SLACK) violations.push(`${section.asked.id} did not come to its end ${end} ms after its stay`);
     const tooLong = heldFor(section) - (section.asked.maxHold ?? Infinity);
     if (tooLong > 0) violations.push(`${section.asked.id} said held ${tooLong} ms after its maxHold`);
-    if (isUnfounded(section, disturbances, allFelt, promises))
+    if (isUnexplainedLoss(section, disturbances, extended, promises))
       violations.push(`${section.asked.id} was told that it has lost its lock (${section.over!.lost}), for no reason`);
   }
-  for (const member of unlucky(sections, allFelt, OFTEN))
+  for (const member of starvedMembers(sections, extended, STARVATION_CALLS))
     violations.push(`${member} never got a lock though nothing was wrong`);
 
   const errors: Record<string, number> = {};
@@ -112,15 +120,15 @@ export function check(sections: readonly Section[], disturbances: readonly Distu
     const { error, message } = answered ?? {};
     if (error === undefined) continue;
     errors[error] = (errors[error] ?? 0) + 1;
-    if (!ERRORS.includes(error)) violations.push(`${asked.id} was told: ${error}: ${message}`);
+    if (!EXPECTED_ERRORS.includes(error)) violations.push(`${asked.id} was told: ${error}: ${message}`);
   }
 
-  const idle = excludes ? longestIdle(sections, claims, allFelt) : 0;
-  if (idle > ttl + IDLE) violations.push(`A lock was free for ${Math.round(idle)} ms while somebody waited for it`);
-  const serverFaults = disturbances.filter(({ kind }) => kind !== STANDSTILL);
+  const idle = excludes ? longestIdle(sections, claims, extended) : 0;
+  if (idle > ttl + MAX_IDLE) violations.push(`A lock was free for ${Math.round(idle)} ms while somebody waited for it`);
+  const serverFaults = disturbances.filter(({ kind }) => kind !== STALL);
   const pauses = pausesOf(claims, serverFaults, GRACE);
-  const turns = turnsOf(sections, claims, allFelt);
-  if (isFair && turns.mostPasses > PASSES)
+  const turns = turnsOf(sections, claims, extended);
+  if (isFair && turns.mostPasses > MAX_PASSES)
     violations.push(`A waiter was passed ${turns.mostPasses} times by the same process`);
 
   return {
@@ -140,30 +148,30 @@ export function check(sections: readonly Section[], disturbances: readonly Distu
 }
 
 /**
- * A store that may have forgotten the first claim, or one that frees a lock with its connection, whose end the holder hears of
- * a moment later than the next one does.
+ * Returns whether a known limitation explains the overlap. Either the store may have lost the first lock, or the store frees a lock when
+ * its connection closes, and the holder notices that shortly after the next holder has started.
  */
 function mayOverlap({ first, second }: Overlap, disturbances: readonly Disturbance[], promises: Promises): boolean {
   const { asked, over, answered } = first.section;
-  // What was not done may have heard of it by a statement, or the COMMIT, a moment before the lock did.
+  // An unsuccessful section may have detected the loss through a statement or the COMMIT, just before the lock itself did.
   const isDone = over?.lost === undefined && (answered === undefined || answered.outcome === 'done');
   if (promises.frees === 'at once' && !isDone) {
     const { member } = asked;
     const own = disturbances.filter((each) => each.member === member && overlaps(each, first));
-    return first.to - second.from <= NEWS + length(own);
+    return first.to - second.from <= DETECTION_DELAY + length(own);
   }
-  return hasForgotten(first.from, second.from, disturbances, promises);
+  return mayHaveLostData(first.from, second.from, disturbances, promises);
 }
 
-/** Whether the store may have forgotten at one moment what it knew at the other. */
-function hasForgotten(
+/** Returns whether the store may have lost data between the two times. */
+function mayHaveLostData(
   before: number,
   after: number,
   disturbances: readonly Disturbance[],
-  { forgetfulAfter = [] }: Promises,
+  { losesDataAfter = [] }: Promises,
 ): boolean {
-  const forgetful = disturbances.filter(({ kind }) => forgetfulAfter.includes(kind));
-  return forgetful.some(({ from, to }) => from < after && to + GRACE > before);
+  const dataLosses = disturbances.filter(({ kind }) => losesDataAfter.includes(kind));
+  return dataLosses.some(({ from, to }) => from < after && to + GRACE > before);
 }
 
 function heldFor({ held }: Section): number {
@@ -171,23 +179,23 @@ function heldFor({ held }: Section): number {
 }
 
 /**
- * A lock that lasts its time is lost before only if the store has forgotten it, and its time ends only if something kept its
- * holder from renewing it.
+ * Returns whether a lock was reported lost without a cause. A lease may be lost early only if the store has lost data, and may expire only
+ * if a fault prevented its renewal.
  */
-function isUnfounded(
+function isUnexplainedLoss(
   { asked, held, over }: Section,
   disturbances: readonly Disturbance[],
-  allFelt: readonly Disturbance[],
+  extended: readonly Disturbance[],
   promises: Promises,
 ): boolean {
   const first = held[0];
   if (!first || !over || promises.frees === 'at once') return false;
   if (over.lost === 'expired') {
-    return !concerning(asked.member, allFelt).some((each) => overlaps(each, { from: first.at, to: over.at }));
+    return !affecting(asked.member, extended).some((each) => overlaps(each, { from: first.at, to: over.at }));
   }
   const isEarly = over.lost === 'session' && over.at < held.at(-1)!.until;
   if (over.lost !== 'stolen' && !isEarly) return false;
-  return !hasForgotten(first.at, over.at, disturbances, promises);
+  return !mayHaveLostData(first.at, over.at, disturbances, promises);
 }
 
 function textOf({ first, second, lasted }: Overlap): string {

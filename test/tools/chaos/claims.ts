@@ -1,7 +1,7 @@
 import type { Disturbance, Section } from './history';
 import type { Interval } from './intervals';
 
-/** A lock on one key, for as long as its holder was entitled to believe in it. */
+/** The interval in which a holder was entitled to rely on its lock on one key. */
 export interface Claim extends Interval {
   readonly key: string;
   readonly section: Section;
@@ -10,12 +10,14 @@ export interface Claim extends Interval {
 }
 
 /**
- * When a store frees the locks of a process that has died: when their time is up, when it sees that the process has ended, or when its
- * connections end, which may happen to one that lives, too.
+ * When a store frees the locks of a dead process:
+ * - `'in time'`: when their ttl expires
+ * - `'at its end'`: when the store detects that the process has exited
+ * - `'at once'`: when the connection closes, which can also happen to a live process
  */
 export type Frees = 'in time' | 'at its end' | 'at once';
 
-/** The claims on each key, in the order of their beginning. */
+/** Returns the claims on each key, sorted by start time. */
 export function claimsOf(
   sections: readonly Section[],
   disturbances: readonly Disturbance[],
@@ -41,9 +43,8 @@ export function claimsOf(
 }
 
 /**
- * Until it was given back. A lock that ran out was claimed until the last end that it promised, also while its process was
- * stopped or dead; one that its backend found lost before, or that ends with its connection, until it last said that it was
- * held.
+ * Returns when a claim ends. A released lock ends at its release. An expired lock ends at its last reported deadline, even if its process
+ * was paused or dead. A lock that the backend reported lost earlier, or that is lost with its connection, ends when `held` was last true.
  */
 function endOf({ held, over }: Section, frees: Frees, killedAt = Infinity): number {
   const promised = Math.max(...held.map(({ until }) => until));

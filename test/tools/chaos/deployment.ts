@@ -4,56 +4,56 @@ import type { Promises } from './checker';
 import type { BrokenChoice } from './plan';
 import type { Random } from './random';
 
-/** What of a `TcpProxy` disturbs a member. */
+/** The methods of a `TcpProxy` that inject network faults for a member. */
 export type Wire = Pick<TcpProxy, 'cut' | 'hold' | 'drop' | 'delay' | 'restore' | 'close'>;
 
-/** A member's own way to the servers, which can be disturbed. */
+/** A member's own network path to the servers, into which faults can be injected. */
 export interface Link {
   readonly backend: BackendChoice | BrokenChoice;
   readonly wires: readonly Wire[];
-  /** What goes before the member's command. Default: nothing. */
-  readonly before?: readonly string[];
+  /** The prefix of the member's command line. Default: none. */
+  readonly commandPrefix?: readonly string[];
 }
 
-/** A fault of the servers, which lasts for about `ms` and is over when it resolves. What it chooses, it chooses at random. */
+/** Injects a server fault for about `ms`, and resolves when the fault has ended. Uses `random` for all its choices. */
 export type ServerFault = (ms: number, random: Random) => Promise<unknown>;
 
-/** Servers that keep locks, what they promise, and what can happen to them. */
-export interface Place {
+/** The servers that store the locks, with their guarantees and the faults that they support. */
+export interface Deployment {
   readonly promises: Promises;
   readonly commandTimeout: number;
-  /** How long the faults of the servers last at most, in parts of a ttl. Default: 1.5. */
+  /** The longest duration of a server fault, as a multiple of the ttl. Default: 1.5. */
   readonly longestFault?: number;
   /** The shortest and longest fault of the servers in ms, if a failover takes a fixed time. Overrides `longestFault`. */
   readonly faultDuration?: readonly [number, number];
-  /** Default: true. */
+  /** Whether the backend supports shared locks. Default: true. */
   readonly hasShared?: boolean;
-  /** Default: true. */
+  /** Whether `acquire` and multi-key locks are available. Default: true. */
   readonly hasHandles?: boolean;
   readonly faults: Readonly<Record<string, ServerFault>>;
   link(): Promise<Link>;
-  /** Resolves when the servers have answered. If that takes long, as on a busy machine, it explains the loss of a lock. */
+  /** Resolves when the servers have replied. A slow reply, for example on a busy machine, excuses the loss of a lock. */
   ask(): Promise<unknown>;
-  /** Where sections write through the transaction of their lock. */
+  /** The table that critical sections write to through the transaction of their lock. */
   readonly table?: SharedTable;
-  /** What is left of the locks when everybody has gone. */
+  /** Lists the lock data that remains in the store after all members have exited. */
   leftovers(): Promise<readonly string[]>;
   stop(): Promise<void>;
 }
 
 export interface SharedTable {
   readonly name: string;
-  /** Makes it, with a row of value 0 for each id. */
+  /** Creates the table, with a row of value 0 for each id. */
   create(ids: readonly string[]): Promise<void>;
-  /** What is in it now, by id. */
+  /** Returns the current values, by id. */
   values(): Promise<ReadonlyMap<string, number>>;
-  /** Every write that was committed, as the same transaction has noted it: in the table of the same name with `_log`. */
-  log(): Promise<readonly Noted[]>;
+  /** Returns every committed write. Each transaction also records its write in the table `<name>_log`. */
+  log(): Promise<readonly LoggedWrite[]>;
 }
 
-export interface Noted {
+export interface LoggedWrite {
   readonly section: string;
   readonly id: string;
-  /** What it read; it wrote one more. */
+  /** The value that the section read. The section wrote this value plus 1. */
   readonly value: number;
 }

@@ -1,28 +1,33 @@
-import { mongoPlace, partedMongoPlace } from './mongodb-deployments';
-import type { Place } from './deployment';
-import { clusterPlace, partedSentinelPlace, redisPlace, sentinelPlace } from './redis-deployments';
-import { mariadbPlace, partedPostgresPlace, postgresPlace } from './sql-deployments';
-import { sqlitePlace } from './sqlite-deployments';
-import { partedZookeeperPlace, zookeeperPlace } from './zookeeper-deployments';
+import { mongoDeployment, partitionedMongoDeployment } from './mongodb-deployments';
+import type { Deployment } from './deployment';
+import {
+  clusterDeployment,
+  partitionedSentinelDeployment,
+  redisDeployment,
+  sentinelDeployment,
+} from './redis-deployments';
+import { mariadbDeployment, partitionedPostgresDeployment, postgresDeployment } from './sql-deployments';
+import { sqliteDeployment } from './sqlite-deployments';
+import { partitionedZookeeperDeployment, zookeeperDeployment } from './zookeeper-deployments';
 
-/** What `--backend` can name. */
-export const DEPLOYMENTS: Readonly<Record<string, (ttl?: number) => Promise<Place>>> = {
-  redis: redisPlace,
-  'redis-sentinel': (ttl) => sentinelPlace(ttl),
-  'redis-sentinel-plain': (ttl) => sentinelPlace(ttl, false),
-  'redis-sentinel-parted': (ttl) => partedSentinelPlace(ttl),
-  'redis-cluster': clusterPlace,
-  sqlite: sqlitePlace,
-  zookeeper: () => zookeeperPlace(),
-  'zookeeper-parted': partedZookeeperPlace,
-  'postgres-lease': () => postgresPlace('lease'),
-  'postgres-lease-parted': () => partedPostgresPlace('lease'),
-  'postgres-transaction': () => postgresPlace('transaction'),
-  'postgres-transaction-parted': () => partedPostgresPlace('transaction'),
-  'postgres-optimistic': () => postgresPlace('optimistic'),
-  'mysql-lease': () => mariadbPlace('lease'),
-  'mysql-transaction': () => mariadbPlace('transaction'),
-  'mysql-optimistic': () => mariadbPlace('optimistic'),
-  mongodb: mongoPlace,
-  'mongodb-parted': partedMongoPlace,
+/** The deployments that `--backend` can select. */
+export const DEPLOYMENTS: Readonly<Record<string, (ttl?: number) => Promise<Deployment>>> = {
+  redis: redisDeployment,
+  'redis-sentinel': (ttl) => sentinelDeployment(ttl),
+  'redis-sentinel-plain': (ttl) => sentinelDeployment(ttl, false),
+  'redis-sentinel-parted': (ttl) => partitionedSentinelDeployment(ttl),
+  'redis-cluster': clusterDeployment,
+  sqlite: sqliteDeployment,
+  zookeeper: () => zookeeperDeployment(),
+  'zookeeper-parted': partitionedZookeeperDeployment,
+  'postgres-lease': () => postgresDeployment('lease'),
+  'postgres-lease-parted': () => partitionedPostgresDeployment('lease'),
+  'postgres-transaction': () => postgresDeployment('transaction'),
+  'postgres-transaction-parted': () => partitionedPostgresDeployment('transaction'),
+  'postgres-optimistic': () => postgresDeployment('optimistic'),
+  'mysql-lease': () => mariadbDeployment('lease'),
+  'mysql-transaction': () => mariadbDeployment('transaction'),
+  'mysql-optimistic': () => mariadbDeployment('optimistic'),
+  mongodb: mongoDeployment,
+  'mongodb-parted': partitionedMongoDeployment,
 };

@@ -1,6 +1,6 @@
 import type { Claim } from './claims';
 
-/** Two claims at once of which one was exclusive, or more shared ones than were permitted. */
+/** Two simultaneous claims, where one is exclusive or the shared claims exceed their permits. */
 export interface Overlap {
   readonly first: Claim;
   readonly second: Claim;
@@ -8,7 +8,7 @@ export interface Overlap {
   readonly lasted: number;
 }
 
-/** @param claims - on one key, in the order of their beginning */
+/** @param claims - the claims on one key, sorted by start time */
 export function overlapsAmong(claims: readonly Claim[]): Overlap[] {
   const overlaps: Overlap[] = [];
   let inside: Claim[] = [];
@@ -23,7 +23,7 @@ export function overlapsAmong(claims: readonly Claim[]): Overlap[] {
   return overlaps;
 }
 
-/** Claims with a token that is not greater than that of an exclusive claim before them. */
+/** Returns the claims whose fencing token is not greater than the token of an earlier exclusive claim. */
 export function regressionsAmong(claims: readonly Claim[]): Claim[] {
   let newest = -1n;
   return claims.filter(({ token, section }) => {

@@ -1,56 +1,56 @@
 /** All times are in ms on the clock that the processes of a machine share (CLOCK_MONOTONIC). */
 export type Entry = Asked | Held | Over | Answered | Stood;
 
-/** A member asks for locks. */
+/** A member requested locks. */
 export interface Asked {
   readonly what: 'asked';
-  /** Of the section; all its entries have it. */
+  /** The id of the critical section, shared by all its entries. */
   readonly id: string;
   readonly member: string;
   readonly at: number;
   readonly keys: readonly string[];
   readonly shared: boolean;
-  /** How many may be in at once when shared. Absent: any number. */
+  /** The maximum number of simultaneous shared holders. Absent: unlimited. */
   readonly permits?: number | undefined;
-  /** After how long it must be lost if it is not given back, in ms. */
+  /** The time after which the lock must be lost unless it was released, in ms. */
   readonly maxHold?: number | undefined;
-  /** Whether it queues, and does not give up before its deadline. */
+  /** Whether the call waits in the queue until its deadline. */
   readonly waits: boolean;
-  /** When it must have the lock or its error, unless its process was not running. */
+  /** When the call must have got the lock or an error, unless its process was stalled. */
   readonly deadline: number;
 }
 
-/** A lock said that it is held, when it was asked after `at`, and that it will be until `until` if nothing happens to it. */
+/** `lock.held` was true just after `at`, and the lock reported `until` as its deadline. */
 export interface Held {
   readonly what: 'held';
   readonly id: string;
   readonly at: number;
   readonly until: number;
-  /** One for each key; none if the backend has no tokens. */
+  /** One fencing token per key. Empty if the backend has no tokens. */
   readonly tokens: readonly string[];
 }
 
-/** It is given back from now on, or was found lost. */
+/** The holder is about to release the lock, or has found it lost. */
 export interface Over {
   readonly what: 'over';
   readonly id: string;
   readonly at: number;
-  /** Why it was lost, if it was: `LockLostError.reason`. */
+  /** `LockLostError.reason`, if the lock was lost. */
   readonly lost?: string;
 }
 
-/** What the caller was told in the end. */
+/** The final result of the call. */
 export interface Answered {
   readonly what: 'answered';
   readonly id: string;
   readonly at: number;
   readonly outcome: Outcome;
-  /** The name of the error, and what it said, if there was one. */
+  /** The name and the message of the error, if the call failed. */
   readonly error?: string;
   readonly message?: string;
 }
 
-/** A member has noticed that it did not run: it was stopped, or the machine was busy with others. */
+/** A member noticed that it had stalled, because it was paused or the machine was busy. */
 export interface Stood {
   readonly what: 'stood';
   readonly member: string;
@@ -58,20 +58,20 @@ export interface Stood {
   readonly to: number;
 }
 
-/** `unknown`: it may have been committed. */
+/** `unknown`: the transaction may have been committed. */
 export type Outcome = 'done' | 'failed' | 'unknown';
 
-/** A time in which something was not as it should be. */
+/** The interval of a fault or a stall. */
 export interface Disturbance {
   readonly kind: string;
-  /** Whose; the server's if there is none. */
+  /** The affected member. Absent if the servers are affected. */
   readonly member?: string | undefined;
   readonly from: number;
-  /** `Infinity` for a member that was killed: it does not come back under its name. */
+  /** `Infinity` for a killed member, because its replacement has another name. */
   readonly to: number;
 }
 
-/** What is known of one section. */
+/** All entries of one critical section. */
 export interface Section {
   readonly asked: Asked;
   readonly held: readonly Held[];
@@ -83,7 +83,7 @@ export function now(): number {
   return Number(process.hrtime.bigint()) / 1e6;
 }
 
-/** Puts together what belongs together. Entries of one section are in order; the last may be missing. */
+/** Groups the entries by critical section. A section's entries are in order, but the last ones may be missing. */
 export function sectionsOf(entries: Iterable<Entry>): Section[] {
   const sections = new Map<string, { asked: Asked; held: Held[]; over?: Over; answered?: Answered }>();
   for (const entry of entries) {

@@ -1,23 +1,23 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type Disturbance, now } from './history';
-import type { Place } from './deployment';
+import type { Deployment } from './deployment';
 import { Random } from './random';
 import type { Fault, schedule } from './schedule';
 
-export interface Sufferers {
-  readonly place: Place;
+export interface FaultTargets {
+  readonly deployment: Deployment;
   readonly members: readonly { injectFaults(fault: Fault): Promise<void> }[];
   readonly seed: number;
   /** In ms. */
   readonly duration: number;
-  /** Where it says what happens to the servers. */
+  /** Receives a record of each server fault. */
   readonly disturbances: Disturbance[];
 }
 
-/** Has members and servers suffer what is planned for them. Takes as long as the run. */
+/** Injects the scheduled faults into the members and the servers. Resolves when the run's duration has elapsed. */
 export async function injectFaults(
   plan: ReturnType<typeof schedule>,
-  { place, members, seed, duration, disturbances }: Sufferers,
+  { deployment, members, seed, duration, disturbances }: FaultTargets,
 ): Promise<void> {
   const begin = now();
   const random = new Random(seed);
@@ -31,7 +31,7 @@ export async function injectFaults(
     ...members.map((member, i) => play(plan.members[i]!, (fault) => member.injectFaults(fault))),
     play(plan.servers, async ({ kind, ms }) => {
       const from = now();
-      await place.faults[kind]!(ms, random);
+      await deployment.faults[kind]!(ms, random);
       disturbances.push({ kind, from, to: now() });
     }),
   ]);

@@ -1,10 +1,10 @@
-/** From when to when, in ms. */
+/** A time span, in ms. */
 export interface Interval {
   readonly from: number;
   readonly to: number;
 }
 
-/** The same times, in order and without overlaps. */
+/** Merges overlapping intervals, and sorts the result. */
 export function union(intervals: readonly Interval[]): Interval[] {
   const merged: { from: number; to: number }[] = [];
   for (const { from, to } of [...intervals].sort((a, b) => a.from - b.from)) {
@@ -16,7 +16,7 @@ export function union(intervals: readonly Interval[]): Interval[] {
   return merged;
 }
 
-/** What is left of the first without the second. Both may overlap among themselves. */
+/** Subtracts `others` from `intervals`. Both lists may contain overlapping intervals. */
 export function without(intervals: readonly Interval[], others: readonly Interval[]): Interval[] {
   const gone = union(others);
   return union(intervals).flatMap(({ from, to }) => {

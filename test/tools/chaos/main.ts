@@ -6,7 +6,7 @@ import { DEPLOYMENTS } from './deployments';
 import { tableOf } from './report';
 import { run } from './run';
 
-/** What `--command` can run on, and how long a lock outlives its holder there by default, in s. With ZooKeeper, sessions say it. */
+/** The backends that `--command` supports, each with its default ttl in s. With ZooKeeper, the session timeout is the ttl. */
 const TTLS = { redis: 3, sqlite: 3, zookeeper: 10, 'postgres-lease': 3, 'mysql-lease': 3 };
 
 const USAGE = `npm run chaos -- --backend <name> [--minutes <number>] [--seed <number>] [--members <number>]
@@ -37,7 +37,7 @@ const OPTIONS = {
   help: { type: 'boolean', default: false },
 } as const;
 
-/** @throws Error that says what is wrong */
+/** Parses the command line. @throws Error if an argument is invalid */
 function read(): { values: ReturnType<typeof parseArgs<{ options: typeof OPTIONS }>>['values']; numbers: number[] } {
   const { values } = parseArgs({ options: OPTIONS });
   const [minutes, seed, members] = [values.minutes, values.seed, values.members].map(Number) as [
@@ -82,7 +82,7 @@ async function main(): Promise<number> {
   say(`${backend}, ${minutes} min, seed ${seed}, ${members} processes …`);
   const servers = await DEPLOYMENTS[backend!]!(ttl === undefined ? undefined : Number(ttl) * 1_000);
   try {
-    const options = { place: servers, seed, duration: minutes * 60_000, members, keep };
+    const options = { deployment: servers, seed, duration: minutes * 60_000, members, keep };
     const seconds = Number(ttl ?? TTLS[backend as keyof typeof TTLS]);
     const report = command ? await runCommands({ ...options, ttl: seconds * 1_000 }) : await run(options);
     say('runs' in report ? linesOf(report) : tableOf(report));

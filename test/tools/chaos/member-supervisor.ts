@@ -9,20 +9,20 @@ import type { Plan } from './plan';
 import type { Registers } from './registers';
 import type { Fault, MemberFault } from './schedule';
 
-/** How far a clock is moved, in ms. */
-const CLOCK = 3_600_000;
-/** How late a member hears of an order, in ms. */
-const ORDER = 500;
+/** How far the `clock` fault shifts a member's clock, in ms. */
+const CLOCK_SHIFT = 3_600_000;
+/** How long an order may take to reach a member, in ms. */
+const ORDER_DELAY = 500;
 
-/** Where there is a member at any time, one after the other, behind the same proxies. */
-export class Slot {
+/** Runs one member process at a time and injects its faults. A killed member's replacement uses the same proxies. */
+export class MemberSupervisor {
   readonly histories: string[] = [];
   readonly complaints: string[] = [];
   private member!: Member;
   private count = 0;
   private env: NodeJS.ProcessEnv = {};
 
-  /** @param disturbances - where it says what happens to its members */
+  /** @param disturbances - receives a record of each member fault */
   constructor(
     private readonly name: string,
     private readonly folder: string,
@@ -32,28 +32,28 @@ export class Slot {
     private readonly disturbances: Disturbance[],
   ) {}
 
-  /** Has the clocks of its members be movable. */
+  /** Gives the members a clock that the `clock` fault can shift. */
   async useClock(): Promise<void> {
     const folder = join(this.folder, `clock-${this.name}`);
     mkdirSync(folder);
     setClock(folder, 0);
     this.env = await movableClientClock(folder);
     this.faults.clock = async (ms) => {
-      setClock(folder, this.count % 2 === 0 ? CLOCK : -CLOCK);
+      setClock(folder, this.count % 2 === 0 ? CLOCK_SHIFT : -CLOCK_SHIFT);
       await sleep(ms);
       setClock(folder, 0);
     };
   }
 
-  /** Resolves when it is at work. */
+  /** Starts a new member, and resolves when the member is ready. */
   async start(): Promise<void> {
     const member = `${this.name}${++this.count}`;
     const history = join(this.folder, `${member}.jsonl`);
-    writeFileSync(history, ''); // it may be killed before it has written anything
+    writeFileSync(history, ''); // the member may be killed before its first write
     this.histories.push(history);
     const seed = this.plan.seed + this.count;
     const plan = { ...this.plan, member, seed, history, backend: this.link.backend };
-    this.member = new Member(plan, this.registers, this.env, this.link.before);
+    this.member = new Member(plan, this.registers, this.env, this.link.commandPrefix);
     await this.member.ready;
   }
 
@@ -64,14 +64,14 @@ export class Slot {
     this.disturbances.push({ kind, member, from, to: kind === 'kill' ? Infinity : now() });
   }
 
-  /** Lets the present one come to its end. */
+  /** Lets the current member finish and exit, and closes its network path. */
   async end(): Promise<void> {
     await this.member.end();
-    this.#hear();
+    this.#collectComplaints();
     await Promise.all(this.link.wires.map((wire) => wire.close()));
   }
 
-  /** Ends the present one if it is still there, when something has gone wrong with the run itself. */
+  /** Kills the current member after the run itself has failed. */
   abandon(): void {
     this.member.signal('SIGKILL');
     for (const wire of this.link.wires) void wire.close().catch(() => undefined);
@@ -80,7 +80,7 @@ export class Slot {
   private readonly faults: Record<MemberFault, (ms: number) => Promise<unknown>> = {
     kill: async (ms) => {
       await this.member.kill();
-      this.#hear();
+      this.#collectComplaints();
       await sleep(ms);
       await this.start();
     },
@@ -91,20 +91,20 @@ export class Slot {
     },
     block: async (ms) => {
       this.member.order({ order: 'block', ms });
-      await sleep(ms + ORDER);
+      await sleep(ms + ORDER_DELAY);
     },
     cut: async (ms) => {
       for (const wire of this.link.wires) wire.cut();
       await sleep(ms);
       await this.#restore();
     },
-    // What was said meanwhile arrives later.
+    // The data that is sent during the fault is delivered afterwards.
     silence: async (ms) => {
       for (const wire of this.link.wires) wire.hold('both');
       await sleep(ms);
       await this.#restore();
     },
-    // The servers do what they are asked to, and the connections break before their answers are heard.
+    // The servers execute the requests, but the connections break before the replies arrive.
     'lose replies': async (ms) => {
       for (const wire of this.link.wires) wire.drop('replies');
       await sleep(ms);
@@ -123,7 +123,7 @@ export class Slot {
     await Promise.all(this.link.wires.map((wire) => wire.restore()));
   }
 
-  #hear(): void {
+  #collectComplaints(): void {
     this.complaints.push(...this.member.complaints.map((complaint) => `${this.member.name}: ${complaint}`));
   }
 }

@@ -1,4 +1,4 @@
-// Run by member.ts in a process of its own: callers that take locks, and write down what they see.
+// The child process that member.ts starts. Its callers acquire locks and record what they observe in a history file.
 import { openSync, writeSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -22,40 +22,40 @@ const locks = new LockService({ backend, ttl, prefix: 'chaos:' });
 const random = new Random(plan.seed);
 const answers = new Map<number, (value: number | undefined) => void>();
 let asked = 0;
-let questions = 0;
-let hasToEnd = false;
+let requests = 0;
+let shouldStop = false;
 
-/** How a caller asks; most of them do it in the usual way. */
+/** The ways to request a lock. `run` is repeated to make it the most likely choice. */
 const KINDS_OF_RUN = ['run', 'run', 'run', 'run', 'run', 'run', 'try', 'abort'] as const;
 const KINDS = [...KINDS_OF_RUN, 'handle', 'several'] as const;
 
-/** How many of a hundred sections are for the same key. */
-const HOT = 40;
+/** The percentage of critical sections that use the first key, to cause contention. */
+const HOT_KEY_PERCENT = 40;
 
-/** How often a holder looks whether it still has its lock, in ms. */
-const LOOK = 20;
+/** How often a holder checks that it still has its lock, in ms. */
+const CHECK_INTERVAL = 20;
 
 const LIBRARY = join(__dirname, '../../../lib');
 
-/** An error of a body's own: a statement that failed, for example. */
+/** An error of the critical section itself, for example a failed statement. */
 class BodyError extends Error {
   override readonly name = 'BodyError';
 }
 
-/** At once and with one call, so that what was seen is written when the process is killed right after. */
+/** Records an entry with one synchronous write, so that the entry survives if the process is killed right afterwards. */
 function write(entry: Entry): void {
   writeSync(file, JSON.stringify(entry) + '\n');
 }
 
 function access(request: Access): Promise<number | undefined> {
-  const nr = ++questions;
+  const nr = ++requests;
   return new Promise((resolve) => {
     answers.set(nr, resolve);
     process.send!({ nr, request });
   });
 }
 
-/** What a caller does while it has the lock. */
+/** The work that a caller does while it holds the lock. */
 class HeldInterval {
   constructor(
     private readonly id: string,
@@ -64,17 +64,17 @@ class HeldInterval {
     private readonly ms: number,
   ) {}
 
-  /** Whether it is still held. Whoever stays on when it is not is what fencing tokens are for. */
-  look(): boolean {
+  /** Returns whether the lock is still held, and records it if so. Fencing tokens protect against holders that continue after a loss. */
+  checkHeld(): boolean {
     const at = now();
-    const until = at + this.lock.remainingTime(); // counted from before it was asked
+    const until = at + this.lock.remainingTime(); // conservative, because `at` was read first
     if (!this.lock.held) return false;
     write({ what: 'held', id: this.id, at, until, tokens: tokensOf(this.lock) });
     return true;
   }
 
   async live(): Promise<void> {
-    if (!this.look()) return this.leave();
+    if (!this.checkHeld()) return this.leave();
     try {
       if (table !== undefined) await this.write(table);
       else if (this.isShared) await this.linger();
@@ -84,17 +84,18 @@ class HeldInterval {
     }
   }
 
-  /** It is over: from now on it may be another's. */
+  /** Records the end of the critical section. From now on, another caller may get the lock. */
   leave(): void {
-    const isHeld = this.look();
+    const isHeld = this.checkHeld();
     write({ what: 'over', id: this.id, at: now(), ...(!isHeld && { lost: reasonOf(this.lock) }) });
   }
 
   private async linger(): Promise<void> {
-    for (const end = now() + this.ms; now() < end && this.look();) await sleep(Math.min(LOOK, end - now()));
+    for (const end = now() + this.ms; now() < end && this.checkHeld();)
+      await sleep(Math.min(CHECK_INTERVAL, end - now()));
   }
 
-  /** Reads both registers, and writes one more: to the one that checks tokens even if the lock was lost meanwhile. */
+  /** Increments both registers. Writes to the fenced register even if the lock was lost after the read. */
   private async count(): Promise<void> {
     const key = this.lock.keys[0]!;
     const token = String(this.lock.fencingTokens.get(key));
@@ -102,13 +103,13 @@ class HeldInterval {
     const open = await access({ register: 'open', key, token });
     await this.linger();
     if (this.lock.held) {
-      await sleep(1); // as a write needs some time to get to its server
+      await sleep(1); // simulates the latency of a write
       await access({ register: 'open', key, token, value: open! + 1 });
     }
     if (fenced !== undefined) await access({ register: 'fenced', key, token, value: fenced + 1 });
   }
 
-  /** The same in a table, through the transaction of the lock: it need not check anything. */
+  /** Increments a table row through the lock's transaction, which makes further checks unnecessary. */
   private async write(name: string): Promise<void> {
     const key = `'${this.lock.keys[0]!}'`;
     try {
@@ -123,9 +124,9 @@ class HeldInterval {
   }
 }
 
-/** One section after the other. */
+/** Runs one critical section after another, until the member is told to end. */
 async function call(): Promise<void> {
-  while (!hasToEnd) {
+  while (!shouldStop) {
     await section();
     await sleep(random.between(0, 60));
   }
@@ -135,12 +136,13 @@ async function section(): Promise<void> {
   const id = `${member}.${++asked}`;
   const isShared = plan.sharedKeys.length > 0 && random.chance(30);
   const shared = isShared && random.chance(70);
-  const key = !isShared && random.chance(HOT) ? plan.keys[0]! : random.pick(isShared ? plan.sharedKeys : plan.keys);
+  const key =
+    !isShared && random.chance(HOT_KEY_PERCENT) ? plan.keys[0]! : random.pick(isShared ? plan.sharedKeys : plan.keys);
   const kind = random.pick(hasHandles ? KINDS : KINDS_OF_RUN);
   const keys = kind === 'several' && !isShared ? [...new Set([key, random.pick(plan.keys)])].sort() : [key];
   const waitTimeout = kind === 'try' ? 0 : random.pick([2_000, 5_000, 10_000]);
-  const patience = kind === 'abort' ? random.between(1, 500) : waitTimeout;
-  const signal = kind === 'abort' ? AbortSignal.timeout(patience) : undefined;
+  const maxWait = kind === 'abort' ? random.between(1, 500) : waitTimeout;
+  const signal = kind === 'abort' ? AbortSignal.timeout(maxWait) : undefined;
   const ms = random.pick([0, 0, 0, 2, 2, 5, 10, 50, 100, random.chance(10) ? ttl * 1.5 : 20]);
   const maxHold = ms > ttl && hasHandles && random.chance(50) ? ttl : undefined;
   const permits = key === plan.sharedKeys[0] ? PERMITS : undefined;
@@ -151,31 +153,31 @@ async function section(): Promise<void> {
   const options: AcquireOptions = { ...usual, waitTimeout, ...(signal && { signal }) };
   const at = now();
   const waits = kind !== 'try' && kind !== 'abort';
-  const deadline = at + patience + commandTimeout * keys.length;
+  const deadline = at + maxWait + commandTimeout * keys.length;
   write({ what: 'asked', id, member, at, keys, shared, permits, maxHold, waits, deadline });
-  const stay = (lock: Lock): Promise<void> => new HeldInterval(id, lock, shared, ms).live();
+  const work = (lock: Lock): Promise<void> => new HeldInterval(id, lock, shared, ms).live();
   try {
-    if (kind === 'try' && hasHandles) await handle(await locks.tryAcquire(keys, usual), stay);
-    else if (kind === 'handle') await handle(await passedOn(await locks.acquire(keys, options), maxHold), stay);
-    else await locks.run(keys, stay, options);
+    if (kind === 'try' && hasHandles) await handle(await locks.tryAcquire(keys, usual), work);
+    else if (kind === 'handle') await handle(await maybeHandedOver(await locks.acquire(keys, options), maxHold), work);
+    else await locks.run(keys, work, options);
     write({ what: 'answered', id, at: now(), outcome: 'done' });
   } catch (thrown) {
     const { name, message, outcome } = thrown as Error & { outcome?: string };
-    const error = name === 'TimeoutError' ? 'AbortError' : name; // of the signal
+    const error = name === 'TimeoutError' ? 'AbortError' : name; // thrown by AbortSignal.timeout()
     write({ what: 'answered', id, at: now(), outcome: outcomeOf(outcome), error, message });
   }
 }
 
-/** Half of the locks that can be are handed over, here to the same process. */
-async function passedOn(lock: Lock, maxHold: number | undefined): Promise<Lock> {
-  const mayBe = backend.resume !== undefined && lock.keys.every((key) => plan.keys.includes(key));
-  return mayBe && random.chance(50) ? locks.resume(await locks.detach(lock), { maxHold }) : lock;
+/** Detaches half of the eligible locks, and resumes them in this process. */
+async function maybeHandedOver(lock: Lock, maxHold: number | undefined): Promise<Lock> {
+  const isEligible = backend.resume !== undefined && lock.keys.every((key) => plan.keys.includes(key));
+  return isEligible && random.chance(50) ? locks.resume(await locks.detach(lock), { maxHold }) : lock;
 }
 
-async function handle(lock: Lock | null, stay: (lock: Lock) => Promise<void>): Promise<void> {
+async function handle(lock: Lock | null, work: (lock: Lock) => Promise<void>): Promise<void> {
   if (!lock) return;
   try {
-    await stay(lock);
+    await work(lock);
   } finally {
     await lock.release();
   }
@@ -195,13 +197,13 @@ function tokensOf(lock: Lock): string[] {
 function reasonOf(lock: Lock): string {
   try {
     lock.assertHeld();
-    return 'expired'; // cannot be
+    return 'expired'; // unreachable
   } catch (error) {
     return error instanceof LockLostError ? error.reason : String(error);
   }
 }
 
-/** pg answers with an object, mysql2 with a list of the rows and the columns. */
+/** Extracts the value from a query result. pg returns `{ rows }`, and mysql2 returns `[rows, fields]`. */
 function valueIn(answer: unknown): number {
   const rows = Array.isArray(answer) ? answer[0] : (answer as { rows: unknown }).rows;
   return Number((rows as { value: unknown }[])[0]!.value);
@@ -216,7 +218,7 @@ const orders = {
     for (const end = now() + ms; now() < end;);
   },
   end(): void {
-    hasToEnd = true;
+    shouldStop = true;
   },
 };
 
@@ -234,21 +236,21 @@ process.on('warning', ({ name, stack = '' }) => {
   if (name !== 'NestlockWarning' && !isOfDriver) process.send!({ uncaught: stack });
 });
 
-/** Who has started us is gone. */
-function abandoned(): void {
+/** Exits when the parent process has died. */
+function exitWithParent(): void {
   process.exit(1);
 }
 
-process.on('disconnect', abandoned);
+process.on('disconnect', exitWithParent);
 onStandstill((interval) => write({ what: 'stood', member, ...interval }));
 
-/** It ends by itself, if nothing is left. */
+/** Runs the callers. The process then exits on its own, unless a handle has leaked. */
 async function main(): Promise<void> {
   await locks.open();
   process.send!({});
   await Promise.all(Array.from({ length: plan.callers }, call));
   await locks.close();
-  process.off('disconnect', abandoned);
+  process.off('disconnect', exitWithParent);
   process.disconnect();
 }
 

@@ -5,28 +5,28 @@ import { spawnScript } from '../../support/processes/spawn';
 import type { Order, Plan } from './plan';
 import type { Access, Registers } from './registers';
 
-/** What Node says of warnings, of which the member tells us itself; and ioredis of connections of its own to Sentinels. */
+/** Expected stderr output: Node.js warnings, which the member reports over IPC, and errors of ioredis's own Sentinel connections. */
 const EXPECTED = /Warning: |--trace-warnings|^\[ioredis\] Unhandled error event|^ {4}at /;
-/** How long a member may take to end, in ms: its callers wait for their locks to the end. */
+/** How long a member may take to exit, in ms. Its callers first finish waiting for their locks. */
 const END_TIMEOUT = 60_000;
 
-/** A process whose callers take locks. */
+/** A child process whose callers acquire locks. */
 export class Member {
   readonly name: string;
-  /** What nobody has caught, and what it wrote that nobody expected. */
+  /** Uncaught errors, unexpected output and unexpected exits. */
   readonly complaints: string[] = [];
-  /** Resolves when its callers are at work, or it has ended. */
+  /** Resolves when the callers have started, or the process has exited. */
   readonly ready: Promise<unknown>;
   private readonly child: ChildProcess;
   private readonly ended: Promise<unknown>;
 
-  /** @param before - what goes before its command */
-  constructor(plan: Plan, registers: Registers, env: NodeJS.ProcessEnv, before: readonly string[] = []) {
+  /** @param commandPrefix - the prefix of the member's command line */
+  constructor(plan: Plan, registers: Registers, env: NodeJS.ProcessEnv, commandPrefix: readonly string[] = []) {
     this.name = plan.member;
-    this.child = spawnScript(join(__dirname, 'member.fixture.ts'), [JSON.stringify(plan)], env, [], before);
-    this.ended = once(this.child, 'close'); // and all that it has said is heard
+    this.child = spawnScript(join(__dirname, 'member.fixture.ts'), [JSON.stringify(plan)], env, [], commandPrefix);
+    this.ended = once(this.child, 'close'); // unlike 'exit', waits until all output has been read
     this.ready = Promise.race([once(this.child, 'message'), this.ended]);
-    this.child.stderr!.on('data', (data: Buffer) => this.hear(data.toString()));
+    this.child.stderr!.on('data', (data: Buffer) => this.checkStderr(data.toString()));
     this.child.on('message', ({ nr, request, uncaught }: { nr: number; request?: Access; uncaught?: string }) => {
       if (uncaught !== undefined) this.complaints.push(uncaught);
       if (request) this.send({ nr, value: registers.access(request) });
@@ -51,7 +51,7 @@ export class Member {
     await this.ended;
   }
 
-  /** Lets its callers come to their ends. It must end by itself then. */
+  /** Tells the callers to finish. The process must then exit on its own. */
   async end(): Promise<void> {
     if (this.isAlive) this.order({ order: 'end' });
     const timer = setTimeout(() => {
@@ -65,11 +65,11 @@ export class Member {
   }
 
   private send(message: Order | { nr: number; value: number | undefined }): void {
-    if (this.child.connected) this.child.send(message, () => undefined); // it may be killed at any moment
+    if (this.child.connected) this.child.send(message, () => undefined); // the member may be killed at any moment
   }
 
-  private hear(said: string): void {
-    const unexpected = said.split('\n').filter((line) => line.trim() !== '' && !EXPECTED.test(line));
+  private checkStderr(output: string): void {
+    const unexpected = output.split('\n').filter((line) => line.trim() !== '' && !EXPECTED.test(line));
     if (unexpected.length > 0) this.complaints.push(unexpected.join('\n'));
   }
 }

@@ -4,8 +4,8 @@ import { type MongoServer, type ReplicaSet, startMongo } from '../../support/ser
 import { startReplicaSetOn } from '../../support/servers/mongodb-hosts';
 import { startProxy } from '../../support/servers/proxy';
 import { until } from '../../support/servers/until';
-import { partedPlace } from './partitions';
-import type { Place } from './deployment';
+import { partitionedDeployment } from './partitions';
+import type { Deployment } from './deployment';
 import { pause, restart } from './server-faults';
 
 const TTL = 2_000;
@@ -17,10 +17,10 @@ const FAULT_DURATION = [8_000, 24_000] as const;
 const UNREPLICATED = 2_000;
 
 /** Starts a standalone server. */
-export async function mongoPlace(ttl = TTL): Promise<Place> {
+export async function mongoDeployment(ttl = TTL): Promise<Deployment> {
   const server = await startMongo();
   return {
-    ...placeOn(async () => server, ttl),
+    ...deploymentOn(async () => server, ttl),
     faults: { restart: (ms) => restart(server, ms), pause: (ms) => pause(server, ms) },
     async link() {
       const proxy = await startProxy(server);
@@ -31,13 +31,13 @@ export async function mongoPlace(ttl = TTL): Promise<Place> {
 }
 
 /** Starts a replica set of three. Each server and each client process has its own host. */
-export function partedMongoPlace(ttl = TTL): Promise<Place> {
-  return partedPlace(3, async (hosts) => {
+export function partitionedMongoDeployment(ttl = TTL): Promise<Deployment> {
+  return partitionedDeployment(3, async (hosts) => {
     const set = await startReplicaSetOn(hosts.servers);
     const primary = (): Promise<MongoServer> => set.primary();
     const stepDown = { replSetStepDown: 5, secondaryCatchUpPeriodSecs: 4 };
     return {
-      ...placeOn(primary, ttl),
+      ...deploymentOn(primary, ttl),
       faultDuration: FAULT_DURATION,
       faults: {
         'kill primary': async (ms) => restart(await primary(), ms),
@@ -65,10 +65,10 @@ async function rollBack(set: ReplicaSet): Promise<void> {
   await primary.start();
 }
 
-function placeOn(
+function deploymentOn(
   primary: () => Promise<MongoServer>,
   ttl: number,
-): Pick<Place, 'promises' | 'commandTimeout' | 'ask' | 'leftovers'> {
+): Pick<Deployment, 'promises' | 'commandTimeout' | 'ask' | 'leftovers'> {
   const collection = async (name: string) => (await primary()).client.db().collection<{ _id: string }>(name);
   const options = { upsert: true, writeConcern: { w: 'majority', wtimeoutMS: 1_000 } } as const;
   return {

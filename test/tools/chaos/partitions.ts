@@ -1,49 +1,53 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type Heal, type Host, type Network, startNetwork } from '../../support/servers/network';
-import type { Link, Place, ServerFault, Wire } from './deployment';
+import type { Link, Deployment, ServerFault, Wire } from './deployment';
 import type { Random } from './random';
 
-/** The shortest cut, in ms: anything shorter is only felt as a delay. */
-const SHORTEST = 1_000;
+/** The shortest network partition, in ms. A shorter partition would only act as a delay. */
+const SHORTEST_PARTITION = 1_000;
 
-/** Starts a place whose servers have so many hosts, which can be parted from each other and from the members. */
-export async function partedPlace(servers: number, start: (hosts: Hosts) => Promise<Place>): Promise<Place> {
+/** Starts a deployment on `servers` hosts, which can be partitioned from each other and from the members. */
+export async function partitionedDeployment(
+  servers: number,
+  start: (hosts: Hosts) => Promise<Deployment>,
+): Promise<Deployment> {
   const network = await startNetwork();
   try {
     for (let i = 0; i < servers; i++) await network.addHost();
-    const place = await start(new Hosts(network, [...network.hosts]));
+    const deployment = await start(new Hosts(network, [...network.hosts]));
     const stop = async (): Promise<void> => {
-      await place.stop();
+      await deployment.stop();
       await network.close();
     };
-    return { ...place, longestFault: 3, stop };
+    return { ...deployment, longestFault: 3, stop };
   } catch (error) {
     await network.close();
     throw error;
   }
 }
 
-/** Where servers and members have a host each, so that any of them can be parted from any others. */
+/** Gives each server and each member its own host, so that the network can be partitioned between any of them. */
 export class Hosts {
   constructor(
     private readonly network: Network,
     readonly servers: readonly Host[],
   ) {}
 
-  /** Gives a member a host. */
+  /** Adds a host for a member. */
   async link(backend: Link['backend']): Promise<Link> {
     const host = await this.network.addHost();
-    // One that is stopped would not notice that we have ended, and keep its host.
-    const before = [...host.enter(), 'setpriv', '--pdeathsig', 'KILL'];
-    return { backend, wires: [new Way(this.network, host, this.servers)], before };
+    // A paused member would not notice that this process has exited, and would keep its host alive.
+    const commandPrefix = [...host.enter(), 'setpriv', '--pdeathsig', 'KILL'];
+    return { backend, wires: [new HostWire(this.network, host, this.servers)], commandPrefix };
   }
 
-  /** @param leader - finds the server that matters most, if there is one now */
+  /** @param leader - finds the current leader or primary, if there is one */
   faults(leader: () => Promise<{ readonly host: string } | undefined>): Readonly<Record<string, ServerFault>> {
-    const all = this.network.hosts; // with those that come later
+    const all = this.network.hosts; // a live list, which includes hosts that are added later
     const others = (side: readonly Host[], among: readonly Host[] = all): Host[] =>
       among.filter((host) => !side.includes(host));
-    const lasting = (ms: number, parted: Promise<Heal>): Promise<void> => during(Math.max(ms, SHORTEST), parted);
+    const lasting = (ms: number, partition: Promise<Heal>): Promise<void> =>
+      during(Math.max(ms, SHORTEST_PARTITION), partition);
     return {
       'part leader': async (ms, random) => {
         const { host } = (await leader()) ?? {};
@@ -69,8 +73,8 @@ export class Hosts {
   }
 }
 
-/** The way of one member to the servers. Connections stay open whatever happens, and what is lost is sent again. */
-class Way implements Wire {
+/** The network path from one member to the servers. Connections stay open during faults, and TCP retransmits lost packets. */
+class HostWire implements Wire {
   private cuts: Promise<Heal>[] = [];
 
   constructor(
@@ -104,13 +108,13 @@ class Way implements Wire {
   }
 }
 
-async function during(ms: number, parted: Promise<Heal>): Promise<void> {
-  const heal = await parted;
+async function during(ms: number, partition: Promise<Heal>): Promise<void> {
+  const heal = await partition;
   await sleep(ms);
   await heal();
 }
 
-/** At least one of them, and about half. */
+/** Picks about half of the hosts, and at least one. */
 function some(hosts: readonly Host[], random: Random): Host[] {
   const one = random.pick(hosts);
   return hosts.filter((host) => host === one || random.chance(40));

@@ -1,7 +1,7 @@
 import type { Claim } from './claims';
 import type { Disturbance } from './history';
 
-/** How long nobody got a lock after each fault of the servers, in ms: the longest time between two grants. */
+/** Returns the longest time between two grants around each server fault, in ms. */
 export function pausesOf(
   claims: ReadonlyMap<string, readonly Claim[]>,
   disturbances: readonly Disturbance[],

@@ -1,30 +1,30 @@
 import type { BackendChoice } from '../../support/processes/backend-choice';
 
-/** What a member is to do; told to its process as JSON. */
+/** The configuration of a member, passed to its process as JSON. */
 export interface Plan {
   readonly member: string;
   readonly seed: number;
   readonly backend: BackendChoice | BrokenChoice;
-  /** Where it writes what it sees. */
+  /** The path of the file in which the member records its observations. */
   readonly history: string;
   readonly callers: number;
   readonly keys: readonly string[];
-  /** Keys with shared holders as well. */
+  /** The keys that are locked in both shared and exclusive mode. */
   readonly sharedKeys: readonly string[];
   /** In ms: how long a lock outlives its holder, and how long a command may take. */
   readonly ttl: number;
   readonly commandTimeout: number;
-  /** Whether `acquire` and several keys are possible: not where sections write through the transaction of their lock. */
+  /** Whether `acquire` and multi-key locks are available. False if critical sections write through the transaction of their lock. */
   readonly hasHandles: boolean;
-  /** Whether sections write through the transaction of their lock to a table of this name. */
+  /** If set, critical sections write to this table through the transaction of their lock. */
   readonly table?: string | undefined;
 }
 
-/** Backends that do not keep their promises, to see whether that is found out. */
+/** Deliberately broken backends, which the checker must detect. */
 export type BrokenChoice = ['releases-unchecked' | 'restarts-tokens', { readonly url: string }];
 
-/** What a member may be told. */
+/** An IPC message that controls a member. */
 export type Order = { readonly order: 'block'; readonly ms: number } | { readonly order: 'end' };
 
-/** For one of the keys that are shared; the others have no bound. */
+/** The permits of the first shared key. The other shared keys have no limit. */
 export const PERMITS = 3;

@@ -1,7 +1,7 @@
 import { uniformInt } from 'pure-rand/distribution/uniformInt';
 import { xoroshiro128plus } from 'pure-rand/generator/xoroshiro128plus';
 
-/** Choices that are the same whenever the seed is. */
+/** A seeded random generator: the same seed gives the same choices. */
 export class Random {
   readonly #source;
 
@@ -9,12 +9,12 @@ export class Random {
     this.#source = xoroshiro128plus(seed);
   }
 
-  /** A whole number from `from` to `to`, both included. */
+  /** Returns an integer from `from` to `to`, inclusive. */
   between(from: number, to: number): number {
     return uniformInt(this.#source, Math.round(from), Math.round(to));
   }
 
-  /** Whether something happens that does so in so many of a hundred cases. */
+  /** Returns true with a probability of `percent` %. */
   chance(percent: number): boolean {
     return this.between(1, 100) <= percent;
   }

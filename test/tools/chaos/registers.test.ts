@@ -9,7 +9,7 @@ test('a register that checks tokens refuses a late holder, and one that does not
   expect(both('1')).toEqual([0, 0]);
   expect(both('2')).toEqual([0, 0]);
   expect(both('2', 1)).toEqual([1, 1]);
-  expect(both('1', 1)).toEqual([undefined, 1]); // it was stopped after it had read
+  expect(both('1', 1)).toEqual([undefined, 1]); // the first holder was paused between its read and its write
   expect(registers.refused).toBe(1);
   expect(registers.lost('fenced')).toBe(0);
   expect(registers.lost('open')).toBe(1);

@@ -1,10 +1,10 @@
-/** What a member wants of a register, and how it is answered: a number that was read, or whether it was written. */
+/** A member's request to read or write a register. */
 export interface Access {
-  /** `fenced`: it refuses whoever comes with a token that is less than the greatest it has seen. */
+  /** `fenced` rejects a fencing token that is lower than the highest token it has seen. `open` ignores tokens. */
   readonly register: 'fenced' | 'open';
   readonly key: string;
   readonly token: string;
-  /** What to write; absent to read. */
+  /** The value to write. Absent for a read. */
   readonly value?: number;
 }
 
@@ -14,13 +14,13 @@ interface Cell {
   token: bigint;
 }
 
-/** Things that locks protect: each section reads a number, and writes one more. */
+/** The resources that the locks protect: counters that each critical section reads and then increments. */
 export class Registers {
   /** How often a stale holder was refused. */
   refused = 0;
   readonly #cells = new Map<string, Cell>();
 
-  /** Resolves to `undefined` if it was refused. */
+  /** Returns the register's value, or `undefined` if the token was rejected. */
   access({ register, key, token, value }: Access): number | undefined {
     const name = `${register}:${key}`;
     const cell = this.#cells.get(name) ?? { value: 0, writes: 0, token: -1n };
@@ -39,7 +39,7 @@ export class Registers {
     return cell.value;
   }
 
-  /** How many writes have been overwritten by somebody who had not read them. */
+  /** Counts the lost updates: writes that were overwritten by a holder that had not read them. */
   lost(register: Access['register']): number {
     const cells = [...this.#cells].filter(([name]) => name.startsWith(register));
     return cells.reduce((sum, [, { value, writes }]) => sum + writes - value, 0);

@@ -3,7 +3,7 @@ import type { Report } from './run';
 /** How many violations are shown. */
 const SHOWN = 20;
 
-/** What a run was like, for people. */
+/** Formats a report as a table. */
 export function tableOf(report: Report): string {
   const { faults, errors, violations } = report;
   const rows: [string, string | number][] = [
@@ -30,7 +30,7 @@ export function tableOf(report: Report): string {
   return [...lines, ...broken(violations)].join('\n');
 }
 
-/** A line for each broken promise. */
+/** Returns one line per violation, up to `SHOWN`. */
 export function broken(violations: readonly string[]): string[] {
   const more = violations.length > SHOWN ? [`… and ${violations.length - SHOWN} more`] : [];
   return [...violations.slice(0, SHOWN).map((violation) => `BROKEN: ${violation}`), ...more];

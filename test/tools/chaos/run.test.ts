@@ -4,9 +4,9 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type Entry, now } from './history';
-import type { Place } from './deployment';
+import type { Deployment } from './deployment';
 import { run } from './run';
-import { Slot } from './member-supervisor';
+import { MemberSupervisor } from './member-supervisor';
 
 jest.mock('./member-supervisor');
 jest.mock('./history', () => ({ ...jest.requireActual<object>('./history'), now: jest.fn() }));
@@ -47,16 +47,22 @@ async function violationsOf(before: number, during: number): Promise<readonly st
     ];
   }
 
-  jest.mocked(Slot).mockImplementation((_, folder) => {
+  jest.mocked(MemberSupervisor).mockImplementation((_, folder) => {
     const history = join(folder, 'A1.jsonl');
     // The lock expires in the last phase of the run, so the probes must continue until then.
     const end = async (): Promise<void> =>
       writeFileSync(history, (await loseLock()).map((entry) => `${JSON.stringify(entry)}\n`).join(''));
-    const slot: Partial<Slot> = { histories: [history], complaints: [], useClock: jest.fn(), start: jest.fn(), end };
-    return slot as Slot;
+    const supervisor: Partial<MemberSupervisor> = {
+      histories: [history],
+      complaints: [],
+      useClock: jest.fn(),
+      start: jest.fn(),
+      end,
+    };
+    return supervisor as MemberSupervisor;
   });
 
-  const place: Place = {
+  const deployment: Deployment = {
     promises: { ttl: TTL },
     commandTimeout: 1_000,
     faults: {},
@@ -68,7 +74,7 @@ async function violationsOf(before: number, during: number): Promise<readonly st
     leftovers: async () => [],
     stop: async () => undefined,
   };
-  return (await run({ place, seed: 1, duration: 0, members: 1 })).violations;
+  return (await run({ deployment, seed: 1, duration: 0, members: 1 })).violations;
 }
 
 describe('an expired lock in a chaos run', () => {

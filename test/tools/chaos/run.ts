@@ -6,23 +6,23 @@ import { wrongWrites } from './committed';
 import { type Disturbance, type Entry, now, sectionsOf } from './history';
 import type { Interval } from './intervals';
 import { counted, leftoversOf } from './outcome';
-import type { Place } from './deployment';
+import type { Deployment } from './deployment';
 import { Registers } from './registers';
-import { MOVABLE, schedule } from './schedule';
-import { Slot } from './member-supervisor';
-import { onSlowAnswer, onStandstill, STANDSTILL } from './stalls';
+import { SHIFTED_CLOCK_MEMBER, schedule } from './schedule';
+import { MemberSupervisor } from './member-supervisor';
+import { onSlowReply, onStandstill, STALL } from './stalls';
 import { injectFaults } from './inject-faults';
 
 export interface RunOptions {
-  readonly place: Place;
+  readonly deployment: Deployment;
   readonly seed: number;
   /** In ms. */
   readonly duration: number;
-  /** How many processes. Default: 4. */
+  /** The number of member processes. Default: 4. */
   readonly members?: number;
-  /** Leaves the servers alone. */
+  /** Disables server faults. */
   readonly membersOnly?: boolean;
-  /** A folder for the histories of the members. Default: they are deleted. */
+  /** A folder in which to keep the members' history files. Default: the files are deleted. */
   readonly keep?: string | undefined;
 }
 
@@ -33,71 +33,71 @@ export interface Report extends Verdict {
   readonly refused: number;
   /** How many updates were lost where tokens are checked. */
   readonly lostFenced: number;
-  /** How many were lost where holders look whether they have the lock right before they write, and nobody checks a token. */
+  /** How many updates were lost without fencing tokens, although holders check `held` right before they write. */
   readonly lostOpen: number;
 }
 
 const CALLERS = 6;
 const KEYS = ['a', 'b', 'c', 'd', 'e', 'f'];
 const SHARED_KEYS = ['s', 't'];
-/** How soon nothing must be left when all members have ended, in ms: there was peace before, for longer than a ttl. */
-const TIDY = 1_000;
-/** The same if the machine or the servers stood still within this time: what could not be released then has to expire. */
-const TIDY_AFTER_STANDSTILL = 10_000;
+/** How soon the store must be empty after all members have exited, in ms. The last fault ended more than a ttl earlier. */
+const CLEANUP_TIMEOUT = 1_000;
+/** The cleanup timeout after a recent stall of the machine or the servers, in ms. Locks that could not be released must expire. */
+const CLEANUP_TIMEOUT_AFTER_STALL = 10_000;
 
-/** Has members take locks while things go wrong, and checks what they have seen. */
-export async function run({ place, seed, duration, members = 4, membersOnly, keep }: RunOptions): Promise<Report> {
+/** Lets members acquire locks while faults are injected, and checks the recorded histories. */
+export async function run({ deployment, seed, duration, members = 4, membersOnly, keep }: RunOptions): Promise<Report> {
   const folder = mkdtempSync(join(tmpdir(), 'nestlock-chaos-'));
   const registers = new Registers();
   const disturbances: Disturbance[] = [];
-  const slots: Slot[] = [];
-  // The machine may do something else for a while. This process has the proxies: when it stands still, so do all messages.
-  const standstills: Disturbance[] = [];
-  const note = (interval: Interval): void => void standstills.push({ kind: STANDSTILL, ...interval });
-  const stopLooking = onStandstill(note);
-  const stopAsking = onSlowAnswer(() => place.ask(), note);
+  const supervisors: MemberSupervisor[] = [];
+  // A busy machine may stall this process. It runs the proxies, so its stalls delay all messages.
+  const stalls: Disturbance[] = [];
+  const note = (interval: Interval): void => void stalls.push({ kind: STALL, ...interval });
+  const stopMonitoring = onStandstill(note);
+  const stopProbing = onSlowReply(() => deployment.ask(), note);
   try {
-    await place.table?.create(KEYS);
-    for (let i = 0; i < members; i++) slots.push(await slotOf(i));
-    await Promise.all(slots.map((slot) => slot.start()));
-    const { ttl } = place.promises;
-    const serverFaults = membersOnly ? [] : Object.keys(place.faults);
-    const { longestFault: longestServerFault, faultDuration: serverFaultDuration } = place;
+    await deployment.table?.create(KEYS);
+    for (let i = 0; i < members; i++) supervisors.push(await supervisorOf(i));
+    await Promise.all(supervisors.map((supervisor) => supervisor.start()));
+    const { ttl } = deployment.promises;
+    const serverFaults = membersOnly ? [] : Object.keys(deployment.faults);
+    const { longestFault: longestServerFault, faultDuration: serverFaultDuration } = deployment;
     const plan = schedule({ seed, duration, ttl, members, serverFaults, longestServerFault, serverFaultDuration });
-    await injectFaults(plan, { place, members: slots, seed, duration, disturbances });
-    await Promise.all(slots.map((slot) => slot.end()));
-    await stopAsking();
-    const entries = slots.flatMap(({ histories }) => histories.flatMap(read));
+    await injectFaults(plan, { deployment, members: supervisors, seed, duration, disturbances });
+    await Promise.all(supervisors.map((supervisor) => supervisor.end()));
+    await stopProbing();
+    const entries = supervisors.flatMap(({ histories }) => histories.flatMap(read));
     const sections = sectionsOf(entries);
-    for (const entry of entries) if (entry.what === 'stood') standstills.push({ kind: STANDSTILL, ...entry });
-    const wasPeace = standstills.every(({ to }) => to < now() - TIDY_AFTER_STANDSTILL);
-    const left = await leftoversOf(place, wasPeace ? TIDY : TIDY_AFTER_STANDSTILL);
-    const verdict = check(sections, [...disturbances, ...standstills], place.promises);
+    for (const entry of entries) if (entry.what === 'stood') stalls.push({ kind: STALL, ...entry });
+    const wasQuiet = stalls.every(({ to }) => to < now() - CLEANUP_TIMEOUT_AFTER_STALL);
+    const left = await leftoversOf(deployment, wasQuiet ? CLEANUP_TIMEOUT : CLEANUP_TIMEOUT_AFTER_STALL);
+    const verdict = check(sections, [...disturbances, ...stalls], deployment.promises);
     const lostFenced = registers.lost('fenced');
     const violations = [
       ...verdict.violations,
-      ...slots.flatMap(({ complaints }) => complaints),
+      ...supervisors.flatMap(({ complaints }) => complaints),
       ...left,
-      ...(place.table ? wrongWrites(await place.table.values(), await place.table.log(), sections) : []),
+      ...(deployment.table ? wrongWrites(await deployment.table.values(), await deployment.table.log(), sections) : []),
       ...(lostFenced === 0 ? [] : [`${lostFenced} updates were lost though tokens were to see to that`]),
     ];
     const lostOpen = registers.lost('open');
     return { ...verdict, violations, faults: counted(disturbances), refused: registers.refused, lostFenced, lostOpen };
   } catch (error) {
-    for (const slot of slots) slot.abandon();
+    for (const supervisor of supervisors) supervisor.abandon();
     throw error;
   } finally {
-    stopLooking();
-    void stopAsking();
+    stopMonitoring();
+    void stopProbing();
     if (keep !== undefined) {
-      writeFileSync(join(folder, 'disturbances.json'), JSON.stringify([...disturbances, ...standstills]));
+      writeFileSync(join(folder, 'disturbances.json'), JSON.stringify([...disturbances, ...stalls]));
       cpSync(folder, keep, { recursive: true });
     }
     rmSync(folder, { recursive: true, force: true });
   }
 
-  async function slotOf(i: number): Promise<Slot> {
-    const { promises, commandTimeout, hasShared = true, hasHandles = true, table } = place;
+  async function supervisorOf(i: number): Promise<MemberSupervisor> {
+    const { promises, commandTimeout, hasShared = true, hasHandles = true, table } = deployment;
     const sharedKeys = hasShared ? SHARED_KEYS : [];
     const plan = {
       seed: seed + 1_000 * i,
@@ -107,16 +107,23 @@ export async function run({ place, seed, duration, members = 4, membersOnly, kee
       ttl: promises.ttl,
       commandTimeout,
     };
-    const link = await place.link();
+    const link = await deployment.link();
     const name = String.fromCharCode('A'.charCodeAt(0) + i);
-    const slot = new Slot(name, folder, link, { ...plan, hasHandles, table: table?.name }, registers, disturbances);
-    if (i === MOVABLE) await slot.useClock();
-    return slot;
+    const supervisor = new MemberSupervisor(
+      name,
+      folder,
+      link,
+      { ...plan, hasHandles, table: table?.name },
+      registers,
+      disturbances,
+    );
+    if (i === SHIFTED_CLOCK_MEMBER) await supervisor.useClock();
+    return supervisor;
   }
 }
 
 function read(history: string): Entry[] {
   const lines = readFileSync(history, 'utf8').split('\n');
-  lines.pop(); // empty, or what a process that was killed did not come to write
+  lines.pop(); // empty, or the incomplete last line of a killed process
   return lines.map((line) => JSON.parse(line) as Entry);
 }

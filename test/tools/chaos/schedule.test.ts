@@ -17,8 +17,8 @@ test('ten minutes contain every fault, some at the same time, and pauses without
   });
   expect(new Set(servers.map(({ kind }) => kind))).toEqual(new Set(['restart', 'pause']));
   const all = [...members, servers].flat().map(({ at, ms }) => ({ from: at, to: at + ms }));
-  const peace = without([{ from: 0, to: OPTIONS.duration }], all).filter(({ from, to }) => to - from >= 12_000);
-  expect(peace.length).toBeGreaterThanOrEqual(9);
+  const quietPeriod = without([{ from: 0, to: OPTIONS.duration }], all).filter(({ from, to }) => to - from >= 12_000);
+  expect(quietPeriod.length).toBeGreaterThanOrEqual(9);
   const atOnce = all.filter((one) => all.filter((other) => overlaps(one, other)).length > 2);
   expect(atOnce.length).toBeGreaterThan(20);
   expect(Math.max(...all.map(({ to }) => to))).toBeLessThan(OPTIONS.duration - 10_000);

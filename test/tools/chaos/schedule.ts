@@ -1,6 +1,6 @@
 import { Random } from './random';
 
-/** Something that will happen: in ms from the beginning, for so many ms. */
+/** A scheduled fault. It begins `at` ms after the start of the run, and lasts for `ms`. */
 export interface Fault {
   readonly at: number;
   readonly kind: string;
@@ -14,17 +14,17 @@ export interface ScheduleOptions {
   readonly ttl: number;
   readonly members: number;
   readonly serverFaults: readonly string[];
-  /** In parts of a ttl. Default: 1.5. */
+  /** As a multiple of the ttl. Default: 1.5. */
   readonly longestServerFault?: number | undefined;
   /** The shortest and longest fault of the servers, in ms. Overrides `longestServerFault`. */
   readonly serverFaultDuration?: readonly [number, number] | undefined;
-  /** What can happen to each member. Default: what can happen to a process that takes locks itself. */
-  readonly kindsOf?: (slot: number) => readonly Kind[];
-  /** How many ms of peace come after each time of faults. Default: 12 s, since some promises can only be checked in peace. */
-  readonly peace?: number;
+  /** Returns the possible faults of a member. Default: the faults of a process that uses the library directly. */
+  readonly kindsOf?: (index: number) => readonly Kind[];
+  /** The fault-free time after each period of faults, in ms. Default: 12 s, because some guarantees can only be checked without faults. */
+  readonly quietPeriod?: number;
 }
 
-/** A fault of a member, how often it is chosen, and for how many parts of a ttl it lasts. */
+/** A type of member fault, with its relative frequency and the range of its duration in multiples of the ttl. */
 export interface Kind {
   readonly kind: string;
   readonly weight: number;
@@ -43,33 +43,33 @@ const MEMBER_FAULTS = [
   { kind: 'clock', weight: 1, from: 1, to: 2 },
 ] as const satisfies readonly Kind[];
 
-/** Which member has a clock that can be moved. */
-export const MOVABLE = 0;
+/** The index of the member whose clock can be shifted. */
+export const SHIFTED_CLOCK_MEMBER = 0;
 
 export type MemberFault = (typeof MEMBER_FAULTS)[number]['kind'];
 
-/** From one fault to the next of the same member, or of the servers, in ms. */
+/** The range of the time between two faults of one member, or of the servers, in ms. */
 const MEMBER_PAUSE = [1_000, 10_000] as const;
 const SERVER_PAUSE = [5_000, 15_000] as const;
-/** How long each time of faults is, in ms. */
-const FAULTS = 50_000;
+/** The length of each period of faults, in ms. */
+const FAULT_PERIOD = 50_000;
 
-const usualKinds = (slot: number): readonly Kind[] =>
-  MEMBER_FAULTS.filter(({ kind }) => kind !== 'clock' || slot === MOVABLE);
+const usualKinds = (index: number): readonly Kind[] =>
+  MEMBER_FAULTS.filter(({ kind }) => kind !== 'clock' || index === SHIFTED_CLOCK_MEMBER);
 
-/** The faults of each member, and those of the servers, in the order of time. The same for the same options. */
+/** Returns the faults of each member and of the servers, in chronological order. The same options give the same schedule. */
 export function schedule(options: ScheduleOptions): { readonly members: Fault[][]; readonly servers: Fault[] } {
   const { seed, duration, ttl, members, serverFaults, longestServerFault = 1.5 } = options;
-  const { kindsOf = usualKinds, peace = 12_000 } = options;
+  const { kindsOf = usualKinds, quietPeriod = 12_000 } = options;
   const [shortest, longest] = options.serverFaultDuration ?? [0.1 * ttl, longestServerFault * ttl];
   const random = new Random(seed);
   const inTime = (pause: readonly [number, number], make: (at: number) => Fault): Fault[] => {
     const faults: Fault[] = [];
-    for (let at = random.between(...pause) / 2; at < duration - peace;) {
+    for (let at = random.between(...pause) / 2; at < duration - quietPeriod;) {
       const fault = make(at);
-      const inPeriod = at % (FAULTS + peace);
-      if (inPeriod + fault.ms > FAULTS) {
-        at += FAULTS + peace - inPeriod + random.between(...pause) / 2;
+      const inPeriod = at % (FAULT_PERIOD + quietPeriod);
+      if (inPeriod + fault.ms > FAULT_PERIOD) {
+        at += FAULT_PERIOD + quietPeriod - inPeriod + random.between(...pause) / 2;
         continue;
       }
       faults.push(fault);
@@ -77,8 +77,8 @@ export function schedule(options: ScheduleOptions): { readonly members: Fault[][
     }
     return faults;
   };
-  const memberFaults = (slot: number): Fault[] => {
-    const kinds = kindsOf(slot).flatMap((fault) => Array.from({ length: fault.weight }, () => fault));
+  const memberFaults = (index: number): Fault[] => {
+    const kinds = kindsOf(index).flatMap((fault) => Array.from({ length: fault.weight }, () => fault));
     return inTime(MEMBER_PAUSE, (at) => {
       const { kind, from, to } = random.pick(kinds);
       return { at, kind, ms: random.between(from * ttl, to * ttl) };
@@ -88,7 +88,7 @@ export function schedule(options: ScheduleOptions): { readonly members: Fault[][
     return { at, kind: random.pick(serverFaults), ms: random.between(shortest, longest) };
   };
   return {
-    members: Array.from({ length: members }, (_, slot) => memberFaults(slot)),
+    members: Array.from({ length: members }, (_, index) => memberFaults(index)),
     servers: serverFaults.length === 0 ? [] : inTime(SERVER_PAUSE, serverFault),
   };
 }

@@ -7,43 +7,43 @@ import { LockService } from '../../../lib/core/lock-service';
 import { whereMongoRuns } from '../../support/servers/mongodb-program';
 import { whereNetworksWork } from '../../support/servers/network';
 
-/** How many at once: more would only wait for each other's processes. */
+/** The number of concurrent runs. More runs would only compete for the CPU. */
 const PERMITS = 3;
 const machine = new LockService({ backend: memoryBackend(), waitTimeout: Infinity });
 const ROOT = join(__dirname, '../../..');
 
-async function chaos(...args: readonly string[]): Promise<{ readonly code: unknown; readonly said: string }> {
+async function chaos(...args: readonly string[]): Promise<{ readonly code: unknown; readonly output: string }> {
   const command = ['--require', './scripts/typescript.cjs', 'test/tools/chaos/main.ts', ...args];
   const child = spawn(process.execPath, command, { cwd: ROOT, stdio: ['ignore', 'pipe', 'inherit'] });
-  const said = text(child.stdout);
+  const output = text(child.stdout);
   const [code] = (await once(child, 'exit')) as unknown[];
-  return { code, said: await said };
+  return { code, output: await output };
 }
 
-/** Two processes, for 18 seconds. `npm run chaos` does it for as long as you like. */
+/** Runs the chaos test with two members for 18 s. Use `npm run chaos` for longer runs. */
 async function keepsItsPromises(backend: string): Promise<void> {
   const args = ['--backend', backend, '--minutes', '0.3', '--seed', '47', '--members', '2'];
-  const { code, said } = await machine.run('machine', () => chaos(...args), { permits: PERMITS });
-  if (code !== 0) throw new Error(said);
-  expect(said).toMatch(/^broken promises +0$/m);
-  expect(Number(/^sections +(\d+)$/m.exec(said)![1])).toBeGreaterThan(10);
-  expect(/^faults +(.+)$/m.exec(said)![1]!.split(',').length).toBeGreaterThan(2);
+  const { code, output } = await machine.run('machine', () => chaos(...args), { permits: PERMITS });
+  if (code !== 0) throw new Error(output);
+  expect(output).toMatch(/^broken promises +0$/m);
+  expect(Number(/^sections +(\d+)$/m.exec(output)![1])).toBeGreaterThan(10);
+  expect(/^faults +(.+)$/m.exec(output)![1]!.split(',').length).toBeGreaterThan(2);
 }
 
-// Each store once, and each SQL strategy that excludes. A place whose network is cut has the other faults, too.
-const WHOLE = ['sqlite', 'mysql-transaction'];
-const PARTED = ['redis-sentinel-parted', 'zookeeper-parted', 'postgres-lease-parted'];
+// Covers each store and each pessimistic SQL strategy once. Deployments with network partitions also get the other faults.
+const UNPARTITIONED = ['sqlite', 'mysql-transaction'];
+const PARTITIONED = ['redis-sentinel-parted', 'zookeeper-parted', 'postgres-lease-parted'];
 const NAME = '%s keeps its promises under random faults';
-test.concurrent.each(WHOLE)(NAME, keepsItsPromises);
-whereNetworksWork(test.concurrent).each(PARTED)(NAME, keepsItsPromises);
+test.concurrent.each(UNPARTITIONED)(NAME, keepsItsPromises);
+whereNetworksWork(test.concurrent).each(PARTITIONED)(NAME, keepsItsPromises);
 // The election of a replica set takes longer than these runs.
 whereMongoRuns(test.concurrent).each(['mongodb'])(NAME, keepsItsPromises);
 
 test.concurrent('"nestlock run" keeps its promises under random faults', async () => {
   const args = ['--command', '--backend', 'redis', '--minutes', '0.3', '--seed', '47'];
-  const { code, said } = await machine.run('machine', () => chaos(...args), { permits: PERMITS });
-  if (code !== 0) throw new Error(said);
-  expect(said).toMatch(/^\d+ runs, overlaps: 0,.* broken promises: 0, faults:(.*,){5}/m);
+  const { code, output } = await machine.run('machine', () => chaos(...args), { permits: PERMITS });
+  if (code !== 0) throw new Error(output);
+  expect(output).toMatch(/^\d+ runs, overlaps: 0,.* broken promises: 0, faults:(.*,){5}/m);
 });
 
 test.concurrent.each([
@@ -54,8 +54,8 @@ test.concurrent.each([
   ['a backend that the command does not know', ['--command', '--backend', 'redis-cluster'], '"redis-cluster"'],
   ['an unknown option', ['--minuets', '3'], '--minuets'],
 ])('the command refuses %s, and explains its options', async (_, args, expected) => {
-  const { code, said } = await chaos(...args);
+  const { code, output } = await chaos(...args);
   expect(code).toBe(2);
-  expect(said).toContain(expected);
-  expect(said).toContain('npm run chaos --');
+  expect(output).toContain(expected);
+  expect(output).toContain('npm run chaos --');
 });

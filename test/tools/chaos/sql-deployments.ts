@@ -4,8 +4,8 @@ import { type MariaDbServer, startMariaDb } from '../../support/servers/mariadb'
 import { type PostgresServer, startPostgres } from '../../support/servers/postgres';
 import { startProxy } from '../../support/servers/proxy';
 import type { Promises } from './checker';
-import { type Hosts, partedPlace } from './partitions';
-import type { Place, SharedTable } from './deployment';
+import { type Hosts, partitionedDeployment } from './partitions';
+import type { Deployment, SharedTable } from './deployment';
 import { pause, restart } from './server-faults';
 
 const TTL = 2_000;
@@ -19,27 +19,27 @@ const PROMISES: Readonly<Record<SqlStrategy, Promises>> = {
   optimistic: { ttl: TTL, frees: 'at once', excludes: false, isFair: false },
 };
 
-interface Queried {
+interface Queryable {
   query(sql: string): Promise<Record<string, unknown>[]>;
 }
 
-/** What the two databases call the same things. */
-interface Names {
-  /** Options for a pool of this size. */
+/** The parts that differ between PostgreSQL and MariaDB. */
+interface Dialect {
+  /** The driver options that set the pool size. */
   readonly pool: object;
-  /** Ends a connection of a member, whichever. */
-  endOne(): Promise<unknown>;
-  /** What of the locks is left in the table, and transactions that are open. */
+  /** Terminates a random connection of a member. */
+  killConnection(): Promise<unknown>;
+  /** Lists the unexpired locks in the table, and the members' remaining connections. */
   left(): Promise<readonly string[]>;
 }
 
-/** @param hosts - one for the server. Default: this machine */
-export async function postgresPlace(strategy: SqlStrategy, hosts?: Hosts): Promise<Place> {
+/** @param hosts - provides the server's host. Default: this machine */
+export async function postgresDeployment(strategy: SqlStrategy, hosts?: Hosts): Promise<Deployment> {
   const server = await startPostgres(hosts && { on: hosts.servers[0]! });
   const others = `FROM pg_stat_activity WHERE application_name = 'nestlock'`;
-  const names: Names = {
+  const dialect: Dialect = {
     pool: { max: POOL },
-    endOne: () => server.query(`SELECT pg_terminate_backend(pid) ${others} ORDER BY random() LIMIT 1`),
+    killConnection: () => server.query(`SELECT pg_terminate_backend(pid) ${others} ORDER BY random() LIMIT 1`),
     left: async () => {
       const clock = '(extract(epoch FROM clock_timestamp()) * 1000000)::bigint';
       const rows = await server.query<{ key: string }>(`SELECT key FROM nestlock WHERE expires_at > ${clock}`);
@@ -47,22 +47,22 @@ export async function postgresPlace(strategy: SqlStrategy, hosts?: Hosts): Promi
       return [...rows.map(({ key }) => key), ...open.map(({ state }) => state)];
     },
   };
-  return placeOn(server, ['postgres', strategy], names, hosts);
+  return deploymentOn(server, ['postgres', strategy], dialect, hosts);
 }
 
-/** The server has a host, and so has each member. */
-export function partedPostgresPlace(strategy: SqlStrategy): Promise<Place> {
-  return partedPlace(1, (hosts) => postgresPlace(strategy, hosts));
+/** Starts a deployment in which the server and each member have their own host. */
+export function partitionedPostgresDeployment(strategy: SqlStrategy): Promise<Deployment> {
+  return partitionedDeployment(1, (hosts) => postgresDeployment(strategy, hosts));
 }
 
-export async function mariadbPlace(strategy: SqlStrategy): Promise<Place> {
+export async function mariadbDeployment(strategy: SqlStrategy): Promise<Deployment> {
   const server = await startMariaDb();
   const others = `FROM information_schema.processlist WHERE user = 'nestlock' AND id <> connection_id()`;
-  return placeOn(server, ['mysql', strategy], {
+  return deploymentOn(server, ['mysql', strategy], {
     pool: { connectionLimit: POOL },
-    endOne: async () => {
+    killConnection: async () => {
       const [other] = await server.query<{ id: number }>(`SELECT id ${others} ORDER BY rand() LIMIT 1`);
-      if (other) await server.query(`KILL ${other.id}`).catch(() => undefined); // it may have ended by itself
+      if (other) await server.query(`KILL ${other.id}`).catch(() => undefined); // the connection may already be closed
     },
     left: async () => {
       const clock = 'CAST(unix_timestamp(sysdate(6)) * 1000000 AS SIGNED)';
@@ -77,16 +77,16 @@ export async function mariadbPlace(strategy: SqlStrategy): Promise<Place> {
   });
 }
 
-function placeOn(
+function deploymentOn(
   server: PostgresServer | MariaDbServer,
   [kind, strategy]: ['postgres' | 'mysql', SqlStrategy],
-  { pool, endOne, left }: Names,
+  { pool, killConnection, left }: Dialect,
   hosts?: Hosts,
-): Place {
+): Deployment {
   const reach = (url: string): BackendChoice =>
     [kind, { url, options: pool, strategy, commandTimeout: COMMAND_TIMEOUT }] as BackendChoice;
   return {
-    // MariaDB says nothing of the order of those who wait.
+    // MariaDB does not guarantee the order of waiters.
     promises: { ...PROMISES[strategy], ...(kind === 'mysql' && { isFair: false }) },
     commandTimeout: COMMAND_TIMEOUT,
     hasShared: strategy === 'lease',
@@ -94,8 +94,8 @@ function placeOn(
     faults: {
       restart: (ms) => restart(server, ms),
       pause: (ms) => pause(server, ms),
-      'end a connection': endOne,
-      'end another connection': endOne,
+      'end a connection': killConnection,
+      'end another connection': killConnection,
       ...hosts?.faults(async () => server),
     },
     async link() {
@@ -104,13 +104,13 @@ function placeOn(
       return { backend: reach(proxy.url), wires: [proxy] };
     },
     ...(strategy !== 'lease' && { table: tableOn(server) }),
-    ask: () => (server as Queried).query('SELECT 1').catch(() => undefined), // it is down only by a fault
+    ask: () => (server as Queryable).query('SELECT 1').catch(() => undefined), // the server is only down during an injected fault
     leftovers: left,
     stop: () => server.stop(),
   };
 }
 
-function tableOn(server: Queried): SharedTable {
+function tableOn(server: Queryable): SharedTable {
   return {
     name: TABLE,
     async create(ids) {

@@ -1,9 +1,9 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { LockDatabase } from '../../support/servers/lock-database';
-import type { Place } from './deployment';
+import type { Deployment } from './deployment';
 
-/** A file. Nothing can happen to it but that a process which was stopped while it wrote blocks it for the others. */
-export async function sqlitePlace(): Promise<Place> {
+/** Creates a database file. Its only fault simulates a process that is paused during a write, and so blocks the other processes. */
+export async function sqliteDeployment(): Promise<Deployment> {
   const database = new LockDatabase();
   return {
     promises: { ttl: 2_000, frees: 'at its end' },

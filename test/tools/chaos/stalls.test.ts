@@ -1,11 +1,11 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Interval } from './intervals';
-import { onSlowAnswer } from './stalls';
+import { onSlowReply } from './stalls';
 
 test('servers that take long to answer are told of, others are not', async () => {
   const told: Interval[] = [];
   const times = [400, 0, 0];
-  const stop = onSlowAnswer(
+  const stop = onSlowReply(
     () => sleep(times.shift() ?? 0),
     (interval) => told.push(interval),
   );

@@ -2,41 +2,41 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { now } from './history';
 import type { Interval } from './intervals';
 
-/** As a kind of disturbance. */
-export const STANDSTILL = 'standstill';
-/** For how long this process does not run before it is told of, in ms. */
-const NOTICED = 300;
-/** How often it is looked, in ms. */
-const LOOK = 20;
+/** The `kind` of a disturbance that is a stall. */
+export const STALL = 'standstill';
+/** A stall or a slow reply is reported if it lasts longer than this, in ms. */
+const THRESHOLD = 300;
+/** How often the event loop is checked for stalls, in ms. */
+const CHECK_INTERVAL = 20;
 
-/** How long after an answer the next question comes, in ms. */
+/** The delay between a reply and the next probe, in ms. */
 const PAUSE = 100;
 
-/** Tells when servers took long to answer, as they do on a busy machine. Call the result to end it. */
-export function onSlowAnswer(ask: () => Promise<unknown>, tell: (interval: Interval) => void): () => Promise<void> {
-  let hasToEnd = false;
-  const asking = (async () => {
-    while (!hasToEnd) {
+/** Probes the servers repeatedly and reports slow replies, which occur on a busy machine. Returns a function that stops the probes. */
+export function onSlowReply(ask: () => Promise<unknown>, report: (interval: Interval) => void): () => Promise<void> {
+  let shouldStop = false;
+  const probing = (async () => {
+    while (!shouldStop) {
       const from = now();
       await ask();
       const to = now();
-      if (to - from > NOTICED) tell({ from, to });
+      if (to - from > THRESHOLD) report({ from, to });
       await sleep(PAUSE);
     }
   })();
   return () => {
-    hasToEnd = true;
-    return asking;
+    shouldStop = true;
+    return probing;
   };
 }
 
-/** Tells when this process has not run for a while. Does not keep it alive. */
-export function onStandstill(tell: (interval: Interval) => void): () => void {
+/** Reports each stall of this process's event loop. Does not keep the process alive. */
+export function onStandstill(report: (interval: Interval) => void): () => void {
   let from = now();
   const timer = setInterval(() => {
     const to = now();
-    if (to - from > NOTICED) tell({ from, to });
+    if (to - from > THRESHOLD) report({ from, to });
     from = to;
-  }, LOOK).unref();
+  }, CHECK_INTERVAL).unref();
   return () => clearInterval(timer);
 }

@@ -1,64 +1,68 @@
 import type { Claim } from './claims';
 import type { Disturbance, Section } from './history';
 import { type Interval, length, longest, overlaps, without } from './intervals';
-import { STANDSTILL } from './stalls';
+import { STALL } from './stalls';
 
-/** Faults in which a process does not run, so that it can neither give an answer nor hear one. */
-const STANDSTILLS = ['stop', 'block', STANDSTILL];
+/** The faults during which a process does not run, so it can neither send nor receive replies. */
+const STALL_KINDS = ['stop', 'block', STALL];
 
-/** By how much later than its deadline a section got its lock or its error, less the time in which its process stood still. */
+/** Returns how long after its deadline a section got its lock or its error, in ms. Excludes the stalls of its process. */
 export function lateness(section: Section, disturbances: readonly Disturbance[]): number {
   const { asked, held, answered } = section;
   const at = held[0]?.at ?? answered?.at ?? killedAt(asked.member, disturbances);
-  return at - asked.deadline - stoodStill(asked.member, disturbances, { from: asked.at, to: at });
+  return at - asked.deadline - stalledTime(asked.member, disturbances, { from: asked.at, to: at });
 }
 
-/** How long it took from the end of the stay to the answer, less the time in which its process stood still. */
-export function leaving({ asked, over, answered }: Section, disturbances: readonly Disturbance[]): number {
+/** Returns the time from the end of a critical section until its call returned, in ms. Excludes the stalls of its process. */
+export function releaseDelay({ asked, over, answered }: Section, disturbances: readonly Disturbance[]): number {
   if (!over) return 0;
   const to = answered?.at ?? killedAt(asked.member, disturbances);
-  return to - over.at - stoodStill(asked.member, disturbances, { from: over.at, to });
+  return to - over.at - stalledTime(asked.member, disturbances, { from: over.at, to });
 }
 
 function killedAt(name: string, disturbances: readonly Disturbance[]): number {
   return disturbances.find(({ kind, member }) => kind === 'kill' && member === name)?.from ?? Infinity;
 }
 
-function stoodStill(name: string, disturbances: readonly Disturbance[], { from, to }: Interval): number {
-  const own = disturbances.filter(({ kind, member }) => member === name && STANDSTILLS.includes(kind));
+function stalledTime(name: string, disturbances: readonly Disturbance[], { from, to }: Interval): number {
+  const own = disturbances.filter(({ kind, member }) => member === name && STALL_KINDS.includes(kind));
   return length(own.map((each) => ({ from: Math.max(each.from, from), to: Math.min(each.to, to) })));
 }
 
 /**
- * The disturbances, for as long as somebody else may feel them: of a killed process, until its locks have run out.
+ * Extends each disturbance by the time for which it may still have effects. A kill lasts until the process's locks have expired.
  *
- * @param grace - for how long one is felt when it is over, in ms
+ * @param grace - how long a fault may have effects after it ends, in ms
  */
-export function felt(disturbances: readonly Disturbance[], ttl: number, grace: number): Disturbance[] {
+export function withAftereffects(disturbances: readonly Disturbance[], ttl: number, grace: number): Disturbance[] {
   return disturbances.map((each) => ({ ...each, to: (each.to === Infinity ? each.from + ttl : each.to) + grace }));
 }
 
-/** Those that concern a member: its own, and the servers'. */
-export function concerning(name: string, disturbances: readonly Disturbance[]): Disturbance[] {
+/** Returns the disturbances that affect a member: its own, and those of the servers. */
+export function affecting(name: string, disturbances: readonly Disturbance[]): Disturbance[] {
   return disturbances.filter(({ member }) => member === undefined || member === name);
 }
 
-/** The members that got no lock at all though they asked so often while they felt nothing wrong with them or with the servers. */
-export function unlucky(sections: readonly Section[], known: readonly Disturbance[], often: number): string[] {
+/** Returns the members that never got a lock, although they made at least `minCalls` calls that no disturbance affected. */
+export function starvedMembers(
+  sections: readonly Section[],
+  known: readonly Disturbance[],
+  minCalls: number,
+): string[] {
   const counts = new Map<string, { asked: number; got: number }>();
   for (const { asked, held, answered } of sections) {
     if (!answered) continue;
     const wait = { from: asked.at, to: answered.at };
-    if (concerning(asked.member, known).some((each) => overlaps(each, wait))) continue;
+    if (affecting(asked.member, known).some((each) => overlaps(each, wait))) continue;
     const count = counts.get(asked.member) ?? { asked: 0, got: 0 };
     counts.set(asked.member, count);
     count.asked++;
     if (held.length > 0) count.got++;
   }
-  return [...counts].flatMap(([member, { asked, got }]) => (asked >= often && got === 0 ? [member] : []));
+  return [...counts].flatMap(([member, { asked, got }]) => (asked >= minCalls && got === 0 ? [member] : []));
 }
 
-/** From when to when a section waited; nothing if it did not wait for one single key. */
+/** Returns the interval in which a section waited, or `undefined` unless it waited for exactly one key. */
 function waitOf({ asked, held, answered }: Section): Interval | undefined {
   if (!asked.waits || asked.keys.length !== 1) return undefined;
   const to = held[0]?.at ?? answered?.at;
@@ -66,8 +70,8 @@ function waitOf({ asked, held, answered }: Section): Interval | undefined {
 }
 
 /**
- * The longest time that a lock was free while somebody who was able to take it waited for it. Who waits for several may have
- * it already.
+ * Returns the longest time that a lock was free while an undisturbed caller waited for it, in ms. A lock does not count as free during a
+ * multi-key call, which may already hold it.
  */
 export function longestIdle(
   sections: readonly Section[],
@@ -80,7 +84,7 @@ export function longestIdle(
   const idle = [...claims].map(([key, taken]) => {
     const waits = sections.flatMap((section) => {
       const wait = section.asked.keys[0] === key ? waitOf(section) : undefined;
-      return wait ? without([wait], concerning(section.asked.member, known)) : [];
+      return wait ? without([wait], affecting(section.asked.member, known)) : [];
     });
     const maybeTaken = several.filter(({ keys }) => keys.includes(key));
     return longest(without(waits, [...taken, ...maybeTaken]));
@@ -88,15 +92,15 @@ export function longestIdle(
   return Math.max(0, ...idle);
 }
 
-/** How often waiters were passed, and how many could be looked at. */
+/** The number of waits that could be checked, and how often one process overtook a waiter at most. */
 export interface Turns {
   readonly waits: number;
   readonly mostPasses: number;
 }
 
 /**
- * How often at most a section that waited first in its process was passed by the same other process: by a row of sections of
- * it, one after the other, since they may share one turn. Only times without faults count, since who cannot answer may be passed.
+ * Counts how often the same other process overtook the first waiter of a process. Consecutive sections of one process count once, because
+ * they may share one turn. Only fault-free waits count, because an unresponsive waiter may be skipped.
  */
 export function turnsOf(
   sections: readonly Section[],
@@ -106,20 +110,20 @@ export function turnsOf(
   const counts = sections.flatMap((section) => {
     const wait = waitOf(section);
     const [key] = section.asked.keys;
-    if (!wait || section.asked.shared || !section.held[0] || wait.to - wait.from <= ON_ITS_WAY) return [];
+    if (!wait || section.asked.shared || !section.held[0] || wait.to - wait.from <= ENQUEUE_DELAY) return [];
     return known.some((each) => overlaps(each, wait)) ? [] : [passes(section, wait, claims.get(key!)!)];
   });
   return { waits: counts.length, mostPasses: Math.max(0, ...counts) };
 }
 
-/** How long it may take until a claim is in the line, in ms. */
-const ON_ITS_WAY = 250;
+/** How long a request may take to reach the queue, in ms. */
+const ENQUEUE_DELAY = 250;
 
 function passes({ asked }: Section, { from, to }: Interval, claims: readonly Claim[]): number {
-  const before = claims.filter((claim) => claim.from > from + ON_ITS_WAY && claim.from < to);
-  // Its own process may have been in first, with callers who had come before.
+  const before = claims.filter((claim) => claim.from > from + ENQUEUE_DELAY && claim.from < to);
+  // Earlier callers of the waiter's own process may have taken their turn first.
   const own = before.filter(({ section }) => section.asked.member === asked.member).at(-1);
-  const turns = before.filter((claim) => !own || claim.from > own.to + ON_ITS_WAY);
+  const turns = before.filter((claim) => !own || claim.from > own.to + ENQUEUE_DELAY);
   const counts = new Map<string, number>();
   turns.forEach(({ section }, i) => {
     const { member } = section.asked;

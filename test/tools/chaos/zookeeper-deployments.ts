@@ -4,18 +4,18 @@ import { startProxy, type Target } from '../../support/servers/proxy';
 import { until } from '../../support/servers/until';
 import type { ZooKeeperServer } from '../../support/servers/zookeeper';
 import { startZooKeeperEnsemble } from '../../support/servers/zookeeper-ensemble';
-import { type Hosts, partedPlace } from './partitions';
-import type { Place } from './deployment';
+import { type Hosts, partitionedDeployment } from './partitions';
+import type { Deployment } from './deployment';
 
 const SESSION = 3_000;
 const COMMAND_TIMEOUT = 2_000;
 
 /**
- * Three servers, which can be parted from each other.
+ * Starts three servers, which can be partitioned from each other.
  *
- * @param hosts - for each of them. Default: this machine
+ * @param hosts - one host for each server. Default: this machine
  */
-export async function zookeeperPlace(hosts?: Hosts): Promise<Place> {
+export async function zookeeperDeployment(hosts?: Hosts): Promise<Deployment> {
   const ensemble = await startZooKeeperEnsemble({
     ...{ tickTime: 200, syncLimit: 10 },
     ...(hosts && { hosts: hosts.servers }),
@@ -27,7 +27,7 @@ export async function zookeeperPlace(hosts?: Hosts): Promise<Place> {
     await server.start();
     await ensemble.leader();
   };
-  const parted = async (server: ZooKeeperServer, ms: number): Promise<void> => {
+  const isolated = async (server: ZooKeeperServer, ms: number): Promise<void> => {
     ensemble.isolate(server);
     await sleep(ms);
     await ensemble.heal(server);
@@ -45,8 +45,8 @@ export async function zookeeperPlace(hosts?: Hosts): Promise<Place> {
       'kill leader': async (ms) => killed(await ensemble.leader(), ms),
       'kill follower': async (ms) => killed(await follower(), ms),
       ...(hosts?.faults(() => ensemble.leader()) ?? {
-        'isolate leader': async (ms) => parted(await ensemble.leader(), ms * 2),
-        'isolate follower': async (ms) => parted(await follower(), ms * 2),
+        'isolate leader': async (ms) => isolated(await ensemble.leader(), ms * 2),
+        'isolate follower': async (ms) => isolated(await follower(), ms * 2),
       }),
     },
     async link() {
@@ -71,7 +71,7 @@ export async function zookeeperPlace(hosts?: Hosts): Promise<Place> {
   };
 }
 
-/** Each server has a host, and so has each member. */
-export function partedZookeeperPlace(): Promise<Place> {
-  return partedPlace(3, zookeeperPlace);
+/** Starts an ensemble in which each server and each member has its own host. */
+export function partitionedZookeeperDeployment(): Promise<Deployment> {
+  return partitionedDeployment(3, zookeeperDeployment);
 }

@@ -35,7 +35,7 @@ export const DRIVERS: Readonly<Record<Driver, DriverPackage>> = PACKAGES;
 
 /** A component whose version a row can choose. */
 export type Installable = 'Node.js' | Server | Driver;
-/** ZooKeeper and Wine come from apt, `node:sqlite` is part of Node.js, and windows/wine.ts installs Node.js for Windows. */
+/** ZooKeeper and Wine come from apt, `node:sqlite` is part of Node.js, and test/package/windows/wine.ts installs Node.js for Windows. */
 export type Component = Installable | 'ZooKeeper' | 'node:sqlite' | 'Wine' | 'Node.js for Windows';
 
 export type Versions = Partial<Record<Component, string>>;

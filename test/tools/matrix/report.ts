@@ -2,7 +2,7 @@ import type { Versions } from './components';
 
 export interface Result {
   readonly row: string;
-  /** As the programs have reported them. */
+  /** The versions that the components reported. */
   readonly versions: Versions;
   readonly passed: number;
   readonly skipped: number;

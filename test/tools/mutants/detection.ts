@@ -1,17 +1,22 @@
-import type { Copy, Failure } from './working-copy';
+import type { WorkingCopy, Failure } from './working-copy';
 import type { Mutant } from './mutant';
 
-/** Which test files are asked: the suspects; then the others that reach the file, until one notices; or all that reach it. */
+/**
+ * Which test files are run:
+ * - `suspects`: only the mutant's suspects
+ * - `first`: the suspects, and then the other tests that import the mutated file, until one test fails
+ * - `all`: all tests that import the mutated file
+ */
 export type Depth = 'suspects' | 'first' | 'all';
 
-type Tests = Pick<Copy, 'with' | 'reaching' | 'test'>;
+type Tests = Pick<WorkingCopy, 'with' | 'reaching' | 'test'>;
 
 /**
- * Resolves with the tests that notice the mutant. A test that fails without it, too, proves nothing.
+ * Returns the tests that detect the mutant.
  *
- * @throws Error if there is such a test
+ * @throws Error if such a test also fails without the mutant, because its failure then proves nothing
  */
-export async function tryOut(mutant: Mutant, copy: Tests, depth: Depth): Promise<readonly Failure[]> {
+export async function findDetectingTests(mutant: Mutant, copy: Tests, depth: Depth): Promise<readonly Failure[]> {
   const { suspects } = mutant;
   const failures = await copy.with(mutant, async () => {
     const others = async () => (await copy.reaching(mutant.file)).filter((file) => !suspects.includes(file));

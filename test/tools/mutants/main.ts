@@ -3,10 +3,10 @@ import { mkdtempSync, realpathSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
-import { Copy } from './working-copy';
+import { WorkingCopy } from './working-copy';
 import type { Mutant } from './mutant';
 import { MUTANTS } from './mutants';
-import { type Depth, tryOut } from './detection';
+import { type Depth, findDetectingTests } from './detection';
 
 const USAGE = `npm run mutants -- [<part of a name> …] [--suspects | --all]
 
@@ -16,10 +16,10 @@ fails: first the suspects that the list names. The exit code says whether all we
   --suspects  runs only the suspects
   --all       runs all tests that reach the file, and lists each that fails: for finding tests that prove the same`;
 
-/** How many copies work at once. Most tests wait most of the time. */
+/** How many working copies run tests concurrently. Most tests spend their time waiting. */
 const COPIES = 3;
 
-/** @throws Error that says what is wrong */
+/** Parses the command line. @throws Error if an argument is invalid */
 function read(): { mutants: readonly Mutant[]; depth: Depth } | undefined {
   const options = { suspects: { type: 'boolean' }, all: { type: 'boolean' }, help: { type: 'boolean' } } as const;
   const { values, positionals: parts } = parseArgs({ options, allowPositionals: true });
@@ -31,15 +31,15 @@ function read(): { mutants: readonly Mutant[]; depth: Depth } | undefined {
   return { mutants, depth: values.all ? 'all' : values.suspects ? 'suspects' : 'first' };
 }
 
-/** Prints the result. Resolves with whether the mutant was noticed. */
-async function judge(mutant: Mutant, copy: Copy, depth: Depth): Promise<boolean> {
+/** Tests a mutant and prints the result. Returns whether a test detected the mutant. */
+async function judge(mutant: Mutant, copy: WorkingCopy, depth: Depth): Promise<boolean> {
   const start = performance.now();
   const say = (verdict: string, lines: readonly string[]): void => {
     const seconds = Math.round((performance.now() - start) / 1_000);
     console.log([`${verdict} ${mutant.name} (${seconds} s)`, ...lines].join('\n    '));
   };
   try {
-    const lines = (await tryOut(mutant, copy, depth)).map(({ file, test }) => `${file}: ${test}`);
+    const lines = (await findDetectingTests(mutant, copy, depth)).map(({ file, test }) => `${file}: ${test}`);
     if (lines.length > 0) say('noticed', lines);
     else say('NOT NOTICED', [`No test says: ${mutant.breaks}`]);
     return lines.length > 0;
@@ -56,7 +56,7 @@ async function run(mutants: readonly Mutant[], depth: Depth): Promise<number> {
   const left = [...mutants];
   let noticed = 0;
   const work = async (_: unknown, i: number): Promise<void> => {
-    const copy = await Copy.into(join(folder, String(i)));
+    const copy = await WorkingCopy.into(join(folder, String(i)));
     for (let mutant = left.shift(); mutant; mutant = left.shift()) if (await judge(mutant, copy, depth)) noticed++;
   };
   await Promise.all(Array.from({ length: depth === 'all' ? 1 : Math.min(COPIES, left.length) }, work));

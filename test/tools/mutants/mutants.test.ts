@@ -2,7 +2,7 @@ import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Failure } from './working-copy';
 import { MUTANTS, mutated } from './mutants';
-import { type Depth, tryOut } from './detection';
+import { type Depth, findDetectingTests } from './detection';
 
 test('each mutant has a name of its own, fits its file, and suspects tests that exist', () => {
   expect(new Set(MUTANTS.map(({ name }) => name)).size).toBe(MUTANTS.length);
@@ -13,7 +13,11 @@ test('each mutant has a name of its own, fits its file, and suspects tests that 
   }
 });
 
-/** The files that are said to notice a mutant whose suspect is `a`. @param broken - these fail without it, too */
+/**
+ * Returns the files that are reported to detect a mutant whose suspect is `a`.
+ *
+ * @param broken - the files that also fail without the mutant
+ */
 async function noticing(depth: Depth, failing: readonly string[], broken: readonly string[] = []): Promise<string[]> {
   let now = broken;
   const copy = {
@@ -25,7 +29,7 @@ async function noticing(depth: Depth, failing: readonly string[], broken: readon
     test: async (files: readonly string[]): Promise<Failure[]> =>
       files.filter((file) => now.includes(file)).map((file) => ({ file, test: 'it' })),
   };
-  return (await tryOut({ ...MUTANTS[0]!, suspects: ['a'] }, copy, depth)).map(({ file }) => file);
+  return (await findDetectingTests({ ...MUTANTS[0]!, suspects: ['a'] }, copy, depth)).map(({ file }) => file);
 }
 
 test('the suspects are asked first, and the others as far as was said', async () => {

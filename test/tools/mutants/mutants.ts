@@ -2,7 +2,7 @@ import { core } from './list/core';
 import { jobs } from './list/jobs';
 import { mongodb } from './list/mongodb';
 import { nest } from './list/nest';
-import { oneMachine } from './list/sqlite-and-cli';
+import { sqliteAndCli } from './list/sqlite-and-cli';
 import { redis } from './list/redis';
 import { simulated } from './list/simulated';
 import { sql } from './list/sql';
@@ -17,11 +17,11 @@ export const MUTANTS: readonly Mutant[] = [
   ...sql,
   ...mongodb,
   ...zookeeper,
-  ...oneMachine,
+  ...sqliteAndCli,
   ...simulated,
 ];
 
-/** The text of its file with the fault. @throws Error if the file has changed so that the fault no longer fits */
+/** Returns the source with the mutation applied. @throws Error unless `from` occurs exactly once */
 export function mutated({ name, file, from, to }: Mutant, source: string): string {
   const parts = source.split(from);
   if (parts.length === 2) return parts.join(to);

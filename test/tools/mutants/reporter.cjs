@@ -1,4 +1,4 @@
-/** Tells the parent process of each failure at once, so that it need not wait for the other tests. See `Copy.test`. */
+/** Sends each failure to the parent process immediately, so the parent need not wait for the other tests. See `WorkingCopy.test`. */
 module.exports = class {
   onTestCaseResult({ path }, { status, fullName }) {
     if (status === 'failed') process.send({ path, test: fullName });

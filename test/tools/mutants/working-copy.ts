@@ -11,31 +11,31 @@ const exec = promisify(execFile);
 const ROOT = join(__dirname, '../../..');
 const JEST = join(ROOT, 'node_modules/jest/bin/jest.js');
 
-/** When a test that hangs has failed, in ms: a little later than `until` gives up. */
+/** The test timeout, in ms. Slightly longer than the timeout of `until`. */
 const TIMEOUT = 130_000;
 
-/** Their tests run what was built or packed, so they would not meet the fault. */
+/** Matches the test files that run the built or packed library, which does not contain the mutation. */
 const BUILT = /^package\/|\/packed\.test|^sample\/(demo|browser|loading)\./;
 
 export interface Failure {
   /** Relative to `test/`. */
   readonly file: string;
-  /** Its full name; empty if the whole file has failed. */
+  /** The test's full name. Empty if the whole file failed. */
   readonly test: string;
 }
 
-/** A copy of the working tree, with its packages. Faults are put into it, so that none can be left in the original. */
-export class Copy {
+/** A copy of the working tree, with links to its packages. Only the copy is mutated, so no mutation can remain in the original. */
+export class WorkingCopy {
   private constructor(private readonly folder: string) {}
 
-  static async into(folder: string): Promise<Copy> {
+  static async into(folder: string): Promise<WorkingCopy> {
     await copyWorkingTree(folder);
     for (const path of ['node_modules', 'test/node_modules'])
       symlinkSync(join(ROOT, path), join(folder, path), 'junction');
-    return new Copy(folder);
+    return new WorkingCopy(folder);
   }
 
-  /** Does the work while the fault is there. */
+  /** Applies the mutant, runs `work`, and restores the file. */
   async with<T>(mutant: Mutant, work: () => Promise<T>): Promise<T> {
     const path = join(this.folder, 'lib', mutant.file);
     const source = readFileSync(path, 'utf8');
@@ -47,7 +47,7 @@ export class Copy {
     }
   }
 
-  /** The test files that import this file of `lib/`, also through others, or start the command that does. */
+  /** Returns the test files that import this file of `lib/`, directly or indirectly. For a file of the CLI, returns the CLI tests. */
   async reaching(file: string): Promise<string[]> {
     const which = file.startsWith('cli/') ? ['test/cli/', '/cli.test'] : ['--findRelatedTests', join('lib', file)];
     const { stdout } = await exec(process.execPath, [JEST, '--listTests', '--json', ...which], { cwd: this.folder });
@@ -56,11 +56,11 @@ export class Copy {
   }
 
   /**
-   * Runs test files, and resolves with what has failed.
+   * Runs test files, and returns the failures.
    *
-   * @param options.first - ends at the first failure
+   * @param options.first - stops at the first failure
    * @param options.only - the full name of the one test to run
-   * @throws Error if jest fails without a test that has failed
+   * @throws Error if Jest fails without reporting a failed test
    */
   async test(files: readonly string[], { first = false, only = '' } = {}): Promise<Failure[]> {
     if (files.length === 0) return [];
@@ -71,15 +71,15 @@ export class Copy {
     ];
     const jest = fork(JEST, args, { cwd: this.folder, execArgv: [], stdio: ['ignore', 'ignore', 'pipe', 'ipc'] });
     const failures: Failure[] = [];
-    let said = '';
-    jest.stderr!.on('data', (data: Buffer) => (said = (said + data.toString()).slice(-2_000)));
+    let stderr = '';
+    jest.stderr!.on('data', (data: Buffer) => (stderr = (stderr + data.toString()).slice(-2_000)));
     jest.on('message', ({ path, test }: { path: string; test: string }) => {
       failures.push({ file: this.#nameOf(path), test });
-      if (first) jest.kill('SIGKILL'); // its workers and servers end with it
+      if (first) jest.kill('SIGKILL'); // Jest's workers and servers exit with it
     });
     const [[code, signal]] = await Promise.all([once(jest, 'exit'), once(jest, 'disconnect')]);
     if (code === 0 || failures.length > 0) return failures;
-    throw new Error(`Expected jest to pass or to name a test, but it has ended with ${code ?? signal}:\n${said}`);
+    throw new Error(`Expected jest to pass or to name a test, but it has ended with ${code ?? signal}:\n${stderr}`);
   }
 
   #nameOf(path: string): string {

@@ -1,17 +1,17 @@
 import { check, type Verdict } from './check';
-import type { Line, Trouble } from './history';
+import type { Line, RunDisturbance } from './history';
 
 const TTL = 3_000;
 
-/** A line every 20 ms, as programs write them. */
+/** Returns one line per 20 ms, as work.fixture.ts writes them. */
 function work(run: string, from: number, to: number, heard?: string): Line[] {
   const times = Array.from({ length: (to - from) / 20 + 1 }, (_, i) => from + i * 20);
   return [{ at: from, run, key: 'k', ...(heard && { heard }) }, ...times.map((at) => ({ at, run, key: 'k' }))];
 }
 
 const verdictOn = (lines: readonly Line[], kind = 'SIGTERM', from = 0, to = from): Verdict => {
-  const trouble: Trouble = { kind, member: 'A1', key: 'k', from, to };
-  return check(lines, [trouble], TTL);
+  const disturbance: RunDisturbance = { kind, member: 'A1', key: 'k', from, to };
+  return check(lines, [disturbance], TTL);
 };
 
 test('programs of two runs must not work at once', () => {
@@ -44,7 +44,7 @@ test.each(['kill', 'stop', 'Ctrl+Z', 'cut', 'silence'])('a program must end with
   expect(verdictOn(work('A1', 0, 6_000), kind, 500, Infinity).violations).toEqual(late);
   expect(verdictOn(work('A1', 0, 3_500), kind, 500, Infinity).violations).toEqual([]);
   expect(verdictOn(work('A1', 0, 6_000), kind, 500, 2_000).violations).toEqual([]);
-  expect(verdictOn(work('A1', 600, 6_000), kind, 500, Infinity).violations).toEqual([]); // it had no lock before
+  expect(verdictOn(work('A1', 600, 6_000), kind, 500, Infinity).violations).toEqual([]); // the run got its lock only after the fault began
 });
 
 test.each([

@@ -1,45 +1,45 @@
 import { type Interval, length, overlaps as meet, without } from '../intervals';
-import { type Line, SIGNALS, type Trouble } from './history';
+import { type Line, SIGNALS, type RunDisturbance } from './history';
 
 export interface Verdict {
   readonly runs: number;
   /** How often programs of two runs worked under the same key at once. */
   readonly overlaps: number;
-  /** How often they did so because an operator had ended the lock. */
+  /** How many overlaps are allowed because an operator had force-released the lock. */
   readonly allowed: number;
   readonly violations: readonly string[];
 }
 
-/** A time in which the program of a run worked without a break. */
+/** An interval in which the program of a run worked without interruption. */
 interface Work extends Interval {
   readonly run: string;
   readonly key: string;
 }
 
-/** When two runs worked under the same key at once. */
+/** The intervals in which two runs worked under the same key at once. */
 interface Overlap {
   readonly key: string;
   readonly pair: readonly string[];
   readonly times: Interval[];
 }
 
-/** A program that writes nothing for longer was stopped, in ms. */
+/** A program that writes nothing for longer than this counts as paused, in ms. */
 const BREAK = 300;
-/** How late a busy machine may do what is due, in ms. This excuses no overlap but those after `free`. */
+/** The delay that a busy machine may cause, in ms. It excuses only overlaps after `free`. */
 const LATE = 2_000;
-/** For how long a command may go on after an operator has ended its lock, in ms. */
+/** How long a command may continue after an operator has force-released its lock, in ms. */
 const AFTER_FREE = 10_000 + LATE;
-/** If one of these lasts for longer than a ttl, the lock ends meanwhile. */
+/** The faults that make the lock expire if they last longer than the ttl. */
 const OUTAGES = ['kill', 'stop', 'Ctrl+Z', 'cut', 'silence'];
-/** What programs hear then. */
-const HEARD = new Map<string, string>([
+/** The signal that a program must receive after each fault. */
+const EXPECTED_SIGNALS = new Map<string, string>([
   ...SIGNALS.map((name) => [name, name] as const),
   ['Ctrl+C', 'SIGINT'],
   ['close terminal', 'SIGHUP'],
 ]);
 
-/** @param lines - of each run in the order of time */
-export function check(lines: readonly Line[], troubles: readonly Trouble[], ttl: number): Verdict {
+/** @param lines - in chronological order within each run */
+export function check(lines: readonly Line[], disturbances: readonly RunDisturbance[], ttl: number): Verdict {
   const runs = new Map<string, Line[]>();
   for (const line of lines) {
     if (!runs.has(line.run)) runs.set(line.run, []);
@@ -47,36 +47,38 @@ export function check(lines: readonly Line[], troubles: readonly Trouble[], ttl:
   }
   const begin = Math.min(...[...runs.values()].map(([first]) => first!.at));
   const time = (at: number): string => `${((at - begin) / 1_000).toFixed(2)} s`;
-  const tell = ({ kind, member = 'servers', from, to }: Trouble): string =>
+  const tell = ({ kind, member = 'servers', from, to }: RunDisturbance): string =>
     `${member}: ${kind} at ${time(from)}${to < Infinity ? ` until ${time(to)}` : ''}`;
 
   const overlaps = overlapsAmong([...runs.values()].flatMap(worksOf));
-  const freed = troubles.filter(({ kind }) => kind === 'free');
+  const freed = disturbances.filter(({ kind }) => kind === 'free');
   const wrong = overlaps.flatMap(({ key, pair, times }) => {
     const excused = freed.filter((free) => free.key === key).map(({ from, to }) => ({ from, to: to + AFTER_FREE }));
     const [first, ...more] = without(times, excused);
     if (!first) return [];
-    const isNear = ({ from, to }: Trouble): boolean => from < first.from && to > first.from - 4 * ttl;
-    const near = troubles.filter((trouble) => isNear(trouble) && pair.includes(trouble.member ?? pair[0]!));
+    const isNear = ({ from, to }: RunDisturbance): boolean => from < first.from && to > first.from - 4 * ttl;
+    const near = disturbances.filter(
+      (disturbance) => isNear(disturbance) && pair.includes(disturbance.member ?? pair[0]!),
+    );
     const ms = Math.round(length([first, ...more]));
     const story = near.map(tell).join('; ');
     return [`${pair.join(' and ')} both worked under "${key}" from ${time(first.from)}, for ${ms} ms (${story})`];
   });
 
-  const deafOrLate = troubles.flatMap((trouble) => {
-    const { kind, member = '', from, to } = trouble;
+  const missedSignalOrLate = disturbances.flatMap((disturbance) => {
+    const { kind, member = '', from, to } = disturbance;
     const own = runs.get(member);
     if (!own || own[0]!.at > from) return [];
     const last = own.at(-1)!.at;
     const end = from + ttl + LATE;
     if (OUTAGES.includes(kind) && Math.min(to, last) > end)
-      return [`${member} worked until ${time(last)}, though its lock had ended (${tell(trouble)})`];
-    const signal = HEARD.get(kind);
+      return [`${member} worked until ${time(last)}, though its lock had ended (${tell(disturbance)})`];
+    const signal = EXPECTED_SIGNALS.get(kind);
     if (!signal || last < from + LATE || own.some(({ at, heard }) => heard === signal && at >= from)) return [];
-    return [`${member} worked until ${time(last)}, and did not hear ${signal} (${tell(trouble)})`];
+    return [`${member} worked until ${time(last)}, and did not hear ${signal} (${tell(disturbance)})`];
   });
   const allowed = overlaps.length - wrong.length;
-  return { runs: runs.size, overlaps: wrong.length, allowed, violations: [...wrong, ...deafOrLate] };
+  return { runs: runs.size, overlaps: wrong.length, allowed, violations: [...wrong, ...missedSignalOrLate] };
 }
 
 function worksOf(lines: readonly Line[]): Work[] {
@@ -89,7 +91,7 @@ function worksOf(lines: readonly Line[]): Work[] {
   return works;
 }
 
-/** For each such pair. */
+/** Returns one overlap for each pair of runs that worked under the same key at once. */
 function overlapsAmong(works: readonly Work[]): Overlap[] {
   const overlaps = new Map<string, Overlap>();
   for (const first of works) {

@@ -1,21 +1,21 @@
 import type { Disturbance } from '../history';
 
-/** What a program writes to its file each time that it works, or hears a signal. */
+/** A line that a program writes to its file for each step of work and each signal. */
 export interface Line {
-  /** In ms, on the clock of the machine. */
+  /** In ms, on the machine's monotonic clock. */
   readonly at: number;
-  /** Which `nestlock run` has started it. */
+  /** The id of the `nestlock run` process that started the program. */
   readonly run: string;
   readonly key: string;
   readonly heard?: string;
 }
 
-/** After these, a program finishes what it has begun. */
+/** The signals after which a program finishes its current work and exits. */
 export const ENDING = ['SIGTERM', 'SIGINT', 'SIGHUP', 'SIGQUIT'] as const;
 export const SIGNALS = [...ENDING, 'SIGUSR1', 'SIGUSR2', 'SIGALRM'] as const;
 
-/** What happened to a run, which is its `member`, or to the servers. */
-export interface Trouble extends Disturbance {
-  /** What the run wants to lock. */
+/** A fault of the servers or of a run. `member` is the id of the run. */
+export interface RunDisturbance extends Disturbance {
+  /** The run's lock key. */
   readonly key?: string;
 }

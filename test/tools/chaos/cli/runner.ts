@@ -9,11 +9,11 @@ import { now } from '../history';
 import type { Wire } from '../deployment';
 import type { Random } from '../random';
 import type { Fault, Kind } from '../schedule';
-import { ENDING, SIGNALS, type Trouble } from './history';
+import { ENDING, SIGNALS, type RunDisturbance } from './history';
 
-/** How long a run may take to end after a fault that ends it, or after its last turn, in ms. Programs work for less. */
+/** How long a run may take to exit after a fatal fault or at the end of the test, in ms. Longer than any program works. */
 const LIMIT = 60_000;
-/** After these, a run ends. */
+/** The faults that must make a run exit. */
 const FATAL: readonly string[] = [...ENDING, 'kill', 'Ctrl+C', 'close terminal'];
 const KEYS = ['a', 'b'];
 
@@ -28,15 +28,15 @@ const ON_WIRES = lasting(2, 'cut', 'silence');
 export interface Setting {
   readonly name: string;
   readonly hasTerminal: boolean;
-  /** Where the command `nestlock` is, and the script `job` of npm. */
+  /** The folder with the `nestlock` wrapper and the npm script `job`. */
   readonly folder: string;
   readonly env: NodeJS.ProcessEnv;
   readonly wires: readonly Wire[];
   readonly ttl: number;
   readonly random: Random;
-  /** What to run, with the arguments of `work.fixture.ts` behind it. */
+  /** The command to run. The arguments of `work.fixture.ts` are appended. */
   readonly program: string;
-  readonly troubles: Trouble[];
+  readonly disturbances: RunDisturbance[];
 }
 
 interface Run {
@@ -45,28 +45,28 @@ interface Run {
   readonly pid: number;
 }
 
-/** Has one `nestlock run` after the other. */
+/** Starts one `nestlock run` after another, and injects faults into the current run. */
 export class Runner {
   readonly complaints: string[] = [];
   private run: Promise<Run> | undefined;
   private count = 0;
   private terminal: ChildProcess | undefined;
-  private hasToEnd = false;
+  private shouldStop = false;
   private readonly log: number;
 
   constructor(private readonly setting: Setting) {
     this.log = openSync(join(setting.folder, `${setting.name}.log`), 'a');
   }
 
-  /** What can happen to it. */
+  /** The faults that this runner supports. */
   get kinds(): readonly Kind[] {
     const { hasTerminal, wires } = this.setting;
     return [...ANYWHERE, ...(hasTerminal ? IN_TERMINAL : []), ...(wires.length > 0 ? ON_WIRES : [])];
   }
 
-  /** Resolves when it had to end, and its last run has ended. */
+  /** Starts runs until `end()` is called. Resolves when the last run has exited. */
   async work(): Promise<void> {
-    while (!this.hasToEnd) {
+    while (!this.shouldStop) {
       this.run = this.begin();
       const { pid } = await this.run;
       await until('the end of a run', () => isGone(pid), Infinity);
@@ -76,7 +76,7 @@ export class Runner {
   async injectFaults({ at, kind, ms }: Fault): Promise<void> {
     const run = await this.run!;
     const { id, key, pid } = run;
-    // Most faults are for those that have their lock, some for those that wait.
+    // Most faults wait until the run holds its lock. The others may hit a run that is still waiting.
     if (at % 4 >= 1) {
       await until('its turn', () => isGone(pid) || existsSync(this.historyOf(id)), Infinity);
       await sleep(at % 1_000);
@@ -84,12 +84,12 @@ export class Runner {
     if (isGone(pid)) return;
     const from = now();
     await (this.causes[kind] ? this.causes[kind](ms, run) : send(kind as NodeJS.Signals, [pid]));
-    this.setting.troubles.push({ kind, key, member: id, from, to: kind === 'kill' ? Infinity : now() });
+    this.setting.disturbances.push({ kind, key, member: id, from, to: kind === 'kill' ? Infinity : now() });
     if (FATAL.includes(kind)) await this.expectEnd(`after ${kind}`);
   }
 
   async end(): Promise<void> {
-    this.hasToEnd = true;
+    this.shouldStop = true;
     await this.expectEnd('though nothing happened to it any more');
     this.terminal?.stdin!.end('exit\n');
     await Promise.all(this.setting.wires.map((wire) => wire.close()));
@@ -101,7 +101,7 @@ export class Runner {
 
   private async expectEnd(when: string): Promise<void> {
     const { id, pid } = await this.run!;
-    // A slow machine may stop it after "fg" was typed. A person sees that, and types it again.
+    // On a slow machine, the run may be suspended only after "fg" was typed. Type it again, as a user would.
     const look = setInterval(() => this.terminal && !isGone(pid) && hasStopped(pid) && this.type('fg\n'), 2_000);
     try {
       await until('its end', () => isGone(pid), LIMIT);
@@ -118,8 +118,8 @@ export class Runner {
     const id = `${name}${++this.count}`;
     const key = random.pick(KEYS);
     const life = random.between(ttl / 10, random.pick([1, 4]) * ttl);
-    const patience = random.pick([0, 500, 2_000, 2_000, life]);
-    const work = [this.historyOf(id), id, key, life, patience].join(' ');
+    const shutdownTime = random.pick([0, 500, 2_000, 2_000, life]);
+    const work = [this.historyOf(id), id, key, life, shutdownTime].join(' ');
     const words = `${program} ${work}`;
     const command = random.pick([words, `sh -c '${words}; echo end'`, `npm run job -- ${work}`]);
     const line = `./nestlock ${id} run ${key} --ttl ${ttl}ms -- ${command}`;
@@ -132,12 +132,12 @@ export class Runner {
   private type(text: string): void {
     if (!this.terminal) {
       this.terminal = this.spawn('script', ['-qfc', 'bash --norc --noprofile -i', '/dev/null']);
-      this.terminal.stdin!.on('error', () => undefined); // when it is closed
+      this.terminal.stdin!.on('error', () => undefined); // writes fail after the terminal is closed
     }
     this.terminal.stdin!.write(text);
   }
 
-  /** In a session of its own: Ctrl+C for us is not for them. */
+  /** Spawns a process in its own session, so that Ctrl+C in the test's terminal does not reach it. */
   private spawn(file: string, args: readonly string[]): ChildProcess {
     const { folder, env, hasTerminal } = this.setting;
     const stdio = [hasTerminal ? 'pipe' : 'ignore', this.log, this.log] as const;
@@ -150,7 +150,7 @@ export class Runner {
       send('SIGSTOP', [pid]);
       await sleep(ms);
       send('SIGCONT', [pid]);
-      if (this.setting.hasTerminal) this.type('fg\n'); // the shell has seen it, and is in front
+      if (this.setting.hasTerminal) this.type('fg\n'); // the shell has noticed the suspension, and is now in the foreground
     },
     free: (_, { id, key }) => {
       const { folder, env } = this.setting;

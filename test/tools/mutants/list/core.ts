@@ -19,7 +19,7 @@ export const core: readonly Mutant[] = [
   },
   {
     name: 'unanswered-renewal-is-loss',
-    breaks: 'A renewal without an answer is repeated, and is no loss.',
+    breaks: 'A renewal without a reply is retried, and does not count as a lost lock.',
     file: 'core/holding/lease-keeper.ts',
     from: 'answer === null',
     to: 'answer == null',
@@ -51,7 +51,7 @@ export const core: readonly Mutant[] = [
   },
   {
     name: 'silent-store-is-busy',
-    breaks: 'A store that does not answer is never mistaken for a lock that is held.',
+    breaks: 'An unresponsive store is never mistaken for a held lock.',
     file: 'core/waiting/key-queue.ts',
     from: 'this.#contended?.size ? Infinity',
     to: 'this.#claims.size ? Infinity',
@@ -115,7 +115,7 @@ export const core: readonly Mutant[] = [
   },
   {
     name: 'once-begins-without-lock',
-    breaks: 'once begins no work without its lock.',
+    breaks: '`once` does not start the work without its lock.',
     file: 'core/lock-service.ts',
     from: 'if (!lock.held) throw',
     to: 'if (hold.hasEnded) throw',
@@ -139,7 +139,7 @@ export const core: readonly Mutant[] = [
   },
   {
     name: 'leader-resigns-after-work',
-    breaks: 'A leader whose work has ended keeps the lead.',
+    breaks: 'A leader stays the leader after its work has finished.',
     file: 'core/leadership.ts',
     from: "if (this.isLeader) await once(lock.signal, 'abort');",
     to: '',
@@ -155,7 +155,7 @@ export const core: readonly Mutant[] = [
   },
   {
     name: 'aborted-transaction-succeeds',
-    breaks: 'A section fails if another one has made their transaction unusable.',
+    breaks: 'A critical section fails if another section has made their shared transaction unusable.',
     file: 'core/transactions/transaction-sections.ts',
     from: 'if (around?.within) around.within.failure ??= error;',
     to: '',
@@ -163,7 +163,7 @@ export const core: readonly Mutant[] = [
   },
   {
     name: 'alarm-rings-twice',
-    breaks: 'A timer that is set again does not ring for its old time.',
+    breaks: 'A timer that is reset does not fire at its old time.',
     file: 'core/runtime/alarm.ts',
     from: '    this.stop();\n',
     to: '',
@@ -195,7 +195,7 @@ export const core: readonly Mutant[] = [
   },
   {
     name: 'reentry-left-over-call-runs',
-    breaks: 'A call that a failed Promise.all has left over is not run.',
+    breaks: 'A call that is still pending after its Promise.all has rejected does not run.',
     file: 'core/sections/awaiting.ts',
     from: 'call.isPromiseAll()',
     to: 'false',
@@ -283,7 +283,7 @@ export const core: readonly Mutant[] = [
   },
   {
     name: 'shutdown-refuses-record',
-    breaks: 'A shutdown lets a handler record its once.',
+    breaks: 'A shutdown still lets a handler record its success for `once`.',
     file: 'core/lock-service.ts',
     from: 'holding), true)',
     to: 'holding))',

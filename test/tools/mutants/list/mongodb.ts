@@ -99,7 +99,7 @@ export const mongodb: readonly Mutant[] = [
   },
   {
     name: 'mongodb-replaces-changed-document',
-    breaks: 'Of two claims that have read the same document, only one gets the lock.',
+    breaks: 'If two claims have read the same document, only one gets the lock.',
     file: 'backends/mongodb/statements.ts',
     from: ', stamp: before.stamp }',
     to: ' }',
@@ -123,7 +123,7 @@ export const mongodb: readonly Mutant[] = [
   },
   {
     name: 'mongodb-renewal-sent-once',
-    breaks: 'A renewal whose reply is lost does not cost the lease.',
+    breaks: 'A lease survives the loss of a renewal reply.',
     file: 'backends/mongodb/statements.ts',
     from: '[1, 2, 3].map',
     to: '[].map',

@@ -35,7 +35,7 @@ export const nest: readonly Mutant[] = [
   },
   {
     name: 'lock-of-any-application',
-    breaks: 'An instance made by hand is refused if it is unclear whose locks it should use.',
+    breaks: 'A manually created instance is rejected if it could belong to several applications.',
     file: 'nest/lock-service-ref.ts',
     from: 'only?.service && others.length === 0',
     to: 'only?.service',
@@ -83,7 +83,7 @@ export const nest: readonly Mutant[] = [
   },
   {
     name: 'handler-loses-async-context',
-    breaks: 'An interceptor that loses the async context is covered.',
+    breaks: 'The lock of a handler covers an interceptor that loses the async context.',
     file: 'nest/locked-handler.ts',
     from: '    running.set(execution, context);\n',
     to: '',
@@ -131,7 +131,7 @@ export const nest: readonly Mutant[] = [
   },
   {
     name: 'handler-loss-unreported',
-    breaks: 'A loss after the method fails the request.',
+    breaks: 'The request fails if its lock is lost after the method has returned.',
     file: 'core/sections/retained-locks.ts',
     from: '      if (lost) throw lost.hold!.lostError(result);\n',
     to: '',
@@ -235,7 +235,7 @@ export const nest: readonly Mutant[] = [
   },
   {
     name: 'once-recorded-before-commit',
-    breaks: "A handler's once is recorded only after the request has succeeded.",
+    breaks: 'A handler with `once` is recorded as done only after the request has succeeded.',
     file: 'nest/locked-method.ts',
     from: 'body.retains ? handler!.progress?.deferRecord : undefined',
     to: 'undefined',
@@ -251,7 +251,7 @@ export const nest: readonly Mutant[] = [
   },
   {
     name: 'once-recorded-with-error-status',
-    breaks: 'A response with an error status does not record once.',
+    breaks: 'A response with an error status is not recorded as done for `once`.',
     file: 'nest/locked-handler.ts',
     from: '!context.hasErrorStatus',
     to: 'true',
@@ -339,7 +339,7 @@ export const nest: readonly Mutant[] = [
   },
   {
     name: 'route-guard-is-last',
-    breaks: 'An unlocked handler behind an async guard has its request.',
+    breaks: 'An unlocked handler behind an async guard still has its request context.',
     file: 'nest/route-guard.ts',
     from: 'config.getGlobalGuards().unshift(guard);\n  if (config.getGlobalGuards()[0] !== guard) return undefined;',
     to: 'config.addGlobalGuard(guard);',

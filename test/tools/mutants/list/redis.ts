@@ -19,7 +19,7 @@ export const redis: readonly Mutant[] = [
   },
   {
     name: 'redis-reclaims-after-newer',
-    breaks: 'A lock is not recorded again after a newer holder has had it.',
+    breaks: 'A lock is not restored after a newer holder has acquired it.',
     file: 'backends/redis/script.ts',
     from: 'if known <= last then',
     to: 'if known <= last or not holder then',
@@ -27,7 +27,7 @@ export const redis: readonly Mutant[] = [
   },
   {
     name: 'redis-ignores-holders-permits',
-    breaks: 'The smallest permits among the holders and the claim counts.',
+    breaks: 'The lowest `permits` value among the holders and the new claim applies.',
     file: 'backends/redis/script.ts',
     from: ', tonumber(lowest[2]) or limits, lowestLimit())',
     to: ')',
@@ -51,7 +51,7 @@ export const redis: readonly Mutant[] = [
   },
   {
     name: 'redis-shared-lock-during-grace',
-    breaks: 'After a failover, new shared locks wait until all processes have recorded theirs.',
+    breaks: 'After a failover, new shared locks wait until all processes have restored their locks.',
     file: 'backends/redis/failover/membership.ts',
     from: "'acquireShared', ",
     to: '',
@@ -59,7 +59,7 @@ export const redis: readonly Mutant[] = [
   },
   {
     name: 'redis-release-grants-during-grace',
-    breaks: 'After a failover, a release grants nothing until all processes have recorded their locks.',
+    breaks: 'After a failover, a release grants nothing until all processes have restored their locks.',
     file: 'backends/redis/batcher.ts',
     from: 'operation.isRelease && this.membership?.blockReason !== undefined',
     to: 'false',
@@ -75,7 +75,7 @@ export const redis: readonly Mutant[] = [
   },
   {
     name: 'redis-one-replica-is-majority',
-    breaks: 'A primary counts as one only while most of the servers follow it.',
+    breaks: 'A primary is trusted only while a majority of the servers follows it.',
     file: 'backends/redis/failover/replicas.ts',
     from: 'Math.max(1, Math.ceil(replicas / 2))',
     to: '1',
@@ -83,7 +83,7 @@ export const redis: readonly Mutant[] = [
   },
   {
     name: 'redis-sentinels-ignore-epoch',
-    breaks: 'The newest primary that any sentinel knows counts.',
+    breaks: 'The backend uses the newest primary that any sentinel reports.',
     file: 'backends/redis/connection/sentinels.ts',
     from: 'b.epoch - a.epoch || ',
     to: '',
@@ -99,7 +99,7 @@ export const redis: readonly Mutant[] = [
   },
   {
     name: 'node-redis-stays-with-old-primary',
-    breaks: 'With node-redis, a primary without replicas is left if it was replaced.',
+    breaks: 'With node-redis, the backend leaves a replaced primary that has no replicas.',
     file: 'backends/redis/connection/node-redis/connection.ts',
     from: 'isReadOnly(error) || isReplaced',
     to: 'isReadOnly(error)',
@@ -107,7 +107,7 @@ export const redis: readonly Mutant[] = [
   },
   {
     name: 'redis-release-overtakes-claim',
-    breaks: 'A claim that was cancelled leaves no lock, even if it is still on its way.',
+    breaks: 'A cancelled claim leaves no lock, even if its request is still in flight.',
     file: 'backends/redis/background-releases.ts',
     from: 'if (request) await request.catch(() => undefined);',
     to: '',
@@ -115,7 +115,7 @@ export const redis: readonly Mutant[] = [
   },
   {
     name: 'redis-driver-chooses-sentinel',
-    breaks: 'With ioredis, the newest primary counts, and not that of the first sentinel.',
+    breaks: 'With ioredis, the backend uses the newest primary, not the primary that the first sentinel reports.',
     file: 'backends/redis/connection/sentinel-connector.ts',
     from: "options['Connector'] ?? SentinelConnector",
     to: "options['Connector']",
@@ -131,7 +131,7 @@ export const redis: readonly Mutant[] = [
   },
   {
     name: 'redis-sentinels-not-discovered',
-    breaks: 'With ioredis, the sentinels that the configured ones report are used too.',
+    breaks: 'With ioredis, the backend also uses the sentinels that the configured sentinels report.',
     file: 'backends/redis/connection/sentinel-connector.ts',
     from: "Boolean(options['updateSentinels'])",
     to: 'false',
@@ -179,7 +179,7 @@ export const redis: readonly Mutant[] = [
   },
   {
     name: 'notifications-not-tested',
-    breaks: 'Notifications are relied on only after one has arrived.',
+    breaks: 'The backend relies on notifications only after its test notification has arrived.',
     file: 'backends/kit/notifications.ts',
     from: 'if (text === this.#test?.text) this.#test.onEcho?.();',
     to: 'this.#test?.onEcho?.();',

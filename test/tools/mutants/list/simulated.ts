@@ -15,7 +15,7 @@ const FAULTS: readonly (readonly [name: string, breaks: string, file: string, fr
   ['grace-accepts-late-grant', 'A grant counts only while its server is confirmed.', ATTEMPT, 'isPrimary === false', 'isPrimary === null'],
   ['grace-release-grants', 'A release grants nothing while a member is missing.', 'backends/redis/batcher.ts', 'operation.isRelease && this', 'false && this'],
   ['grace-ends-early', 'A new primary waits until the locks of a missing member have expired.', REGISTRY, 'now + ms, each', 'now + 100, each'],
-  ['grace-ignores-unknown-members', 'A server that has lost its members waits for all of grace.', REGISTRY, "lost[#lost + 1] = 'others'", ''],
+  ['grace-ignores-unknown-members', 'A server that has lost its member registry waits for the whole grace period.', REGISTRY, "lost[#lost + 1] = 'others'", ''],
   ['grace-ignores-promotion', 'A server that is promoted again counts as new.', REGISTRY, "not past:find('[^0]')", 'true'],
   ['lease-marks-after-cancellation', 'A cancelled writer adds no mark.', 'backends/kit/lease/attempt.ts', '!this.claim.wait || this.#pending.isSettled', '!this.claim.wait'],
   ['shutdown-ignores-requests', 'A shutdown does not report an outage.', 'core/lock-engine.ts', 'try {\n      return await this.during(', 'return await send(this.#backend, key);\n    try {\n      return await this.during('],
@@ -24,7 +24,7 @@ const FAULTS: readonly (readonly [name: string, breaks: string, file: string, fr
   ['handle-with-min-hold-ends-silently', 'A shutdown aborts the signal of a lock that it releases.', 'core/holding/hold.ts', '      abort?.(', '      this.#abort?.('],
 ];
 
-/** Faults for which test/simulation/regressions.jsonl has a program. */
+/** The mutants that a program in test/simulation/regressions.jsonl detects. */
 export const simulated: readonly Mutant[] = FAULTS.map(([name, breaks, file, from, to]) => ({
   ...{ name, breaks, file, from, to },
   suspects: ['simulation/regressions.test.ts'],

@@ -123,7 +123,7 @@ export const sql: readonly Mutant[] = [
   },
   {
     name: 'lease-resumes-after-its-end',
-    breaks: 'A detached lock cannot be resumed when its time is over.',
+    breaks: 'A detached lock cannot be resumed after it has expired.',
     file: 'backends/kit/lease/row.ts',
     from: 'row.holder === null || row.expiresAt <= row.now',
     to: 'row.holder === null',
@@ -155,7 +155,7 @@ export const sql: readonly Mutant[] = [
   },
   {
     name: 'mysql-locked-row-is-loss',
-    breaks: 'A renewal that finds its row locked is unknown, not lost.',
+    breaks: 'A renewal that finds its row locked reports an unknown outcome, not a lost lock.',
     file: 'backends/sql/mysql/lease.ts',
     from: 'skipped!.rows.length > 0 ? claims : []',
     to: '[]',
@@ -163,7 +163,7 @@ export const sql: readonly Mutant[] = [
   },
   {
     name: 'postgres-commits-other-transaction',
-    breaks: 'run rejects if the section has ended the transaction of its lock.',
+    breaks: 'run() rejects if the critical section has ended the transaction of its lock.',
     file: 'backends/sql/postgres/transaction.ts',
     from: '${checkSame(id)}; COMMIT',
     to: 'COMMIT',
@@ -195,7 +195,7 @@ export const sql: readonly Mutant[] = [
   },
   {
     name: 'mysql-insert-waits-for-holder',
-    breaks: 'A claim whose insert meets the holder of a new row learns that the lock is held.',
+    breaks: 'A claim whose INSERT is blocked by the holder of a new row learns that the lock is held.',
     file: 'backends/sql/mysql/transaction.ts',
     from: "'SET STATEMENT innodb_lock_wait_timeout = 1 FOR '",
     to: "''",
@@ -211,7 +211,7 @@ export const sql: readonly Mutant[] = [
   },
   {
     name: 'statement-after-section',
-    breaks: 'A statement that comes after the end of its section is not sent.',
+    breaks: 'A statement is not sent after its critical section has ended.',
     file: 'backends/sql/transaction/section-client.ts',
     from: 'if (isOver()) throw new LockConfigError(SECTION_ENDED);',
     to: 'isOver();',
@@ -219,7 +219,7 @@ export const sql: readonly Mutant[] = [
   },
   {
     name: 'mysql-optimistic-commits-conflict',
-    breaks: 'Of optimistic sections that have read the same version, only one is committed.',
+    breaks: 'If several optimistic sections have read the same version, only one commits.',
     file: 'backends/sql/mysql/transaction.ts',
     from: "if (result!.count === 0) return 'conflict';",
     to: '',
@@ -227,7 +227,7 @@ export const sql: readonly Mutant[] = [
   },
   {
     name: 'postgres-within-serializable',
-    breaks: 'acquireWithin refuses isolation levels that could read old data.',
+    breaks: 'acquireWithin rejects isolation levels that could read stale data.',
     file: 'backends/sql/postgres/within.ts',
     from: "<> 'read committed'",
     to: "= 'repeatable read'",
@@ -235,7 +235,7 @@ export const sql: readonly Mutant[] = [
   },
   {
     name: 'mysql-within-new-row-old-data',
-    breaks: 'acquireWithin notices old data even if the row of the lock is newer than the transaction.',
+    breaks: 'acquireWithin detects stale data even if the row of the lock is newer than the transaction.',
     file: 'backends/sql/mysql/within.ts',
     from: 'seen.get(name) ?? textOf(version)',
     to: 'seen.get(name) ?? textOf(fence)',
@@ -243,7 +243,7 @@ export const sql: readonly Mutant[] = [
   },
   {
     name: 'postgres-remembers-lost-work',
-    breaks: 'once remembers no work whose lock has gone to another holder.',
+    breaks: '`once` does not record work as done after another holder has taken its lock.',
     file: 'backends/sql/postgres/done.ts',
     from: ' AND holder = ${literal(holder)}',
     to: '',
@@ -259,7 +259,7 @@ export const sql: readonly Mutant[] = [
   },
   {
     name: 'sql-waiter-gives-up-at-once',
-    breaks: 'A waiter bears with an outage for commandTimeout, however long it has waited.',
+    breaks: 'A waiter tolerates an outage for commandTimeout, however long it has already waited.',
     file: 'backends/kit/lease/attempt.ts',
     from: 'this.#outage.onWait();',
     to: '',

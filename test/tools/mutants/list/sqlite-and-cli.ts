@@ -1,6 +1,6 @@
 import type { Mutant } from '../mutant';
 
-export const oneMachine: readonly Mutant[] = [
+export const sqliteAndCli: readonly Mutant[] = [
   {
     name: 'sqlite-min-hold-ends-with-process',
     breaks: 'A lock lasts for its minHold, even if its process dies.',
@@ -35,7 +35,7 @@ export const oneMachine: readonly Mutant[] = [
   },
   {
     name: 'memory-reader-overtakes-writer',
-    breaks: 'A waiting exclusive claim holds back later shared ones.',
+    breaks: 'A waiting exclusive claim blocks later shared claims.',
     file: 'backends/memory/memory.backend.ts',
     from: '(entry.queue.size === 0 && canHold(claim, entry))',
     to: 'canHold(claim, entry)',
@@ -43,7 +43,7 @@ export const oneMachine: readonly Mutant[] = [
   },
   {
     name: 'password-in-message',
-    breaks: 'The message about a text that is no URL shows no password.',
+    breaks: 'The error message for an invalid URL does not show the password.',
     file: 'backends/kit/connection-url.ts',
     from: 'format.what, withoutPassword(value)',
     to: 'format.what, value',
@@ -59,7 +59,7 @@ export const oneMachine: readonly Mutant[] = [
   },
   {
     name: 'cli-remembers-interrupted-work',
-    breaks: '--once does not remember a command that was told to end.',
+    breaks: '--once does not record an interrupted command as done.',
     file: 'cli/run.ts',
     from: 'wasInterrupted || code !== 0',
     to: 'code !== 0',
@@ -67,7 +67,7 @@ export const oneMachine: readonly Mutant[] = [
   },
   {
     name: 'cli-begins-without-lock',
-    breaks: 'The command does not begin if its lock has ended.',
+    breaks: 'The command does not start if its lock was lost.',
     file: 'cli/run.ts',
     from: 'if (!lock.held) throw',
     to: 'if (false) throw',
@@ -83,7 +83,7 @@ export const oneMachine: readonly Mutant[] = [
   },
   {
     name: 'cli-fails-with-dead-guard',
-    breaks: 'A guard that dies does not end nestlock, nor its wait for the command.',
+    breaks: 'If the guard process dies, nestlock keeps running and waits for the command.',
     file: 'cli/guard.ts',
     from: ', (error) => error && (this.#state = { ...instruction, ...this.#state }))',
     to: ')',
@@ -91,7 +91,7 @@ export const oneMachine: readonly Mutant[] = [
   },
   {
     name: 'cli-guard-dies-with-nestlock',
-    breaks: 'If nestlock is killed, its guard ends the command.',
+    breaks: 'If nestlock is killed, its guard process terminates the command.',
     file: 'cli/guard-process.ts',
     from: 'process.send!(report, () => undefined)',
     to: 'process.send!(report)',
@@ -99,7 +99,7 @@ export const oneMachine: readonly Mutant[] = [
   },
   {
     name: 'cli-once-counts-from-last-try',
-    breaks: '--once does not repeat work that was done while the store was away.',
+    breaks: '--once does not repeat work that was done while the store was unavailable.',
     file: 'cli/run.ts',
     from: '(first ??= now)',
     to: '(first = now)',
@@ -187,7 +187,7 @@ export const oneMachine: readonly Mutant[] = [
   },
   {
     name: 'sqlite-never-yields',
-    breaks: 'A loop of locks lets the event loop turn.',
+    breaks: 'A loop of lock calls yields to the event loop.',
     file: 'backends/sqlite/lock-file.ts',
     from: 'mustYield ?',
     to: 'false ?',
@@ -195,7 +195,7 @@ export const oneMachine: readonly Mutant[] = [
   },
   {
     name: 'sqlite-unlimited-batch',
-    breaks: 'A large batch lets the event loop turn.',
+    breaks: 'A large batch yields to the event loop.',
     file: 'backends/sqlite/lock-file.ts',
     from: ' && count - this.#reuses < BATCH',
     to: '',

@@ -19,7 +19,7 @@ export const zookeeper: readonly Mutant[] = [
   },
   {
     name: 'zookeeper-numbers-do-not-wrap',
-    breaks: 'Claims keep their order when their numbers wrap around.',
+    breaks: 'Claims keep their order when their sequence numbers wrap around.',
     file: 'backends/zookeeper/contenders.ts',
     from: '((a - b) | 0) < 0',
     to: 'a < b',
@@ -27,7 +27,7 @@ export const zookeeper: readonly Mutant[] = [
   },
   {
     name: 'zookeeper-leaves-unconfirmed-node',
-    breaks: 'A claim that is given up leaves no node, even if the answer to its creation was lost.',
+    breaks: 'A cancelled claim leaves no node, even if the reply to its create request was lost.',
     file: 'backends/zookeeper/store.ts',
     from: 'node.name === undefined && !node.isUnconfirmed',
     to: 'node.name === undefined',
@@ -43,7 +43,7 @@ export const zookeeper: readonly Mutant[] = [
   },
   {
     name: 'zookeeper-frees-next-holder',
-    breaks: 'free() that is sent again does not end the lock of the next holder.',
+    breaks: 'A retried free() does not release the lock of the next holder.',
     file: 'backends/zookeeper/operator-calls.ts',
     from: 'holders ??=',
     to: 'holders =',
@@ -51,7 +51,7 @@ export const zookeeper: readonly Mutant[] = [
   },
   {
     name: 'zookeeper-token-blocks-overlap',
-    breaks: 'The tokens of the next holder are greater than those of all hand-offs before.',
+    breaks: 'The fencing tokens of the next holder are greater than the tokens of all earlier hand-offs.',
     file: 'backends/zookeeper/grant.ts',
     from: 'BigInt(zxid) * BigInt(TOKENS_PER_CHANGE)',
     to: 'BigInt(zxid)',
