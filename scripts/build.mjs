@@ -1,4 +1,5 @@
-// `node scripts/build.mjs lib`: lib -> dist; `sample`: sample-app -> dist-sample. Types are left to `npm run typecheck`: that halves the time.
+// `node scripts/build.mjs lib` compiles lib to dist. The target `sample` compiles demo, with its imports from sample-app, to dist-sample.
+// Both targets skip the type check, which halves the build time. Run `npm run typecheck` to check the types.
 import { createHash } from 'node:crypto';
 import { existsSync, mkdirSync, readFileSync, readdirSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -27,11 +28,12 @@ const targets = {
     },
   },
   sample: {
-    name: 'the sample app',
+    name: 'the demo',
     needs: 'lib',
-    output: 'dist-sample/sample-app/main.js',
+    output: 'dist-sample/demo/live/main.js',
     sources: [
-      'sample-app',
+      'demo',
+      'sample-app/src',
       'test/support/servers',
       'lib',
       'tsconfig.base.json',
@@ -40,12 +42,12 @@ const targets = {
     ],
     async build() {
       rmSync(join(root, 'dist-sample'), { recursive: true, force: true });
-      return (await node(tool('typescript/bin/tsc'), '-p', 'sample-app', '--noCheck')) === 0;
+      return (await node(tool('typescript/bin/tsc'), '-p', 'demo', '--noCheck')) === 0;
     },
   },
 };
 
-/** Removes declarations that no entry of the package refers to, and comments outside declarations. */
+/** Deletes the declaration files that no entry point references, and strips the comments from the JavaScript files. */
 async function removeInternals() {
   const { default: ts } = await import('typescript');
   const { exports } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'));
@@ -64,7 +66,7 @@ async function removeInternals() {
   }
 }
 
-/** Builds the target if it has changed since the last build. Returns false if that fails. */
+/** Builds the target if its sources have changed since the last build. Returns false if the build fails. */
 export function ensureBuilt(target) {
   const { needs } = targets[target];
   return withCheckoutLock(async () => (!needs || (await ensureBuilt(needs))) && (isBuilt(target) || build(target)));
@@ -122,7 +124,7 @@ if (process.argv[1] === fileURLToPath(import.meta.url)) {
   ) {
     console.error('nestlock was not built, since its development packages are omitted.');
   } else {
-    // A package manager that installs a clone has installed what building needs, each in its own way.
+    // Before `prepare`, the package manager has already installed the build dependencies, in its own layout.
     const isReady = option === '--prepare' && existsSync(tool('typescript'));
     const purpose = target === 'lib' ? 'build' : 'app';
     process.exitCode = (isReady || (await ensureInstalled(purpose))) && (await ensureBuilt(target)) ? 0 : 1;

@@ -1,4 +1,4 @@
-// `npm run demo -- <arguments>`: the demonstration of the sample app.
+// `npm run demo -- <arguments>` runs the ticket shop under load, without and with locks.
 import { runSample } from './sample.mjs';
 
-process.exitCode = await runSample('demo/main.js', process.argv.slice(2));
+process.exitCode = await runSample('cli/main.js', process.argv.slice(2));

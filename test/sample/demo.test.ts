@@ -3,14 +3,14 @@ import { once } from 'node:events';
 import { existsSync, mkdtempSync, readdirSync, rmdirSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { parseFlags } from '../../sample-app/demo/flags';
+import { parseFlags } from '../../demo/cli/parse-flags';
 import { childEnv } from '../support/processes/child-env';
 import { whereMongoRuns } from '../support/servers/mongodb-program';
 
 const root = join(__dirname, '../..');
-const demo = join(root, 'dist-sample/sample-app/demo');
+const demo = join(root, 'dist-sample/demo/cli');
 
-/** What the scheduler warns of on a busy machine. */
+/** Matches the warning that the scheduler prints on a busy machine. */
 const LATE = /^\[Cron\] Missed execution deadline.*\n/gm;
 
 /** Node.js 22 warns that SQLite is experimental. */
@@ -19,11 +19,11 @@ const QUIET = '--disable-warning=ExperimentalWarning';
 interface NodeOptions {
   readonly stopAt?: string;
   readonly signal?: NodeJS.Signals;
-  /** For its temporary files. */
+  /** The folder for the temporary files of the process. */
   readonly folder?: string;
 }
 
-/** Runs Node until it ends, or until `stopAt` is seen in its output. */
+/** Runs Node.js until it exits. Sends `signal` when `stopAt` appears in the output. */
 async function node(args: readonly string[], { stopAt, signal, folder = tmpdir() }: NodeOptions = {}) {
   const env = childEnv({ TMPDIR: folder });
   const child = spawn(process.execPath, [QUIET, ...args], { cwd: root, env, stdio: ['ignore', 'pipe', 'pipe'] });
@@ -32,7 +32,7 @@ async function node(args: readonly string[], { stopAt, signal, folder = tmpdir()
   child.stdout.on('data', (chunk: Buffer) => {
     stdout += chunk.toString();
     if (!stopAt || !stdout.includes(stopAt)) return;
-    child.kill(signal); // once: a second one would not be waited for
+    child.kill(signal); // send only one signal, because a second signal would skip the cleanup
     stopAt = undefined;
   });
   child.stderr.on('data', (chunk: Buffer) => (stderr += chunk.toString()));
@@ -40,7 +40,7 @@ async function node(args: readonly string[], { stopAt, signal, folder = tmpdir()
   return { code, endedBy, stdout, stderr: stderr.replace(LATE, '') };
 }
 
-/** `problems` is all that went wrong. */
+/** Runs the demo. `problems` contains the standard error output and the failed checks. */
 async function runDemo(...args: string[]) {
   return runDemoIn(tmpdir(), ...args);
 }
@@ -50,7 +50,7 @@ async function runDemoIn(folder: string, ...args: string[]) {
   return { code, stdout, problems: stderr + (stdout.match(/^ {2}FAILED.*$/gm) ?? []).join('\n') };
 }
 
-/** The two numbers of a row of the table. */
+/** Returns the two numbers in a row of the results table. */
 function row(output: string, label: string): { off: number; on: number } {
   const [, off, on] = new RegExp(`^${label} +([\\d.]+)(?: m?s)? +([\\d.]+)(?: m?s)?$`, 'm').exec(output) ?? [];
   return { off: Number(off), on: Number(on) };
@@ -58,7 +58,7 @@ function row(output: string, label: string): { off: number; on: number } {
 
 describe('the demo', () => {
   beforeAll(() => {
-    if (!existsSync(demo)) throw new Error('The sample app is not built. Run: npm run build:sample');
+    if (!existsSync(demo)) throw new Error('The demo is not built. Run: npm run build:sample');
   });
 
   it('sells seats twice without locks, but not with them', async () => {
@@ -132,8 +132,8 @@ describe('the demo', () => {
     rmdirSync(folder);
   });
 
-  it('starts a Redis for them where SQLite is missing', async () => {
-    const script = `
+  /** Hides both SQLite drivers from the demo, and prints the ID of each child process. */
+  const script = `
       const { getBuiltinModule } = process;
       process.getBuiltinModule = (name) => (name === 'node:sqlite' ? undefined : getBuiltinModule(name));
       const Module = require('node:module');
@@ -142,12 +142,33 @@ describe('the demo', () => {
         if (name === 'better-sqlite3') throw new Error('It is not installed');
         return load.call(this, name, ...rest);
       };
-      require('./dist-sample/sample-app/demo/main.js');`;
-    const interrupted = { stopAt: 'app processes, locks in redis.', signal: 'SIGINT' } as const;
-    const { code, stdout } = await node(['-e', script, 'demo', '--processes', '2'], interrupted);
-    expect(code).toBe(130);
+      const { ChildProcess } = require('node:child_process');
+      const spawn = ChildProcess.prototype.spawn;
+      ChildProcess.prototype.spawn = function (...args) {
+        const result = spawn.apply(this, args);
+        console.log('child ' + this.pid);
+        return result;
+      };
+      require('./dist-sample/demo/cli/main.js');`;
+  const withoutSqlite = ['-e', script, 'demo', '--processes', '2'];
+
+  /** Runs the demo without SQLite, and interrupts the first sale. Two tests share this run. */
+  const interrupt = () => (interrupted ??= node(withoutSqlite, { stopAt: 'buyers answered', signal: 'SIGINT' }));
+  let interrupted: ReturnType<typeof node> | undefined;
+
+  it('ends its processes when it is interrupted', async () => {
+    const { code, stdout, stderr } = await interrupt();
+    expect({ code, stderr }).toEqual({ code: 130, stderr: '\nInterrupted.\n' });
+    const pids = [...stdout.matchAll(/^child (\d+)$/gm)].map(([, pid]) => Number(pid));
+    expect(pids).toHaveLength(5); // includes Redis and its cleanup process
+    for (const pid of pids) expect(() => process.kill(pid, 0)).toThrow('ESRCH');
+  });
+
+  it('starts a Redis for them where SQLite is missing', async () => {
+    const { stdout } = await interrupt();
     expect(stdout).toContain('sqlite does not work here ("--backend sqlite" says why), so the demo starts a Redis.\n');
-    const chosen = await node(['-e', script, 'demo', '--processes', '2', '--backend', 'sqlite']);
+    expect(stdout).toContain('app processes, locks in redis.');
+    const chosen = await node([...withoutSqlite, '--backend', 'sqlite']);
     expect({ ...chosen, stdout: '' }).toMatchObject({ code: 1, stderr: expect.stringContaining('better-sqlite3@12') });
   });
 
@@ -208,25 +229,5 @@ describe('the demo', () => {
     const { code, stdout, problems } = await runDemo('--fast');
     expect({ code, stdout }).toEqual({ code: 2, stdout: '' });
     expect(problems).toMatch(/Unknown option '--fast'[^]*--help/);
-  });
-
-  it('ends its processes when it is interrupted', async () => {
-    const script = `
-      const { ChildProcess } = require('node:child_process');
-      const spawn = ChildProcess.prototype.spawn;
-      ChildProcess.prototype.spawn = function (...args) {
-        const result = spawn.apply(this, args);
-        console.log('child ' + this.pid);
-        return result;
-      };
-      require('./dist-sample/sample-app/demo/main.js');`;
-    const { code, stdout, stderr } = await node(['-e', script, 'demo', '--backend', 'redis', '--processes', '2'], {
-      stopAt: 'buyers answered',
-      signal: 'SIGINT',
-    });
-    expect({ code, stderr }).toEqual({ code: 130, stderr: '\nInterrupted.\n' });
-    const pids = [...stdout.matchAll(/^child (\d+)$/gm)].map(([, pid]) => Number(pid));
-    expect(pids).toHaveLength(5); // with Redis, and what cleans up behind it
-    for (const pid of pids) expect(() => process.kill(pid, 0)).toThrow('ESRCH');
   });
 });

@@ -1,4 +1,4 @@
-import { type Inventory, startInventory } from '../../sample-app/inventory/inventory-server';
+import { type Inventory, startInventory } from '../../demo/inventory/inventory-server';
 
 describe('the inventory', () => {
   let inventory: Inventory;

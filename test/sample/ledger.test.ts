@@ -1,10 +1,10 @@
 import { ServiceUnavailableException } from '@nestjs/common';
 import { LockService, LockShutdownError } from 'nestlock';
 import { type DataSource, EntityManager } from 'typeorm';
-import { openDatabase } from '../../sample-app/database/databases';
-import { createTables, dropTables } from '../../sample-app/database/tables';
-import { SalesReportJob } from '../../sample-app/reports/sales-report.job';
-import { Stock } from '../../sample-app/stock/stock';
+import { openDatabase } from '../../demo/shop/database/open-database';
+import { createTables, dropTables } from '../../demo/shop/database/tables';
+import { SalesReportJob } from '../../sample-app/src/reports/sales-report.job';
+import { StockRepository } from '../../sample-app/src/storage/stock.repository';
 import { anyMariaDb } from '../support/servers/mariadb';
 import { anyPostgres } from '../support/servers/postgres';
 import { until } from '../support/servers/until';
@@ -74,9 +74,9 @@ describe.each(['postgres', 'mysql'] as const)('the ticket shop with its data in 
 
   it('sells seats twice without locks', async () => {
     await open('transaction', { locking: false });
-    const stock = shop.apps[0]!.get(Stock);
+    const stock = shop.apps[0]!.get(StockRepository);
     const event = await stock.event('concert');
-    jest.spyOn(stock, 'event').mockResolvedValue(event); // all have read before the first one writes
+    jest.spyOn(stock, 'event').mockResolvedValue(event); // simulates that all buyers read before the first write
     const answers = await Promise.all(Array.from({ length: 15 }, () => buy(1)));
     expect(answers.filter(({ status }) => status === 201)).toHaveLength(15);
     expect(await seatsSold()).toBe(15);
@@ -84,7 +84,7 @@ describe.each(['postgres', 'mysql'] as const)('the ticket shop with its data in 
 
   it('runs a sale again after a conflict, with the strategy optimistic', async () => {
     await open('optimistic', { apps: 2 });
-    const stock = shop.apps[0]!.get(Stock);
+    const stock = shop.apps[0]!.get(StockRepository);
     const read = stock.event.bind(stock);
     const seen: number[] = [];
     jest.spyOn(stock, 'event').mockImplementation(async (id) => {
@@ -114,7 +114,7 @@ describe.each(['postgres', 'mysql'] as const)('the ticket shop with its data in 
   it('closes the database only after the sections that need it', async () => {
     await open('transaction');
     const [app] = shop.apps;
-    const stock = app!.get(Stock);
+    const stock = app!.get(StockRepository);
     const sales = stock.sales.bind(stock);
     const locks = app!.get(LockService);
     let goOn!: () => void;

@@ -1,6 +1,6 @@
 import { createServer } from 'node:http';
-import { listen, startupMessage } from '../../sample-app/listen';
-import { readSettings } from '../../sample-app/settings';
+import { listen, startupMessage } from '../../demo/live/listen';
+import { readSettings } from '../../demo/shop/settings';
 
 describe('the server of npm start', () => {
   it('listens on loopback by default, and prints its real URL without a warning', async () => {

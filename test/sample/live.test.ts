@@ -7,20 +7,20 @@ import type { INestApplication } from '@nestjs/common';
 import { Test } from '@nestjs/testing';
 import { LockService } from 'nestlock';
 import { firstValueFrom } from 'rxjs';
-import { backends } from '../../sample-app/backends';
-import { Children } from '../../sample-app/fleet/children';
-import { LiveModule } from '../../sample-app/live/live.module';
-import { LiveService } from '../../sample-app/live/live.service';
-import { STORE_NAMES } from '../../sample-app/live/lock-store';
-import { EXCERPTS } from '../../sample-app/live/page/code';
-import { HTML } from '../../sample-app/live/page/html';
-import { Shops } from '../../sample-app/live/shops';
-import { readSettings } from '../../sample-app/settings';
+import { backends } from '../../demo/shop/backends';
+import { ChildProcesses } from '../../demo/fleet/child-processes';
+import { LiveModule } from '../../demo/live/live.module';
+import { LiveService } from '../../demo/live/live.service';
+import { STORE_NAMES } from '../../demo/live/open-lock-store';
+import { EXCERPTS } from '../../demo/live/page/code-excerpts';
+import { HTML } from '../../demo/live/page/html';
+import { ShopComparison } from '../../demo/live/shop-comparison';
+import { readSettings } from '../../demo/shop/settings';
 import { openShop } from './shop';
 
 // The stub instances always respond or disconnect, so a stalled test machine must not count as a missing response.
-jest.mock('../../sample-app/live/failures', () => ({
-  ...jest.requireActual<object>('../../sample-app/live/failures'),
+jest.mock('../../demo/live/buyer-failures', () => ({
+  ...jest.requireActual<object>('../../demo/live/buyer-failures'),
   RESPONSE_TIMEOUT: 3_600_000,
 }));
 
@@ -37,7 +37,7 @@ describe('the code on the page', () => {
   });
 
   it.each(EXCERPTS)('is a complete method of $file, with all its decorators', ({ file, lines }) => {
-    const source = readFileSync(join(__dirname, '../../sample-app', file), 'utf8');
+    const source = readFileSync(join(__dirname, '../../sample-app/src', file), 'utf8');
     expect(source.replace(/^ {2}/gm, '')).toContain(`*/\n${lines.join('\n')}\n}`);
   });
 });
@@ -95,10 +95,10 @@ describe('the view of the shops', () => {
   type Reply = keyof typeof RESPONSES | 'disconnect';
 
   let replyTo: (buyer: string) => Reply;
-  let shops: Shops;
+  let shops: ShopComparison;
   let lockedEnv: NodeJS.ProcessEnv;
 
-  /** Stands in for all instances. Those without locks always respond "sold out". */
+  /** A stub for all instances. The instances without locks always respond with "sold out". */
   const stub = createServer((request, response) => {
     request.once('data', (body: Buffer) => {
       const { buyer } = JSON.parse(body.toString()) as { buyer: string };
@@ -113,12 +113,12 @@ describe('the view of the shops', () => {
 
   beforeEach(async () => {
     const url = `http://127.0.0.1:${(stub.address() as AddressInfo).port}`;
-    jest.spyOn(Children.prototype, 'ended').mockReturnValue(new Promise(() => {}));
-    jest.spyOn(Children.prototype, 'start').mockImplementation(async (_, { env = {} } = {}) => {
+    jest.spyOn(ChildProcesses.prototype, 'ended').mockReturnValue(new Promise(() => {}));
+    jest.spyOn(ChildProcesses.prototype, 'start').mockImplementation(async (_, { env = {} } = {}) => {
       if (env['LOCKING'] === 'on') lockedEnv = env;
       return `${url}/${env['LOCKING']}`;
     });
-    shops = new Shops();
+    shops = new ShopComparison();
     await shops.start(
       readSettings({ LOCK_BACKEND: 'redis', LOCK_URL: url.replace('http://', 'redis://ada:hunter2@') }),
     );
@@ -171,7 +171,7 @@ describe('the view of the shops', () => {
   });
 
   it('has instances that respond with 423 before the buyers stop waiting', () => {
-    const actual = jest.requireActual<{ RESPONSE_TIMEOUT: number }>('../../sample-app/live/failures');
+    const actual = jest.requireActual<{ RESPONSE_TIMEOUT: number }>('../../demo/live/buyer-failures');
     const { lockWaitTimeout } = readSettings(lockedEnv);
     expect(lockWaitTimeout).toMatch(/^\d+ms$/);
     expect(parseInt(lockWaitTimeout)).toBeLessThan(actual.RESPONSE_TIMEOUT);

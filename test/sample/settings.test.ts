@@ -1,6 +1,6 @@
-import { backends, createBackend } from '../../sample-app/backends';
-import { demoBackends } from '../../sample-app/fleet/servers';
-import { readSettings } from '../../sample-app/settings';
+import { backends, createBackend } from '../../demo/shop/backends';
+import { demoBackends } from '../../demo/fleet/lock-servers';
+import { readSettings } from '../../demo/shop/settings';
 
 describe('the settings of the sample app', () => {
   it('have defaults', () => {

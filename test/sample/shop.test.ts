@@ -1,8 +1,8 @@
 import { LockService } from 'nestlock';
-import { InventoryClient } from '../../sample-app/inventory-client/inventory.client';
-import { SalesReport } from '../../sample-app/reports/sales-report';
-import { SalesReportJob } from '../../sample-app/reports/sales-report.job';
-import { UnlockedSalesReportJob } from '../../sample-app/unlocked/unlocked-sales-report.job';
+import { InventoryClient } from '../../demo/shop/inventory-client/inventory.client';
+import { RecordedSalesReport } from '../../demo/shop/reports/recorded-sales-report';
+import { SalesReportJob } from '../../sample-app/src/reports/sales-report.job';
+import { UnlockedSalesReportJob } from '../../demo/shop/unlocked/unlocked-sales-report.job';
 import { type Shop, type ShopOptions, openShop } from './shop';
 
 describe('the ticket shop', () => {
@@ -160,7 +160,7 @@ describe('the ticket shop', () => {
 
     it('is skipped by an app that starts it late', async () => {
       await open({ apps: 2 });
-      const writes = shop.apps.map((app) => jest.spyOn(app.get(SalesReport), 'write').mockResolvedValue());
+      const writes = shop.apps.map((app) => jest.spyOn(app.get(RecordedSalesReport), 'write').mockResolvedValue());
       stopClock();
       for (const app of shop.apps) await app.get(SalesReportJob).run();
       expect(writes.map((write) => write.mock.calls.length)).toEqual([1, 0]);

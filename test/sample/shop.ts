@@ -2,10 +2,10 @@ import type { DynamicModule, INestApplication } from '@nestjs/common';
 import { ScheduleModule } from '@nestjs/schedule';
 import { Test } from '@nestjs/testing';
 import { getLockBackendToken, memoryBackend } from 'nestlock';
-import { AppModule } from '../../sample-app/app.module';
-import { configure } from '../../sample-app/create-app';
-import { type Inventory, type InventoryOptions, startInventory } from '../../sample-app/inventory/inventory-server';
-import { readSettings } from '../../sample-app/settings';
+import { ShopModule } from '../../demo/shop/shop.module';
+import { configure } from '../../demo/shop/create-app';
+import { type Inventory, type InventoryOptions, startInventory } from '../../demo/inventory/inventory-server';
+import { readSettings } from '../../demo/shop/settings';
 
 export interface Shop {
   readonly apps: readonly INestApplication[];
@@ -23,7 +23,7 @@ export interface ShopOptions extends Pick<InventoryOptions, 'printTime'> {
   locking?: boolean;
   apps?: number;
   seats?: number;
-  /** Further variables of the environment. */
+  /** Additional environment variables. */
   env?: NodeJS.ProcessEnv;
 }
 
@@ -34,8 +34,8 @@ interface Answer {
 }
 
 /**
- * The sample app against a real inventory. Several apps share one backend, and so contend as the processes of a fleet do.
- * They have no clock: no job runs by itself.
+ * Starts the demo's shop with a real inventory. The apps share one backend, so they contend for locks as separate
+ * processes would. The scheduler is omitted, so a job runs only when a test calls it.
  */
 export async function openShop({
   locking = true,
@@ -49,7 +49,7 @@ export async function openShop({
   const backend = memoryBackend();
   const apps = await Promise.all(
     Array.from({ length: count }, async () => {
-      const module = await Test.createTestingModule({ imports: [withoutClock(AppModule.forRoot(settings))] })
+      const module = await Test.createTestingModule({ imports: [withoutScheduler(ShopModule.forRoot(settings))] })
         .overrideProvider(getLockBackendToken())
         .useValue(backend)
         .compile();
@@ -78,6 +78,6 @@ export async function openShop({
   };
 }
 
-function withoutClock(app: DynamicModule): DynamicModule {
+function withoutScheduler(app: DynamicModule): DynamicModule {
   return { ...app, imports: app.imports!.filter((each) => (each as DynamicModule).module !== ScheduleModule) };
 }

@@ -1,4 +1,4 @@
-import { drawTimeline, type Panel } from '../../sample-app/demo/timeline';
+import { drawTimeline, type Panel } from '../../demo/cli/timeline-svg';
 
 const THEME = { text: 'black', faint: 'grey', line: 'silver', good: 'green', bad: 'red' };
 

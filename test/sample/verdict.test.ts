@@ -1,7 +1,7 @@
-import type { Answer } from '../../sample-app/fleet/buy';
-import type { PhaseResult } from '../../sample-app/demo/phase';
-import { figuresOf } from '../../sample-app/demo/figures';
-import { judge } from '../../sample-app/demo/verdict';
+import type { Answer } from '../../demo/fleet/buy-tickets';
+import type { PhaseResult } from '../../demo/cli/run-phase';
+import { computeStatistics } from '../../demo/cli/statistics';
+import { checkResults } from '../../demo/cli/check-results';
 
 const answer = (outcome: Answer['outcome'], seats: number, waited = 1): Answer => ({
   outcome,
@@ -12,7 +12,7 @@ const answer = (outcome: Answer['outcome'], seats: number, waited = 1): Answer =
 });
 const sale = (seats: number) => ({ id: 'id', eventId: 'concert', buyer: 'ada', seats, firstSeat: 1 });
 
-/** 4 seats, sold to two of three buyers. */
+/** A valid result: 4 seats are sold to two of three buyers. */
 const good: PhaseResult = {
   seats: 4,
   answers: [answer('sold', 3, 30), answer('sold', 1, 10), answer('soldOut', 1, 20)],
@@ -37,7 +37,7 @@ const oversold: PhaseResult = {
 
 describe('the figures of the demo', () => {
   it('are counted from the ledger and the answers', () => {
-    expect(figuresOf(good)).toEqual({
+    expect(computeStatistics(good)).toEqual({
       seats: 4,
       asked: 5,
       sold: 4,
@@ -56,23 +56,23 @@ describe('the figures of the demo', () => {
       ticks: 2,
       reportRuns: 2,
     });
-    expect(figuresOf(oversold)).toMatchObject({ sold: 5, oversold: 1 });
+    expect(computeStatistics(oversold)).toMatchObject({ sold: 5, oversold: 1 });
   });
 });
 
 describe('the verdict of the demo', () => {
   const failures = (off: PhaseResult, on: PhaseResult) =>
-    judge(off, on)
+    checkResults(off, on)
       .checks.filter(({ ok }) => !ok)
       .map(({ text }) => text);
 
   it('is good when only the run without locks oversells', () => {
-    expect(judge(oversold, good).ok).toBe(true);
+    expect(checkResults(oversold, good).ok).toBe(true);
     expect(failures(oversold, good)).toEqual([]);
   });
 
   it('is good when the run without locks does not oversell either', () => {
-    expect(judge(good, good).ok).toBe(true);
+    expect(checkResults(good, good).ok).toBe(true);
   });
 
   it('is good when a killed process leaves a buyer with seats but without an answer', () => {
@@ -81,7 +81,7 @@ describe('the verdict of the demo', () => {
   });
 
   it('is bad when the run with locks oversells', () => {
-    expect(judge(oversold, oversold).ok).toBe(false);
+    expect(checkResults(oversold, oversold).ok).toBe(false);
     expect(failures(oversold, oversold)[0]).toBe('no seat was sold twice: 5 sold of 4');
   });
 
@@ -101,11 +101,11 @@ describe('the verdict of the demo', () => {
     ['a request failed', { answers: [...good.answers, answer('failed', 1)] }, /^1 requests failed, first: 500: oops/],
   ])('is bad when %s', (_, broken, message) => {
     const on = { ...good, ...broken };
-    expect(judge(oversold, on).ok).toBe(false);
+    expect(checkResults(oversold, on).ok).toBe(false);
     expect(failures(oversold, on)).toEqual([expect.stringMatching(message)]);
   });
 
   it('is bad when a request failed without locks', () => {
-    expect(judge({ ...oversold, answers: [answer('failed', 1)] }, good).ok).toBe(false);
+    expect(checkResults({ ...oversold, answers: [answer('failed', 1)] }, good).ok).toBe(false);
   });
 });

@@ -1,0 +1,41 @@
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { createBackend } from '../shop/backends';
+
+export interface LockServer {
+  /** The store's URL, or the file path for sqlite. */
+  readonly url: string;
+  stop(): Promise<void>;
+}
+
+/** Returns whether the sqlite backend is available. Older versions of Node.js need a separate driver. */
+export async function hasSqlite(): Promise<boolean> {
+  try {
+    await (await makeLockFile()).stop();
+    return true;
+  } catch {
+    return false;
+  }
+}
+
+/**
+ * Creates a lock file in a temporary folder.
+ *
+ * @throws LockConfigError if the sqlite backend is unavailable
+ */
+export async function makeLockFile(): Promise<LockServer> {
+  const folder = mkdtempSync(join(tmpdir(), 'nestlock-demo-'));
+  const remove = () => rmSync(folder, { recursive: true, force: true });
+  process.once('exit', remove);
+  const url = join(folder, 'locks.db');
+  const backend = createBackend('sqlite', { url });
+  try {
+    await backend.open?.();
+    await backend.close?.();
+  } catch (error) {
+    remove(); // a signal may terminate the process without an exit event
+    throw error;
+  }
+  return { url, stop: async () => remove() };
+}

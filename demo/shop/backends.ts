@@ -1,0 +1,58 @@
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { type LockBackend, memoryBackend } from 'nestlock';
+import { mongoBackend } from 'nestlock/mongodb';
+import { mysqlBackend } from 'nestlock/mysql';
+import { postgresBackend, type SqlStrategy } from 'nestlock/postgres';
+import { redisBackend } from 'nestlock/redis';
+import { sqliteBackend } from 'nestlock/sqlite';
+import { zookeeperBackend } from 'nestlock/zookeeper';
+import { DATABASE_URLS } from './database/urls';
+
+export interface BackendOptions {
+  /** The store's URL, or the file path for sqlite. Default: the store's usual address on localhost. */
+  readonly url?: string | undefined;
+  /** How long locks stay held after a crash. Used only by backends that take the ttl from a session. */
+  readonly ttl?: string | undefined;
+  /** Only for SQL databases. Default: `lease`. */
+  readonly strategy?: SqlStrategy | undefined;
+}
+
+/** The timeout is long because one machine may run the store, the shop and all buyers. */
+const commandTimeout = '10s';
+
+/** Shared by all shops of the process. */
+const memory = memoryBackend();
+
+/** The backend factories, by the value of LOCK_BACKEND. */
+export const backends: Readonly<Record<string, (options: BackendOptions) => LockBackend>> = {
+  memory: () => memory,
+  sqlite: ({ url = join(tmpdir(), 'ticket-shop-locks.db') }) =>
+    sqliteBackend({ file: url, commandTimeout, locationWarning: false }),
+  redis: ({ url = 'redis://localhost:6379' }) => redisBackend({ url, commandTimeout }),
+  zookeeper: ({ url = 'localhost:2181', ttl }) =>
+    zookeeperBackend({ connect: url, sessionTimeout: ttl, commandTimeout }),
+  postgres: ({ url = DATABASE_URLS.postgres, strategy }) =>
+    postgresBackend({ url, strategy, commandTimeout, ...(strategy === 'optimistic' && HIGH_CONTENTION) }),
+  mysql: ({ url = DATABASE_URLS.mysql, strategy }) =>
+    mysqlBackend({ url, strategy, commandTimeout, ...(strategy === 'optimistic' && HIGH_CONTENTION) }),
+  // The default commandTimeout of this backend is already longer, so that callers can wait through an election.
+  mongodb: ({ url = 'mongodb://localhost:27017/ticket_shop' }) => mongoBackend(url),
+};
+
+/**
+ * The "optimistic" strategy suits critical sections that rarely conflict: of a hundred concurrent attempts on one event,
+ * only one commits. These options limit the concurrent attempts and allow more retries.
+ */
+const HIGH_CONTENTION = { maxConnections: 2, attempts: 50 };
+
+/**
+ * Creates the backend with this name.
+ *
+ * @throws Error if the name is unknown
+ */
+export function createBackend(name: string, options: BackendOptions = {}): LockBackend {
+  const create = Object.hasOwn(backends, name) ? backends[name] : undefined;
+  if (!create) throw new Error(`There is no lock backend "${name}". Use one of: ${Object.keys(backends).join(', ')}`);
+  return create(options);
+}

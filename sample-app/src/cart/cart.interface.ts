@@ -1,0 +1,3 @@
+export interface Cart {
+  readonly items: readonly { readonly eventId: string; readonly seats: number }[];
+}
