@@ -3,10 +3,10 @@ import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { parseArgs } from 'node:util';
 import { systems } from './cases/index.mjs';
 import { now } from './clock.mjs';
-import { factsAbout } from './facts.mjs';
+import { factsAbout } from './environment.mjs';
 import { plans } from './plans.mjs';
 import { asText, rowsTable, withSection } from './report.mjs';
-import { stopAllWorkers } from './workers.mjs';
+import { stopAllWorkers } from './worker-pool.mjs';
 
 const RESULTS = new URL('results.md', import.meta.url);
 const sections = Object.keys(systems);

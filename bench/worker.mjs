@@ -1,5 +1,5 @@
 // A worker process for one contender: `node worker.mjs <system> <library> <url> <ttl> [<strategy>]`.
-// Runs the tasks of tasks.mjs that workers.mjs sends.
+// Runs the tasks of tasks.mjs that worker-pool.mjs sends.
 import * as tasks from './tasks.mjs';
 
 const [system, library, url, ttl, strategy] = process.argv.slice(2);

@@ -3,29 +3,29 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { root } from './run.mjs';
 
-/** Has the id of the process that installs or builds here. */
+/** The lock file. Contains the ID of the process that is installing or building in this checkout. */
 const file = join(root, '.working');
 
-let isOurs = false;
+let isHeld = false;
 
-/** Runs the work while no other terminal installs or builds anything here. */
+/** Runs the work after any installation or build that another process runs in this checkout. Re-entrant. */
 export async function withCheckoutLock(work) {
-  if (isOurs) return work();
-  for (let isTold = false; !begin(); isTold = true) {
-    if (!isTold) console.error('Another process installs or builds here. Waiting for it …');
+  if (isHeld) return work();
+  for (let isLogged = false; !tryLock(); isLogged = true) {
+    if (!isLogged) console.error('Another process is installing or building in this checkout. Waiting for it …');
     await sleep(300);
   }
-  isOurs = true;
+  isHeld = true;
   try {
     return await work();
   } finally {
-    isOurs = false;
+    isHeld = false;
     rmSync(file, { force: true });
   }
 }
 
-/** Returns false if another process has begun, and lives. */
-function begin() {
+/** Creates the lock file, and returns false if it exists. Deletes the file of a process that has exited. */
+function tryLock() {
   try {
     writeFileSync(file, String(process.pid), { flag: 'wx' });
     return true;

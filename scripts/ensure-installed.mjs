@@ -1,6 +1,6 @@
-// Installs what is missing. The root has what building needs. `test/` has that and all else, in two steps: the packages of the sample
-// app are its dependencies, those of the tests its devDependencies. Then the root's node_modules has links to them, so that everybody
-// finds the same copy of a package.
+// Installs missing npm packages. The root's package.json has only the packages for the build. `test/package.json` has all development
+// packages, of which each command installs only the subset that it needs. The root's node_modules then links to these packages, so
+// that all code loads the same copy of each.
 import { existsSync, mkdirSync, readFileSync, readdirSync, readlinkSync, rmSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -10,16 +10,21 @@ import { npm, root } from './run.mjs';
 const modules = join(root, 'node_modules');
 const all = join(root, 'test/node_modules');
 
-/** What the packages are for, and where they are. */
+/** The subsets of packages. A `workspace`, relative to `folder`, selects the packages that its package.json names. */
 const PURPOSES = {
   build: { name: 'the build', folder: '.' },
   app: { name: 'the sample app', folder: 'test', omitDev: true },
-  tests: { name: 'the tests', folder: 'test' },
+  unit: { name: 'the unit tests', folder: 'test', workspace: 'support/packages/unit' },
+  main: { name: 'the main tests', folder: 'test', workspace: 'support/packages/main' },
+  tests: { name: 'all tests', folder: 'test' },
 };
 
-/** Returns whether the packages for this purpose are there. If they can't be installed, prints what to do. */
+/** Overrides the options that a parent npm passes to its children, as in `npm pack --dry-run` and `npm install --global`. */
+const NPM_OPTIONS = ['--no-dry-run', '--no-global', '--no-audit', '--no-fund', '--loglevel=error'];
+
+/** Installs the packages for this purpose. If that fails, prints advice and returns false. */
 export async function ensureInstalled(purpose = 'tests') {
-  if (!supportedNode()) {
+  if (!isSupportedNode()) {
     console.error(`nestlock needs Node.js 20.19 or later, found ${process.version}.`);
     return false;
   }
@@ -28,43 +33,60 @@ export async function ensureInstalled(purpose = 'tests') {
 }
 
 async function install(purpose) {
-  const { name, folder, omitDev } = purpose;
-  const missing = missingOf(purpose);
+  const { name, folder, omitDev, workspace } = purpose;
+  const missing = countMissing(purpose);
   if (missing > 0) {
     console.error(`Installing ${missing} packages for ${name} …`);
-    // `npm ci` begins anew, `npm install` keeps what is there already.
+    // `npm ci` deletes node_modules first, whereas `npm install` keeps the installed packages.
     const command = Object.keys(installedIn(folder)).length > 0 ? ['install', '--no-save'] : ['ci'];
-    const options = ['--prefix', folder, omitDev ? '--omit=dev' : '--include=dev', ...ALWAYS];
-    if (folder === '.') options.push('--ignore-scripts'); // ours would build
+    const options = ['--prefix', folder, omitDev ? '--omit=dev' : '--include=dev', ...NPM_OPTIONS];
+    if (workspace) options.push('--workspace', join(root, folder, workspace));
+    if (folder === '.') options.push('--ignore-scripts'); // the script "prepare" would start a build
     const exitCode = await npm(...command, ...options);
     const isSignal = exitCode >= 128;
     if (exitCode !== 0 && !isSignal)
       console.error('The packages could not be installed. Check the network and the npm registry.');
     if (exitCode !== 0) return false;
   }
-  if (folder === 'test' && !isLinked()) link();
+  if (folder === 'test' && (missing > 0 || !isLinked())) link();
   return true;
 }
 
-/** Also if npm itself runs us, as for `npm pack --dry-run` and `npm install --global`, whose options all its children get. */
-const ALWAYS = ['--no-dry-run', '--no-global', '--no-audit', '--no-fund', '--loglevel=error'];
-
-function supportedNode() {
+function isSupportedNode() {
   const [major, minor] = process.versions.node.split('.').map(Number);
   return major > 20 || (major === 20 && minor >= 19);
 }
 
-/** Compares with npm's list of installed packages, since file times mean nothing after a checkout. */
-function missingOf({ folder, omitDev }) {
-  const wanted = Object.entries(packagesOf(join(folder, 'package-lock.json')));
+/** Compares the lock file with npm's list of installed packages, because modification times mean nothing after a checkout. */
+function countMissing({ folder, omitDev, workspace }) {
+  const locked = packagesOf(join(folder, 'package-lock.json'));
+  const wanted = workspace ? [...dependencyTree(workspace, locked)] : Object.keys(locked);
   const installed = installedIn(folder);
-  return wanted.filter(([path, { version, dev, optional, devOptional }]) => {
-    if (path === '' || (dev && omitDev)) return false;
+  return wanted.filter((path) => {
+    const { version, link, dev, optional, devOptional } = locked[path];
+    if (!path.startsWith('node_modules/') || link || (dev && omitDev)) return false;
     return installed[path] ? installed[path].version !== version : !optional && !devOptional;
   }).length;
 }
 
-/** None if one of them is gone: then npm's list is wrong. */
+/** Returns the paths of a package and of its direct and indirect dependencies in the lock file. */
+function dependencyTree(path, locked, found = new Set()) {
+  if (path === undefined || found.has(path)) return found;
+  found.add(path);
+  const { dependencies, devDependencies, optionalDependencies, link, resolved } = locked[path];
+  if (link) return dependencyTree(resolved, locked, found);
+  const parents = path
+    .split('/node_modules/')
+    .map((_, i, parts) => parts.slice(0, parts.length - i).join('/node_modules/'));
+  for (const name of Object.keys({ ...dependencies, ...devDependencies, ...optionalDependencies })) {
+    const candidates = [...parents.map((parent) => `${parent}/node_modules/${name}`), `node_modules/${name}`];
+    const nearest = candidates.find((each) => each in locked);
+    dependencyTree(nearest, locked, found);
+  }
+  return found;
+}
+
+/** Returns npm's list of installed packages, or an empty list if a listed package has been deleted. */
 function installedIn(folder) {
   try {
     const packages = packagesOf(join(folder, 'node_modules/.package-lock.json'));
@@ -76,7 +98,7 @@ function installedIn(folder) {
 
 const packagesOf = (path) => JSON.parse(readFileSync(join(root, path), 'utf8')).packages;
 
-/** What npm and others keep beside the packages is not shared. */
+/** Lists the packages in a node_modules folder, without caches and other hidden files. */
 const packagesIn = (folder) => readdirSync(folder).filter((name) => name === '.bin' || !name.startsWith('.'));
 
 function isLinked() {
@@ -94,8 +116,8 @@ function link() {
   }
   const linkTo = (target, name) => symlinkSync(join('../test/node_modules', target), join(modules, name), 'junction');
   for (const name of packagesIn(all)) linkTo(name, name);
-  // Node.js 20 has no SQLite, and better-sqlite3 may take minutes to compile. For the sample app, this one will do.
-  if (!existsSync(join(all, 'better-sqlite3'))) linkTo('libsql', 'better-sqlite3');
+  // Node.js 20 has no SQLite, and better-sqlite3 may take minutes to compile. The demo and `npm test` use the compatible libsql.
+  if (!existsSync(join(all, 'better-sqlite3')) && existsSync(join(all, 'libsql'))) linkTo('libsql', 'better-sqlite3');
 }
 
 if (process.argv[1] === fileURLToPath(import.meta.url)) process.exitCode = (await ensureInstalled()) ? 0 : 1;

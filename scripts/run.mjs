@@ -5,18 +5,19 @@ import { fileURLToPath } from 'node:url';
 /** The repository's folder. All commands run there. */
 export const root = dirname(dirname(fileURLToPath(import.meta.url)));
 
-/** The path of a tool in node_modules, for `node`. */
+/** Returns the path of a file in node_modules. */
 export const tool = (path) => join(root, 'node_modules', path);
 
 export const node = (...args) => run(process.execPath, args);
 
-// npm is a .cmd file on Windows, which only a shell can start. The output is not ours: `npm pack` prints only a name.
+// npm is a .cmd file on Windows, which only a shell can start. Its output goes to stderr, because the stdout of `npm pack` must
+// contain only the tarball's name.
 export const npm = (...args) =>
   run('npm', args, { shell: process.platform === 'win32', stdio: ['inherit', process.stderr, 'inherit'] });
 
 let signalled;
 
-/** Runs a command on this terminal and resolves with its exit code. After a signal, ends the command and starts no others. */
+/** Runs a command on this terminal and resolves with its exit code. Forwards signals, and starts no command after a signal. */
 export function run(command, args, options = {}) {
   if (signalled) return Promise.resolve(exitCode(null, signalled));
   return new Promise((resolve) => {
@@ -52,7 +53,7 @@ function onSignal(listener) {
   };
 }
 
-/** npm passes signals to the shell that started this process, which ends without passing them on. */
+/** Calls back when the parent exits. npm sends signals to the shell that started this process, and the shell does not forward them. */
 function watchParent(onGone) {
   const parent = process.ppid;
   const watch = setInterval(() => {

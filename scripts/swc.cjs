@@ -1,4 +1,4 @@
-/** How the sources are compiled where no build is needed: in jest, and in processes that tests start. */
+/** The SWC options for running the sources without a build: in Jest, and in the child processes of tests. */
 module.exports = {
   swcrc: false,
   sourceMaps: true,

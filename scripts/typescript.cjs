@@ -1,4 +1,4 @@
-// For `node --require`: compiles TypeScript like jest does. Caches the results in node_modules/.cache.
+// For `node --require`: compiles TypeScript as Jest does. Caches the results in node_modules/.cache.
 const { createHash } = require('node:crypto');
 const { mkdirSync, readFileSync, renameSync, writeFileSync } = require('node:fs');
 const { join } = require('node:path');
@@ -13,14 +13,14 @@ function compiled(file, source = readFileSync(file, 'utf8')) {
   const digest = createHash('sha1')
     .update(`${file}\0${JSON.stringify(options)}\0${source}`)
     .digest('hex');
-  const kept = join(cache, `${digest}.js`);
+  const cached = join(cache, `${digest}.js`);
   try {
-    return readFileSync(kept, 'utf8');
+    return readFileSync(cached, 'utf8');
   } catch {
     const { code } = require('@swc/core').transformSync(source, { ...options, filename: file });
     mkdirSync(cache, { recursive: true });
-    writeFileSync(`${kept}.${process.pid}`, code);
-    renameSync(`${kept}.${process.pid}`, kept); // other processes may read it at any moment
+    writeFileSync(`${cached}.${process.pid}`, code);
+    renameSync(`${cached}.${process.pid}`, cached); // atomic, because other processes read the cache concurrently
     return code;
   }
 }

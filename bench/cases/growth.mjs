@@ -2,7 +2,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { number } from '../report.mjs';
 import { median } from '../statistics.mjs';
-import { contended, poolsOf } from './contended.mjs';
+import { contended, poolsOf } from './measure-contention.mjs';
 import { problemsOf } from './hot-key.mjs';
 
 const FACTOR = 10;

@@ -1,5 +1,5 @@
 import { number } from '../report.mjs';
-import { contended, poolsOf } from './contended.mjs';
+import { contended, poolsOf } from './measure-contention.mjs';
 
 /**
  * Measures many callers that compete for one key, in one or several processes.

@@ -1,6 +1,6 @@
 import { number } from '../report.mjs';
 import { ratioOf } from '../rounds.mjs';
-import { contended, poolsOf } from './contended.mjs';
+import { contended, poolsOf } from './measure-contention.mjs';
 import { figuresTable, problemsOf } from './hot-key.mjs';
 
 const contenders = ['nestlock transaction', 'pooled lock-row', 'pooled data-row'].map((library) => ({ library }));

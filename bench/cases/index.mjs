@@ -4,7 +4,7 @@ import { openMongo } from '../systems/mongodb.mjs';
 import { openRedis } from '../systems/redis.mjs';
 import { openMysql, openPostgres } from '../systems/sql.mjs';
 import { openZooKeeper } from '../systems/zookeeper.mjs';
-import { renewal, waiting } from './counted.mjs';
+import { renewal, waiting } from './background-commands.mjs';
 import { growthCases } from './growth.mjs';
 import { handOver, hotKey, nextInLine } from './hot-key.mjs';
 import { mongoCases } from './mongodb.mjs';

@@ -1,5 +1,5 @@
 import { fork } from 'node:child_process';
-import { Workers } from '../workers.mjs';
+import { Workers } from '../worker-pool.mjs';
 
 /**
  * Starts a TCP proxy that adds `ms` to each round trip to a local server. Calibrates the delay, because forwarding takes time too.

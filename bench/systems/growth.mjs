@@ -1,8 +1,8 @@
 import { Redis } from 'ioredis';
-import { versionsOf } from '../facts.mjs';
+import { versionsOf } from '../environment.mjs';
 import { startRedis } from '../servers/redis.mjs';
 import { temporaryFile } from '../servers/sqlite.mjs';
-import { nodeWorker, Workers } from '../workers.mjs';
+import { nodeWorker, Workers } from '../worker-pool.mjs';
 import { openPostgres } from './sql.mjs';
 
 const TTL = 30_000;

@@ -1,6 +1,6 @@
 import { require } from 'tsx/cjs/api';
-import { versionsOf } from '../facts.mjs';
-import { nodeWorker, Workers } from '../workers.mjs';
+import { versionsOf } from '../environment.mjs';
+import { nodeWorker, Workers } from '../worker-pool.mjs';
 
 const TTL = 30_000;
 

@@ -1,11 +1,11 @@
 import { fork } from 'node:child_process';
 import { Redis } from 'ioredis';
 import { allContenders } from '../contenders/redis/index.mjs';
-import { versionsOf } from '../facts.mjs';
+import { versionsOf } from '../environment.mjs';
 import { startRedis } from '../servers/redis.mjs';
 import { temporaryFile } from '../servers/sqlite.mjs';
 import { sum } from '../statistics.mjs';
-import { nodeWorker, Workers } from '../workers.mjs';
+import { nodeWorker, Workers } from '../worker-pool.mjs';
 
 const TTL = 30_000;
 const APP = new URL('../contenders/route/app.mjs', import.meta.url);

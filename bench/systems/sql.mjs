@@ -1,12 +1,12 @@
 import { now } from '../clock.mjs';
 import { allContenders } from '../contenders/sql.mjs';
-import { versionsOf } from '../facts.mjs';
+import { versionsOf } from '../environment.mjs';
 import { number } from '../report.mjs';
 import { startMariaDb } from '../servers/mariadb.mjs';
 import { startPostgres } from '../servers/postgres.mjs';
 import { startProxy } from '../servers/proxy.mjs';
 import { median, sum } from '../statistics.mjs';
-import { nodeWorker, Workers } from '../workers.mjs';
+import { nodeWorker, Workers } from '../worker-pool.mjs';
 
 const TTL = 30_000;
 const LATENCY_MS = 1;
@@ -60,7 +60,7 @@ async function openSql({ system, start, plan, driver }) {
 
 /** Creates the tables of the handwritten contenders, and returns the version of the server. */
 async function createTables(system, pool) {
-  const { tables } = await import(`../contenders/${system}/by-hand.mjs`);
+  const { tables } = await import(`../contenders/${system}/handwritten-sql.mjs`);
   for (const table of tables) await pool.query(table);
   const answer = await pool.query('SELECT version() AS version');
   await pool.end();

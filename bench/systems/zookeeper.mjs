@@ -1,8 +1,8 @@
 import { allContenders, javaLibraries } from '../contenders/zookeeper/index.mjs';
-import { packageOf } from '../facts.mjs';
+import { packageOf } from '../environment.mjs';
 import { curatorVersion, JavaWorker } from '../java.mjs';
 import { fourLetter, startZooKeeper } from '../servers/zookeeper.mjs';
-import { nodeWorker, Workers } from '../workers.mjs';
+import { nodeWorker, Workers } from '../worker-pool.mjs';
 
 /** nestlock's default, in ms. */
 const SESSION_TIMEOUT = 10_000;

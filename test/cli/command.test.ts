@@ -13,7 +13,7 @@ import { startProxy } from '../support/servers/proxy';
 import { type RedisServer, startRedis } from '../support/servers/redis';
 import { until } from '../support/servers/until';
 import { startZooKeeper } from '../support/servers/zookeeper';
-import { Command, type Ended, MAIN, ROOT } from './command';
+import { Command, type CliResult, MAIN, ROOT } from './command';
 
 let redis: RedisServer;
 let locks: LockService;
@@ -27,7 +27,7 @@ afterAll(async () => {
 });
 
 const begin = (...args: string[]): Command => new Command(args, { NESTLOCK_URL: redis.url });
-const command = (...args: string[]): Promise<Ended> => begin(...args).ended;
+const command = (...args: string[]): Promise<CliResult> => begin(...args).ended;
 const node = (script: string): string[] => ['--', process.execPath, '-e', script];
 /** A script that runs until SIGTERM. It prints "here" at startup, and "told" on the signal. */
 const UNTIL_SIGTERM = `process.on('SIGTERM', () => { console.log('told'); process.exit(5) }); setInterval(() => {}, 1e3); console.log('here')`;
@@ -37,32 +37,32 @@ const UNTIL_INPUT = `process.stdin.once('data', () => process.exit()); console.l
 describe('run', () => {
   test('runs one command at a time, and passes its output and exit code on', async () => {
     const first = begin('run', 'migrations', ...node(UNTIL_SIGTERM));
-    await first.says('here');
+    await first.waitForOutput('here');
     expect((await locks.inspect('migrations')).holders[0]!.label).toMatch(/\/node$/);
     const second = begin('run', 'migrations', ...node('console.log("mine"); process.exit(3)'));
-    await second.says('waiting for the lock "migrations", held by ');
+    await second.waitForOutput('waiting for the lock "migrations", held by ');
     first.signal('SIGTERM');
-    await expect(first.ended).resolves.toMatchObject({ code: 5, out: 'here\ntold\n' });
-    await expect(second.ended).resolves.toMatchObject({ code: 3, out: 'mine\n' });
+    await expect(first.ended).resolves.toMatchObject({ code: 5, stdout: 'here\ntold\n' });
+    await expect(second.ended).resolves.toMatchObject({ code: 3, stdout: 'mine\n' });
     expect(await locks.tryAcquire('migrations')).not.toBeNull();
   });
 
   test('with --skip and --wait, does not run the command if the lock is held', async () => {
     const lock = await locks.acquire('busy', { label: 'web-1' });
     // The CLI names the holder only if the store replies immediately.
-    const naming = (...flags: string[]): Promise<Ended> =>
+    const naming = (...flags: string[]): Promise<CliResult> =>
       until('the name of the holder', async () => {
         const ended = await command('run', 'busy', ...flags, ...node('console.log(1)'));
-        return (ended.out !== '' || ended.told.trim().split('\n').at(-1)!.includes('web-1')) && ended;
+        return (ended.stdout !== '' || ended.stderr.trim().split('\n').at(-1)!.includes('web-1')) && ended;
       });
     await expect(naming('--skip')).resolves.toMatchObject({
       code: 0,
-      out: '',
-      told: expect.stringContaining('not run: web-1 holds the lock "busy"'),
+      stdout: '',
+      stderr: expect.stringContaining('not run: web-1 holds the lock "busy"'),
     });
-    const { code, told } = await naming('--wait', '100ms', '--json');
+    const { code, stderr } = await naming('--wait', '100ms', '--json');
     expect(code).toBe(75);
-    const events = told
+    const events = stderr
       .trim()
       .split('\n')
       .map((line) => JSON.parse(line) as object);
@@ -72,36 +72,36 @@ describe('run', () => {
 
   test('with --permits, runs so many at once, and with -c, a line for the shell', async () => {
     const begun = ['a', 'b'].map((name) => begin('run', 'pool', '--permits', '2', '-c', `echo ${name} && read line`));
-    await Promise.all(begun.map((each) => each.says('has the lock')));
+    await Promise.all(begun.map((each) => each.waitForOutput('has the lock')));
     const third = await command('run', 'pool', '--permits', '2', '--skip', '--quiet', '-c', 'echo c');
-    expect(third).toEqual({ code: 0, out: '', told: '' });
-    for (const each of begun) each.tell('\n');
+    expect(third).toEqual({ code: 0, stdout: '', stderr: '' });
+    for (const each of begun) each.writeStdin('\n');
     const ended = await Promise.all(begun.map((each) => each.ended));
-    expect(ended.map(({ out }) => out)).toEqual(['a\n', 'b\n']);
+    expect(ended.map(({ stdout }) => stdout)).toEqual(['a\n', 'b\n']);
   });
 
   test('says how a time without a unit is read', async () => {
-    const { code, told } = await command('run', 'unit', '--wait', '60', '--', 'true');
-    expect([code, told]).toEqual([0, expect.stringMatching(/^nestlock: "--wait": "60" is read as "60ms"/)]);
+    const { code, stderr } = await command('run', 'unit', '--wait', '60', '--', 'true');
+    expect([code, stderr]).toEqual([0, expect.stringMatching(/^nestlock: "--wait": "60" is read as "60ms"/)]);
   });
 
   test('with --once, does not repeat what has succeeded until it is forgotten, and repeats what has failed', async () => {
-    const once = (script: string): Promise<Ended> => command('run', 'release-7', '--once', '1h', ...node(script));
+    const once = (script: string): Promise<CliResult> => command('run', 'release-7', '--once', '1h', ...node(script));
     await expect(once('process.exit(1)')).resolves.toMatchObject({ code: 1 });
-    await expect(once('console.log("done")')).resolves.toMatchObject({ code: 0, out: 'done\n' });
+    await expect(once('console.log("done")')).resolves.toMatchObject({ code: 0, stdout: 'done\n' });
     await expect(once('console.log("done")')).resolves.toMatchObject({
       code: 0,
-      out: '',
-      told: expect.stringContaining('it was done before'),
+      stdout: '',
+      stderr: expect.stringContaining('it was done before'),
     });
     await expect(command('forget', 'release-7')).resolves.toMatchObject({
       code: 0,
-      told: 'nestlock: forgot that "release-7" was done. It can be done again\n',
+      stderr: 'nestlock: forgot that "release-7" was done. It can be done again\n',
     });
-    await expect(once('console.log("again")')).resolves.toMatchObject({ code: 0, out: 'again\n' });
+    await expect(once('console.log("again")')).resolves.toMatchObject({ code: 0, stdout: 'again\n' });
     await expect(command('forget', 'release-8', '--json')).resolves.toMatchObject({
       code: 0,
-      told: '{"event":"forget","key":"release-8","wasDone":false}\n',
+      stderr: '{"event":"forget","key":"release-8","wasDone":false}\n',
     });
   });
 
@@ -111,55 +111,60 @@ describe('run', () => {
       const once = ['run', `polite:${signal}`, '--once', '1h'];
       const script = `process.on('${signal}', () => process.exit(0)); setInterval(() => {}, 1e3); console.log('here')`;
       const first = begin(...once, ...node(script));
-      await first.says('here');
+      await first.waitForOutput('here');
       first.signal(signal);
       await expect(first.ended).resolves.toMatchObject({
         code: 0,
-        told: expect.stringContaining('not remembered as done, since the command was told to end'),
+        stderr: expect.stringContaining('not remembered as done, since the command was told to end'),
       });
-      await expect(command(...once, ...node('console.log("the rest")'))).resolves.toMatchObject({ out: 'the rest\n' });
+      await expect(command(...once, ...node('console.log("the rest")'))).resolves.toMatchObject({
+        stdout: 'the rest\n',
+      });
     },
   );
 
   test('stops the command, and what that has started, when the lock is lost', async () => {
     const script = `${UNTIL_SIGTERM}; process.on('SIGTERM', () => {}); require('node:child_process').spawn('sleep', ['1000'], { stdio: 'inherit' });`;
     const running = begin('run', 'lost', '--ttl', '15s', ...node(script));
-    await running.says('here');
+    await running.waitForOutput('here');
     await locks.free('lost');
-    await expect(running.ended).resolves.toMatchObject({ code: 76, out: 'here\ntold\n' });
-    expect(running.told).toContain('stopped the command. The lock is no longer held');
+    await expect(running.ended).resolves.toMatchObject({ code: 76, stdout: 'here\ntold\n' });
+    expect(running.stderr).toContain('stopped the command. The lock is no longer held');
   });
 
   test.each([
     ['', [], 'The work was done. The lock is no longer held'],
     [' with --once', ['--once', '1h'], 'The work was done, but may be repeated. The lock is no longer held'],
-  ])('does not say that it has stopped a command that ended before the loss was noticed%s', async (_, once, told) => {
+  ])('does not say that it has stopped a command that ended before the loss was noticed%s', async (_, once, stderr) => {
     const running = begin('run', 'late', '--ttl', '10m', ...once, ...node(UNTIL_INPUT));
-    await running.says('here');
+    await running.waitForOutput('here');
     await locks.free('late');
-    running.tell('end');
-    await expect(running.ended).resolves.toMatchObject({ code: 0, told: expect.stringContaining(told) });
-    expect(running.told).not.toContain('stopped');
+    running.writeStdin('end');
+    await expect(running.ended).resolves.toMatchObject({ code: 0, stderr: expect.stringContaining(stderr) });
+    expect(running.stderr).not.toContain('stopped');
   });
 
   test('does not say so after it was suspended, either', async () => {
     const running = begin('run', 'suspended', '--ttl', '5s', ...node(UNTIL_INPUT));
-    await running.says('here');
+    await running.waitForOutput('here');
     running.signal('SIGSTOP');
-    running.tell('end');
-    await until('the end of the command', () => isGone(Number.parseInt(running.out)));
+    running.writeStdin('end');
+    await until('the end of the command', () => isGone(Number.parseInt(running.stdout)));
     await until('the end of the lock', async () => (await locks.inspect('suspended')).holders.length === 0);
     running.signal('SIGCONT');
-    await expect(running.ended).resolves.toMatchObject({ code: 0, told: expect.stringContaining('The work was done') });
-    expect(running.told).not.toContain('stopped');
+    await expect(running.ended).resolves.toMatchObject({
+      code: 0,
+      stderr: expect.stringContaining('The work was done'),
+    });
+    expect(running.stderr).not.toContain('stopped');
   });
 
   test('ends at once when it is stopped while it waits', async () => {
     const lock = await locks.acquire('wait');
     const waiting = begin('run', 'wait', ...node('console.log(1)'));
-    await waiting.says('waiting');
+    await waiting.waitForOutput('waiting');
     waiting.signal('SIGTERM');
-    await expect(waiting.ended).resolves.toMatchObject({ code: 143, out: '' });
+    await expect(waiting.ended).resolves.toMatchObject({ code: 143, stdout: '' });
     await until('nobody who waits', async () => (await locks.inspect('wait')).waiters === 0);
     await lock.release();
   });
@@ -187,8 +192,8 @@ describe('run', () => {
     ];
     const ended = await Promise.all(cases.map(([args]) => command(...args)));
     for (const [i, [, message, code]] of cases.entries()) {
-      expect(ended[i]).toMatchObject({ code, out: '', told: expect.stringContaining(message) });
-      expect(ended[i]!.told).not.toContain('s3cret');
+      expect(ended[i]).toMatchObject({ code, stdout: '', stderr: expect.stringContaining(message) });
+      expect(ended[i]!.stderr).not.toContain('s3cret');
     }
   });
 });
@@ -200,26 +205,29 @@ test('list shows the locks with their holders, as text, and free ends one', asyn
   );
   const waiting = locks.acquire('order:1', { label: 'next' });
   await until('a claim that waits', async () => (await locks.inspect('order:1')).waiters === 1);
-  const { out } = await command('list', 'order:');
-  expect(out.split('\n').sort()).toEqual([
+  const { stdout } = await command('list', 'order:');
+  expect(stdout.split('\n').sort()).toEqual([
     '',
     expect.stringMatching(/^KEY +HOLDER +ENDS IN +WAITING$/),
     expect.stringMatching(/^order:1 +web-7 +\d+s +1$/),
     expect.stringMatching(/^order:\\u\{1b\}\[31m7 +web-12 +\d+s +0$/),
   ]);
-  const all = (await command('list', '--json')).out
+  const all = (await command('list', '--json')).stdout
     .trim()
     .split('\n')
     .map((line) => JSON.parse(line) as object);
   expect(all).toContainEqual({ key: nasty, holders: [expect.objectContaining({ label: 'web-12' })], waiters: 0 });
   await redis.command('hset', '{something else}', 'a', '1');
-  expect((await command('list', '--prefix', '', 'some')).out.trim().split('\n')).toHaveLength(1); // only the header row
+  expect((await command('list', '--prefix', '', 'some')).stdout.trim().split('\n')).toHaveLength(1); // only the header row
   await expect(command('free', 'order:1')).resolves.toMatchObject({
     code: 0,
-    told: 'nestlock: ended the lock "order:1". Its holder will be told\n',
+    stderr: 'nestlock: ended the lock "order:1". Its holder will be told\n',
   });
   await (await waiting).release();
-  await expect(command('free', 'order:1')).resolves.toMatchObject({ code: 0, told: expect.stringContaining('nobody') });
+  await expect(command('free', 'order:1')).resolves.toMatchObject({
+    code: 0,
+    stderr: expect.stringContaining('nobody'),
+  });
   await Promise.all(held.map((lock) => lock.release()));
 });
 
@@ -231,12 +239,12 @@ test('list says nothing if its reader has gone', async () => {
 
 test('a key may begin with a dash, behind "--"', async () => {
   const running = begin('run', '--once', '1h', '--', '-x', ...node(UNTIL_INPUT), '--', 'more');
-  await running.says('here');
-  expect((await command('list', '--', '-')).out).toMatch(/^-x +\S+\/node /m);
-  running.tell('end');
+  await running.waitForOutput('here');
+  expect((await command('list', '--', '-')).stdout).toMatch(/^-x +\S+\/node /m);
+  running.writeStdin('end');
   await running.ended;
   const ended = await Promise.all([command('free', '--', '-x'), command('forget', '--json', '--', '-x')]);
-  expect(ended.map(({ told }) => told)).toEqual([
+  expect(ended.map(({ stderr }) => stderr)).toEqual([
     'nestlock: nobody held the lock "-x"\n',
     '{"event":"forget","key":"-x","wasDone":true}\n',
   ]);
@@ -252,11 +260,11 @@ describe('with a database', () => {
   test('runs under a lock of the table that the application uses', async () => {
     const options = ['--url', postgres.url, '--table', 'locks.mine', '--prefix', 'app:'];
     const running = begin('run', 'k', ...options, ...node(UNTIL_SIGTERM));
-    await running.says('here');
+    await running.waitForOutput('here');
     expect(await postgres.query('SELECT key FROM locks.mine WHERE holder IS NOT NULL')).toEqual([
       { key: 'lease:app:k' },
     ]);
-    expect((await command('list', ...options)).out).toMatch(/^k +\S+\/node +\d+s +0$/m);
+    expect((await command('list', ...options)).stdout).toMatch(/^k +\S+\/node +\d+s +0$/m);
     running.signal('SIGTERM');
     await running.ended;
   });
@@ -266,25 +274,25 @@ describe('with a database', () => {
     const env = { NESTLOCK_PREFIX: 'app:' };
     await new Command(once, env).ended;
     const advice = 'To run it again: nestlock forget --prefix="app:" --table="own" "again"\n';
-    await expect(new Command(once, env).ended).resolves.toMatchObject({ told: expect.stringContaining(advice) });
+    await expect(new Command(once, env).ended).resolves.toMatchObject({ stderr: expect.stringContaining(advice) });
     const forget = ['forget', '--prefix=app:', '--table=own', 'again'];
     await expect(new Command(forget, { NESTLOCK_URL: postgres.url }).ended).resolves.toMatchObject({
-      told: expect.stringContaining('forgot'),
+      stderr: expect.stringContaining('forgot'),
     });
   });
 
   test('free says that it needs the whole key if list shows only its beginning', async () => {
     const key = `long:${'x'.repeat(300)}`;
     const running = begin('run', key, '--url', postgres.url, ...node(UNTIL_INPUT));
-    await running.says('here');
-    const [shown] = /^long:x+…/m.exec((await command('list', '--url', postgres.url)).out)!;
+    await running.waitForOutput('here');
+    const [shown] = /^long:x+…/m.exec((await command('list', '--url', postgres.url)).stdout)!;
     await expect(command('free', shown, '--url', postgres.url)).resolves.toMatchObject({
-      told: `nestlock: nobody held the lock "${shown}". "list" shows only the beginning of a long key: pass the whole key\n`,
+      stderr: `nestlock: nobody held the lock "${shown}". "list" shows only the beginning of a long key: pass the whole key\n`,
     });
     await expect(command('free', key, '--url', postgres.url)).resolves.toMatchObject({
-      told: expect.stringContaining('ended the lock'),
+      stderr: expect.stringContaining('ended the lock'),
     });
-    running.tell('end');
+    running.writeStdin('end');
     await running.ended;
   });
 
@@ -295,8 +303,8 @@ describe('with a database', () => {
         for (const order of [['list'], ['free', 'k'], ['forget', 'k']])
           await expect(command(...order, '--url', url, '--table', 'typo')).resolves.toMatchObject({
             code: 2,
-            out: '',
-            told: expect.stringMatching(
+            stdout: '',
+            stderr: expect.stringMatching(
               /^nestlock: The table "\S*typo" does not exist. Either there are no locks yet, or --table/,
             ),
           });
@@ -308,7 +316,7 @@ describe('with a database', () => {
   test('says so if the store cannot be reached', async () => {
     const { port } = postgres;
     await postgres.stop();
-    const { code, told } = await command(
+    const { code, stderr } = await command(
       'run',
       'k',
       '--url',
@@ -316,8 +324,8 @@ describe('with a database', () => {
       '--',
       'true',
     );
-    expect([code, told.includes('s3cret')]).toEqual([75, false]);
-    expect(told).toContain('PostgreSQL');
+    expect([code, stderr.includes('s3cret')]).toEqual([75, false]);
+    expect(stderr).toContain('PostgreSQL');
   });
 });
 
@@ -329,12 +337,12 @@ test('with ZooKeeper, connects again while the command runs', async () => {
   });
   try {
     const running = begin('run', 'k', '--url', `${proxy.host}:${proxy.port}`, ...node(UNTIL_SIGTERM));
-    await running.says('here');
+    await running.waitForOutput('here');
     proxy.cut();
     await proxy.restore();
     await operator.free('k');
     await running.ended;
-    expect(running.told).toContain('has no record of it'); // long before the ZooKeeper session would expire
+    expect(running.stderr).toContain('has no record of it'); // long before the ZooKeeper session would expire
   } finally {
     await operator.close();
     await proxy.close();
@@ -347,16 +355,16 @@ test('with a file, works like an application that uses it, and list, free and fo
   const file = join(folder, 'locks.db');
   try {
     for (const args of [['list'], ['free', 'k'], ['forget', 'k']]) {
-      const { code, told } = await command(...args, '--url', `sqlite:${file}`);
-      expect({ code, told }).toEqual({ code: 2, told: expect.stringContaining(`There is no file ${file}`) });
+      const { code, stderr } = await command(...args, '--url', `sqlite:${file}`);
+      expect({ code, stderr }).toEqual({ code: 2, stderr: expect.stringContaining(`There is no file ${file}`) });
     }
     expect(existsSync(file)).toBe(false);
     const running = begin('run', 'k', '--url', `sqlite:${file}`, ...node(UNTIL_SIGTERM));
-    await running.says('here');
+    await running.waitForOutput('here');
     const application = new LockService({ backend: sqliteBackend({ file, commandTimeout: '15s' }) });
     expect(await application.tryAcquire('k')).toBeNull();
     await application.close();
-    expect((await command('list', '--url', file)).out).toMatch(/^KEY .*\nk +\S+\/node /);
+    expect((await command('list', '--url', file)).stdout).toMatch(/^KEY .*\nk +\S+\/node /);
     running.signal('SIGTERM');
     await expect(running.ended).resolves.toMatchObject({ code: 5 });
   } finally {
@@ -367,10 +375,10 @@ test('with a file, works like an application that uses it, and list, free and fo
 test('run does not begin the command if its lock has ended before', async () => {
   const NODE_OPTIONS = '--require ./scripts/typescript.cjs --require ./test/cli/blocked.fixture.ts';
   const env = { NESTLOCK_URL: redis.url, NODE_OPTIONS, BLOCKED_MS: '3000' };
-  const { code, out, told } = await new Command(
+  const { code, stdout, stderr } = await new Command(
     ['run', 'ended', '--ttl', '3s', '--wait', '1s', '--', 'echo', 'begun'],
     env,
   ).ended;
-  expect([code, out]).toEqual([75, '']);
-  expect(told).toMatch(/The lock ended before the command began|The lock was granted, but/);
+  expect([code, stdout]).toEqual([75, '']);
+  expect(stderr).toMatch(/The lock ended before the command began|The lock was granted, but/);
 });

@@ -8,8 +8,8 @@ import { until } from '../support/servers/until';
 
 test.each(['is ended', 'is killed'])('a guard that %s just before it is sent an order does no harm', async (how) => {
   const child = spawnScript(join(__dirname, 'guard.fixture.ts'), [how]);
-  const [told, [code]] = await Promise.all([text(child.stderr!), once(child, 'exit')]);
-  expect([code, told]).toEqual([0, '']);
+  const [stderr, [code]] = await Promise.all([text(child.stderr!), once(child, 'exit')]);
+  expect([code, stderr]).toEqual([0, '']);
 });
 
 test('a guard that reports to a nestlock that has died unnoticed still ends the command', async () => {

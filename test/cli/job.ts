@@ -30,7 +30,7 @@ export class Job {
     return this.lines.filter((line) => line.startsWith('SIG'));
   }
 
-  async begins(): Promise<void> {
+  async waitUntilRunning(): Promise<void> {
     await until('the program to work', () => this.lines.length > 3, 60_000);
   }
 

@@ -1,8 +1,8 @@
 import { relative } from 'node:path';
 import { newFile, serviceOn } from '../backends/sqlite/support';
-import { Command, type Ended, ROOT } from './command';
+import { Command, type CliResult, ROOT } from './command';
 
-const cli = (url: string, ...args: string[]): Promise<Ended> =>
+const cli = (url: string, ...args: string[]): Promise<CliResult> =>
   new Command(args, { NESTLOCK_URL: url, NODE_ENV: 'production' }).ended;
 
 const linesOf = (text: string): string[] => text.split('\n').slice(0, -1);
@@ -10,15 +10,15 @@ const linesOf = (text: string): string[] => text.split('\n').slice(0, -1);
 describe('a new SQLite file', () => {
   test('is named once, by its absolute path', async () => {
     const file = newFile();
-    expect((await cli(file, 'run', 'k', '--', 'true')).told).toContain(`nestlock: creating the lock file ${file}\n`);
-    expect((await cli(file, 'run', 'k', '--', 'true')).told).toBe('nestlock: has the lock "k"\n');
+    expect((await cli(file, 'run', 'k', '--', 'true')).stderr).toContain(`nestlock: creating the lock file ${file}\n`);
+    expect((await cli(file, 'run', 'k', '--', 'true')).stderr).toBe('nestlock: has the lock "k"\n');
   });
 
   test('causes a warning about its location once, even with --quiet', async () => {
     const file = newFile();
-    const run = (): Promise<Ended> => cli(`sqlite:${relative(ROOT, file)}`, 'run', 'k', '--quiet', '--', 'true');
-    expect(linesOf((await run()).told)).toEqual([expect.stringContaining(`nestlock: The lock file ${file} `)]);
-    expect(await run()).toEqual({ code: 0, out: '', told: '' });
+    const run = (): Promise<CliResult> => cli(`sqlite:${relative(ROOT, file)}`, 'run', 'k', '--quiet', '--', 'true');
+    expect(linesOf((await run()).stderr)).toEqual([expect.stringContaining(`nestlock: The lock file ${file} `)]);
+    expect(await run()).toEqual({ code: 0, stdout: '', stderr: '' });
   });
 });
 
@@ -28,8 +28,8 @@ describe('control characters in a key or a label', () => {
   async function outputOf(...args: string[]): Promise<string[]> {
     const file = newFile();
     await serviceOn(file).acquire(key, { label });
-    const { out, told } = await cli(file, ...args);
-    return linesOf(out + told);
+    const { stdout, stderr } = await cli(file, ...args);
+    return linesOf(stdout + stderr);
   }
 
   test.each([

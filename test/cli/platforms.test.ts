@@ -46,7 +46,7 @@ describe('on Windows', () => {
 
   test('a successful run prints nothing with --quiet', async () => {
     const run = runOn('win32', {}, 'quiet', '--quiet', '--', process.execPath, '-e', 'setTimeout(() => {}, 500)');
-    expect(await run.ended).toEqual({ code: 0, out: '', told: '' });
+    expect(await run.ended).toEqual({ code: 0, stdout: '', stderr: '' });
   });
 
   test('resizing the console or Ctrl+C does not kill the command, but a lost lock terminates the process tree', async () => {
@@ -63,13 +63,13 @@ describe('on Windows', () => {
       '-c',
       `${job.words('never').join(' ')}; echo end`,
     );
-    await job.begins();
+    await job.waitUntilRunning();
     for (const signal of ['SIGWINCH', 'SIGINT'] as const) run.signal(signal);
     const { length } = job.lines;
     await until('more work', () => job.lines.length > length + 50);
     expect(log.lines).toEqual([]);
     await locks.free('tree');
-    expect(await run.ended).toMatchObject({ code: 76, out: '' });
+    expect(await run.ended).toMatchObject({ code: 76, stdout: '' });
     expect(log.lines).toEqual([expect.stringMatching(/^\/pid \d+ \/t \/f$/)]);
     expect(await job.linesWhileLocked(locks, 'tree')).toBe(0);
   });
@@ -77,7 +77,7 @@ describe('on Windows', () => {
   test('without taskkill, the command itself is terminated before the lock of a suspended CLI expires', async () => {
     const job = new Job(folder, 'suspended');
     const run = runOn('win32', {}, 'suspended', '--ttl', '3s', '--', ...job.words('never'));
-    await job.begins();
+    await job.waitUntilRunning();
     run.signal('SIGSTOP');
     const overlap = await job.linesWhileLocked(locks, 'suspended');
     run.signal('SIGCONT');
@@ -92,7 +92,7 @@ describe('on macOS', () => {
     const ps = `${await program('ps', 'procps')} "$@" | if [ "$LC_ALL" = C ]; then cat; else LC_ALL=C ${localised}; fi`;
     const job = new Job(folder, 'locale');
     const run = runOn('darwin', { ps }, 'locale', '--', ...job.words(500));
-    await job.begins();
+    await job.waitUntilRunning();
     run.signal('SIGTERM');
     expect(await job.linesWhileLocked(locks, 'locale')).toBe(0);
     expect(job.signals).toEqual(['SIGTERM']);
@@ -103,8 +103,8 @@ describe('on macOS', () => {
     ['is missing', {}, 'ENOENT'],
     ['prints an unknown format', { ps: 'echo PID COMMAND' }, 'does not list the running processes'],
   ])('the command does not start if ps %s', async (_, scripts, reason) => {
-    const { code, out, told } = await runOn('darwin', scripts, 'no-ps', '--quiet', '--', '/bin/echo', 'ran').ended;
-    expect({ code, out }).toEqual({ code: 75, out: '' });
-    expect(told.trimEnd().split('\n')).toEqual([expect.stringContaining(reason)]);
+    const { code, stdout, stderr } = await runOn('darwin', scripts, 'no-ps', '--quiet', '--', '/bin/echo', 'ran').ended;
+    expect({ code, stdout }).toEqual({ code: 75, stdout: '' });
+    expect(stderr.trimEnd().split('\n')).toEqual([expect.stringContaining(reason)]);
   });
 });

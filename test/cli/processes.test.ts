@@ -47,7 +47,7 @@ describe.each(Object.keys(WAYS))('with a %s', (way) => {
     const key = `job-${++count}`;
     const job = new Job(folder, key);
     const run = begin('run', key, '--ttl', ttl, ...WAYS[way]!(job.words(exitDelay)));
-    await job.begins();
+    await job.waitUntilRunning();
     return { key, run, job };
   };
 
@@ -64,7 +64,7 @@ describe.each(Object.keys(WAYS))('with a %s', (way) => {
     run.signal('SIGKILL');
     expect(await job.linesWhileLocked(locks, key)).toBe(0);
     expect(job.signals).toEqual(['SIGTERM']);
-    expect((await run.ended).told).toContain('was killed, so the command that ran with the lock');
+    expect((await run.ended).stderr).toContain('was killed, so the command that ran with the lock');
   });
 
   test('all ends before the lock does if nestlock is stopped', async () => {
@@ -81,11 +81,11 @@ test('while the store is away, the command is told to end in time, and killed wh
   try {
     const job = new Job(folder, 'away');
     const run = new Command(['run', 'away', '--ttl', '3s', '--', ...job.words('never')], { NESTLOCK_URL: proxy.url });
-    await job.begins();
+    await job.waitUntilRunning();
     proxy.cut();
     expect(await job.linesWhileLocked(locks, 'away')).toBe(0);
     expect(job.signals).toEqual(['SIGTERM']);
-    await expect(run.ended).resolves.toMatchObject({ code: 76, told: expect.stringContaining('does not answer') });
+    await expect(run.ended).resolves.toMatchObject({ code: 76, stderr: expect.stringContaining('does not answer') });
   } finally {
     await proxy.close();
   }
@@ -95,7 +95,7 @@ test('what a command leaves in the background neither holds the lock nor ends wi
   const job = new Job(folder, 'left');
   const run = begin('run', 'left', '-c', `${job.words(0).join(' ')} >/dev/null 2>&1 & sleep 1`);
   await expect(run.ended).resolves.toMatchObject({ code: 0 });
-  await job.begins();
+  await job.waitUntilRunning();
   expect(await job.linesWhileLocked(locks, 'left')).toBeGreaterThan(0);
   process.kill(Number(job.lines.at(-1)));
 });
@@ -104,7 +104,7 @@ test('a lock that comes back in time is kept, and so is the command', async () =
   const proxy = await startProxy(redis);
   try {
     const run = new Command(['run', 'back', '--ttl', '20s', '-c', 'echo here; sleep 12'], { NESTLOCK_URL: proxy.url });
-    await run.says('here');
+    await run.waitForOutput('here');
     proxy.cut();
     await sleep(3_000);
     await proxy.restore();
@@ -124,12 +124,12 @@ test.each([
     if (!isBusy) proxy.cut();
     const env = { NESTLOCK_URL: proxy.url };
     const run = new Command(['run', 'patient', ...options, '--', 'echo', 'done'], env);
-    if (isBusy) await run.says('waiting for the lock');
+    if (isBusy) await run.waitForOutput('waiting for the lock');
     proxy.cut();
-    await run.says('waiting for the store');
+    await run.waitForOutput('waiting for the store');
     await proxy.restore();
     await lock.release();
-    await expect(run.ended).resolves.toMatchObject({ code: 0, out: 'done\n' });
+    await expect(run.ended).resolves.toMatchObject({ code: 0, stdout: 'done\n' });
   } finally {
     await proxy.close();
   }
@@ -142,21 +142,21 @@ test('with --once, a waiter does not repeat work that another process did while 
     // The second command starts before the first one, so that it is within the --once period however slowly processes start.
     const lock = await locks.acquire('once');
     const second = new Command([...once, 'echo again'], { NESTLOCK_URL: proxy.url });
-    await second.says('waiting for the lock');
+    await second.waitForOutput('waiting for the lock');
     proxy.cut();
-    await second.says('waiting for the store');
+    await second.waitForOutput('waiting for the store');
     await lock.release();
     const first = begin(...once, 'echo here; read end');
-    await first.says('here');
+    await first.waitForOutput('here');
     // Longer than --once, `commandTimeout` and the retry delay together, so that the waiter's last attempt begins after the period.
     await sleep(5_000);
     await proxy.restore();
     await until('the second one, back in the queue', async () => (await locks.inspect('once')).waiters === 1);
-    first.tell('\n');
+    first.writeStdin('\n');
     await expect(second.ended).resolves.toMatchObject({
       code: 0,
-      out: '',
-      told: expect.stringContaining('done before'),
+      stdout: '',
+      stderr: expect.stringContaining('done before'),
     });
   } finally {
     await proxy.close();
@@ -166,13 +166,13 @@ test('with --once, a waiter does not repeat work that another process did while 
 test('the command has what its caller has opened for it', async () => {
   const script = `${[process.execPath, ...MAIN].join(' ')} run files -- sh -c 'cat /dev/fd/7 - <&8; echo out >&9' 7< <(echo 7) 8< <(echo 8) 9>&1`;
   const env = { ...process.env, NESTLOCK_URL: redis.url };
-  const out = execFileSync('bash', ['-c', script], {
+  const stdout = execFileSync('bash', ['-c', script], {
     cwd: ROOT,
     env,
     encoding: 'utf8',
     stdio: ['ignore', 'pipe', 'ignore'],
   });
-  expect(out).toBe('7\n8\nout\n');
+  expect(stdout).toBe('7\n8\nout\n');
 });
 
 describe('in a terminal', () => {
@@ -198,7 +198,7 @@ describe('in a terminal', () => {
     const job = new Job(folder, key);
     const command = commandFor(job.words(500).join(' '));
     terminal.type(`nestlock run ${key} -- ${command}\n`);
-    await job.begins();
+    await job.waitUntilRunning();
     terminal.type('\x03');
     expect(await job.linesWhileLocked(locks, key)).toBe(0);
     if (what.includes('group')) expect(job.signals).toContain('SIGINT');
@@ -209,14 +209,14 @@ describe('in a terminal', () => {
     terminal.type('for i in 1 2 3; do nestlock run loop -- sleep 100; echo "turn $i"; done\n');
     await terminal.shows(/has the lock/);
     // Input that is typed before the shell's prompt returns may be lost.
-    for (; !/^42/m.test(terminal.out); await sleep(500)) terminal.type('\x03echo $((40 + 2))\n');
-    expect(terminal.out).not.toMatch(/^turn \d/m);
+    for (; !/^42/m.test(terminal.stdout); await sleep(500)) terminal.type('\x03echo $((40 + 2))\n');
+    expect(terminal.stdout).not.toMatch(/^turn \d/m);
   });
 
   test('Ctrl+Z stops the command, too, and the lock ends; fg finds it ended', async () => {
     const job = new Job(folder, 'ctrl-z');
     terminal.type(`echo data | nestlock run ctrl-z --ttl 3s -- ${job.words('never').join(' ')}\n`);
-    await job.begins();
+    await job.waitUntilRunning();
     terminal.type('\x1a');
     await terminal.shows(/Stopped/);
     expect(await job.linesWhileLocked(locks, 'ctrl-z')).toBe(0);
@@ -227,7 +227,7 @@ describe('in a terminal', () => {
   test('Ctrl+Z and fg in time change nothing', async () => {
     const job = new Job(folder, 'pause');
     terminal.type(`nestlock run pause --ttl 30s -- ${job.words(0).join(' ')}\n`);
-    await job.begins();
+    await job.waitUntilRunning();
     terminal.type('\x1a');
     await terminal.shows(/Stopped/);
     const { length } = job.lines;
@@ -244,7 +244,7 @@ describe('in a terminal', () => {
       'until grep -q has modes; do sleep 0.1; done; stty -echo; wait; stty -a | grep -o "[-]*echo\\b"; stty echo';
     terminal.type(`bash -c 'cd $(mktemp -d); nestlock run modes -- sleep 2 2>modes & ${meanwhile}'\n`);
     await terminal.shows(/^-?echo/m);
-    expect(terminal.out).toMatch(/^-echo/m);
+    expect(terminal.stdout).toMatch(/^-echo/m);
   });
 });
 

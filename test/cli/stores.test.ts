@@ -19,7 +19,7 @@ import { startRedis } from '../support/servers/redis';
 import { startSentinel } from '../support/servers/sentinel';
 import { until } from '../support/servers/until';
 import { startZooKeeper } from '../support/servers/zookeeper';
-import { Command, type Ended } from './command';
+import { Command, type CliResult } from './command';
 
 test.each([
   ['redis://cache:6379', 'redis'],
@@ -202,7 +202,7 @@ test('a lock in a file outlives nestlock, since its command does, but a place in
     await lock.release();
 
     const holding = begin();
-    await holding.says('here');
+    await holding.waitForOutput('here');
     holding.signal('SIGKILL');
     await holding.ended;
     expect(await operator.tryAcquire('k')).toBeNull();
@@ -225,7 +225,7 @@ describe('with TLS, the command needs only the URL, and the certificate of the a
     return [`tls-cert-file ${cert}`, `tls-key-file ${key}`, `tls-ca-cert-file ${cert}`, 'tls-auth-clients no'];
   };
 
-  const run = (key: string, url: string): Promise<Ended> =>
+  const run = (key: string, url: string): Promise<CliResult> =>
     new Command(['run', key, '--url', url, '--', process.execPath, '-e', '0'], { NODE_EXTRA_CA_CERTS: cert }).ended;
 
   test('of a node of a Cluster', async () => {

@@ -7,7 +7,7 @@ import { MAIN, ROOT } from './command';
 
 /** An interactive shell in a pseudo-terminal, with `nestlock` on its PATH. */
 export class Terminal {
-  out = '';
+  stdout = '';
   private readonly folder = mkdtempSync(join(tmpdir(), 'nestlock-terminal-'));
   private readonly shell: ChildProcessWithoutNullStreams;
 
@@ -20,7 +20,7 @@ export class Terminal {
       detached: true, // the shell exits with the test, not on Ctrl+C
     });
     for (const stream of [this.shell.stdout, this.shell.stderr])
-      stream.on('data', (text: Buffer) => (this.out += text.toString()));
+      stream.on('data', (text: Buffer) => (this.stdout += text.toString()));
   }
 
   type(text: string): void {
@@ -28,7 +28,7 @@ export class Terminal {
   }
 
   async shows(text: RegExp): Promise<void> {
-    await until(`the terminal to show ${String(text)}`, () => text.test(this.out), 60_000);
+    await until(`the terminal to show ${String(text)}`, () => text.test(this.stdout), 60_000);
   }
 
   close(): void {

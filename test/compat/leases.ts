@@ -2,7 +2,7 @@ import { randomUUID } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { until } from '../support/servers/until';
 import { testVersionPairs as testPairsOf } from './version-pairs';
-import { countHolders, passOn, type Member } from './service';
+import { countHolders, expectHandover, type Member } from './service';
 import { releases, type Version } from './versions';
 
 /** The number of critical sections of two writers after which a waiting reader of another version counts as starved. */
@@ -18,11 +18,11 @@ export function describeLeases(start: (version: Version) => Promise<Member>, wit
   const testVersionPairs: typeof testPairsOf = (scene, play, tested = withBackend) => testPairsOf(scene, play, tested);
 
   testVersionPairs('a shared holder passes the lock on to an exclusive waiter', async (first, second) => {
-    await passOn(await start(first), await start(second), { mode: 'shared' });
+    await expectHandover(await start(first), await start(second), { mode: 'shared' });
   });
 
   testVersionPairs('an exclusive holder passes the lock on to a shared waiter', async (first, second) => {
-    await passOn(await start(first), await start(second), {}, { mode: 'shared' });
+    await expectHandover(await start(first), await start(second), {}, { mode: 'shared' });
   });
 
   testVersionPairs('each of many keys that both versions request at once has one holder', async (first, second) => {

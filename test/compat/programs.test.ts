@@ -2,7 +2,7 @@ import { once } from 'node:events';
 import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
-import { placeAt } from '../backends/zookeeper/harness';
+import { connectInspector } from '../backends/zookeeper/harness';
 import { startMariaDb } from '../support/servers/mariadb';
 import { startPostgres } from '../support/servers/postgres';
 import { startRedis } from '../support/servers/redis';
@@ -28,10 +28,10 @@ beforeAll(async () => {
     start(startMariaDb({ conf: ['max_connections=400'] })),
     start(startZooKeeper({ conf: ['extendedTypesEnabled=true'] })),
   ]);
-  const { eye } = await placeAt([zookeeper]);
+  const { inspector } = await connectInspector([zookeeper]);
   const all = [...releases, present].map(async (version) => {
     const folder = `/${version.name}`;
-    await eye.create(folder, '', 0);
+    await inspector.create(folder, '', 0);
     const env = {
       REDIS_URL: (await start(startRedis())).url,
       POSTGRES_URL: postgres.url,
@@ -40,7 +40,7 @@ beforeAll(async () => {
     };
     answers.set(version, await ask(version, env));
   });
-  await Promise.all(all).finally(() => eye.close());
+  await Promise.all(all).finally(() => inspector.close());
 });
 
 afterAll(() => Promise.all(servers.map((server) => server.stop())));

@@ -60,7 +60,7 @@ const MAX_HANDOVER_MS = 1_000;
 const ATTEMPTS = 3;
 
 /** Checks that `waiter` waits while `holder` has the lock, and acquires it soon after the release. */
-export async function passOn(holder: Member, waiter: Member, ...options: readonly RunOptions[]): Promise<void> {
+export async function expectHandover(holder: Member, waiter: Member, ...options: readonly RunOptions[]): Promise<void> {
   const times: number[] = [];
   while (times.length < ATTEMPTS) {
     const ms = await passOnce([holder, waiter], `passed on ${times.length}`, options);

@@ -23,7 +23,9 @@ describe('with the strictest options of the compiler', () => {
 
   it.each(releases)('everything that $name exports still exists', (release) => {
     const now = compiled.members(present);
-    const lost = [...compiled.members(release)].filter((member) => !now.has(member));
+    const members = [...compiled.members(release)];
+    expect(members).toContain('nestlock: LockService.run');
+    const lost = members.filter((member) => !now.has(member));
     expectCompatible(
       lost.filter((member) => !(member in MEANT)),
       '"MEANT" in test/compat/types.test.ts',

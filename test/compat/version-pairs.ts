@@ -1,9 +1,10 @@
+import { nonEmpty } from '../support/non-empty';
 import { closeAll } from './service';
 import { present, releases, type Version } from './versions';
 
 /**
  * Declares tests that run a scenario with each release and the present version, in both orders. A failure is ignored
- * if the release also fails the scenario with itself or with an earlier release.
+ * if the release also fails the scenario with itself or with an earlier release, provided that the present version passes it with itself.
  *
  * @param play - rejects if the two versions are incompatible
  * @param testedReleases - the releases that the scenario applies to
@@ -29,14 +30,15 @@ export function testVersionPairs(
     }
     return false;
   };
-  for (const release of testedReleases) {
+  for (const release of nonEmpty(testedReleases, 'a release')) {
     for (const [first, second] of [
       [release, present],
       [present, release],
     ] as const) {
       it(`${scene}: ${first.name}, then ${second.name}`, async () => {
         const error = await errorOfPair(first, second);
-        if (error !== undefined && !(await isAlreadyIncompatible(release))) throw error;
+        if (error === undefined) return;
+        if (!(await isAlreadyIncompatible(release)) || (await errorOfPair(present, present))) throw error;
       });
     }
   }

@@ -5,13 +5,18 @@ import { basename, join } from 'node:path';
 import manifest from '../../package.json';
 import { anyRedis } from '../support/servers/redis';
 import { javaWithCurator } from '../backends/zookeeper/interop/curator';
+import { nonEmpty } from '../support/non-empty';
 import { namesFromContext, typeErrors } from './compile';
 import { type Block, allPages, parsePage } from './pages';
 import { shellErrors } from './shell';
 
 const pages = allPages();
 const blocks = pages.flatMap((page) => page.blocks);
-const of = (lang: string): Block[] => blocks.filter((block) => block.lang === lang);
+const of = (lang: string): Block[] =>
+  nonEmpty(
+    blocks.filter((block) => block.lang === lang),
+    `a ${lang} block`,
+  );
 
 /** How the code blocks of each language are checked. `text` blocks contain program output or formulas, and have no check. */
 const CHECKED = {
@@ -44,10 +49,10 @@ const RUN = {
   rabbitmq: 'test/nest/rabbitmq/recipe.test.ts',
   'one machine': 'test/package/pm2.test.ts',
   'health check': 'health.test.ts, and test/package/nest-cases.ts',
-  mongoose: 'mongodb.test.ts',
-  'mongodb transaction': 'mongodb.test.ts',
-  'optimistic concurrency': 'mongodb.test.ts',
-  'fencing in mongodb': 'mongodb.test.ts',
+  mongoose: 'test/backends/mongodb/guide.test.ts',
+  'mongodb transaction': 'test/backends/mongodb/guide.test.ts',
+  'optimistic concurrency': 'test/backends/mongodb/guide.test.ts',
+  'fencing in mongodb': 'test/backends/mongodb/guide.test.ts',
   'fencing in sql': 'fencing.test.ts',
   'fencing over http, the resource': 'fencing.test.ts',
   'fencing over http, the holder': 'fencing.test.ts',
@@ -70,7 +75,10 @@ it('every guide has a test that runs all its other blocks', () => {
 });
 
 it('ts: what a block of a guide does not show is named on its page', () => {
-  const guides = pages.filter(({ path }) => path.startsWith('docs/guide/'));
+  const guides = nonEmpty(
+    pages.filter(({ path }) => path.startsWith('docs/guide/')),
+    'a guide',
+  );
   const unnamed = guides.flatMap((page) => {
     const named = new Set(page.codes.flatMap(({ code }) => code.match(/\w+/g) ?? []));
     return page.blocks.flatMap((block) =>
@@ -155,7 +163,6 @@ it('java: every statement compiles against Curator', async () => {
   const folder = mkdtempSync(join(tmpdir(), 'nestlock-docs-'));
   try {
     const body = of('java').map(({ text }) => text);
-    expect(body.length).toBeGreaterThan(0);
     const source = `import org.apache.curator.framework.*;\nimport org.apache.curator.framework.recipes.locks.*;
       class Docs { void of(CuratorFramework client) throws Exception { ${body.join('\n')} } }`;
     writeFileSync(join(folder, 'Docs.java'), source);

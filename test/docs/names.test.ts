@@ -1,5 +1,6 @@
 import ts from 'typescript';
 import manifest from '../../package.json';
+import { nonEmpty } from '../support/non-empty';
 import { entryProgram } from './compile';
 import { type Table, allPages } from './pages';
 
@@ -139,7 +140,7 @@ describe('the reference', () => {
   });
 
   it('gives a type and a default for every option', () => {
-    for (const table of marked('options')) {
+    for (const table of nonEmpty(marked('options'), 'a table of options')) {
       expect([table.where, columnsOf(table)]).toEqual([table.where, ['option', 'type', 'default', 'description']]);
       expect(table.rows.filter((cells) => cells.includes(''))).toEqual([]);
     }

@@ -1,5 +1,6 @@
 import { posix } from 'node:path';
 import ts from 'typescript';
+import { nonEmpty } from '../support/non-empty';
 import { contextOf, nameOf, sourceOf } from './compile';
 import { type Block, type Page, readPage } from './pages';
 
@@ -23,7 +24,11 @@ export function expectAllToHaveRun(...guides: readonly string[]): void {
     const blocks = readPage(`docs/guide/${guide}.md`).blocks.filter(
       ({ lang, notes }) => lang === 'ts' && !notes.has('run'),
     );
-    expect(blocks.map(({ where }) => where).filter((where) => !ran.has(where))).toEqual([]);
+    expect(
+      nonEmpty(blocks, 'a ts block')
+        .map(({ where }) => where)
+        .filter((where) => !ran.has(where)),
+    ).toEqual([]);
   });
 }
 

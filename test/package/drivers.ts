@@ -32,7 +32,7 @@ export const DRIVERS: Readonly<Record<string, Driver>> = {
 };
 
 /** Starts each backend, including the memory backend (`none`), and tries to lock. Returns the outcomes of both steps by driver. */
-export async function tryDrivers(project: Project): Promise<unknown> {
+export async function probeDrivers(project: Project): Promise<unknown> {
   const backends = Object.entries(DRIVERS).map(([name, { backend }]) => `['${name}', () => ${backend}]`);
   const source = `
     for (const entry of ${JSON.stringify(entries)}) require(entry);
@@ -66,6 +66,6 @@ export function describeDrivers(project: () => Project, installed: readonly stri
       name,
       installed.includes(name) ? UNREACHABLE : { boot: `LockConfigError: ${missing}`, lock: 'LockConfigError' },
     ]);
-    expect(await tryDrivers(project())).toEqual({ ...NONE, ...Object.fromEntries(expected) });
+    expect(await probeDrivers(project())).toEqual({ ...NONE, ...Object.fromEntries(expected) });
   });
 }

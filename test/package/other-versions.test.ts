@@ -1,4 +1,4 @@
-import { DRIVERS, NONE, tryDrivers, UNREACHABLE } from './drivers';
+import { DRIVERS, NONE, probeDrivers, UNREACHABLE } from './drivers';
 import { makeProject, type Project } from './project';
 
 const refused = (expected: string) => ({
@@ -19,13 +19,13 @@ describe('with drivers in versions that are not supported', () => {
   afterEach(() => project?.remove());
 
   it('those that are not used do not disturb, those that are used say what to install', async () => {
-    const found = await tryDrivers(await withPg('pg'));
+    const found = await probeDrivers(await withPg('pg'));
     expect(found).toMatchObject({ ...NONE, ...REFUSED, pg: UNREACHABLE });
     expect(Object.keys(found as object).sort()).toEqual(['none', ...Object.keys(DRIVERS)].sort());
   });
 
   it('so does the one of PostgreSQL', async () => {
-    expect(await tryDrivers(await withPg('pg@7'))).toMatchObject({
+    expect(await probeDrivers(await withPg('pg@7'))).toMatchObject({
       ...NONE,
       ...REFUSED,
       pg: refused('postgresBackend\\(\\) works with pg 8, found 7\\..+\\. Run: npm install pg@8'),

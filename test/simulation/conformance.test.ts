@@ -1,6 +1,6 @@
 // The simulated stores must pass the same conformance cases as the real ones.
 import { type LockBackendHarness, lockBackendCases } from '../../lib/testing';
-import { EVERYTHING } from '../backends/memory/harness';
+import { ALL_CAPABILITIES } from '../backends/memory/harness';
 import { prepareCopies } from './copies';
 import { Process } from './process';
 import { STORE_NAMES, type StoreName, STORES } from './stores';
@@ -32,7 +32,7 @@ function harnessOf(name: StoreName, world: World): LockBackendHarness {
 
 // The memory store is not simulated, so test/backends/memory/conformance.test.ts covers it.
 describe.each(STORE_NAMES.filter((name) => name !== 'memory'))('%s', (name) => {
-  const capabilities = EVERYTHING.filter((each) => each !== 'fifo' || name.startsWith('redis'));
+  const capabilities = ALL_CAPABILITIES.filter((each) => each !== 'fifo' || name.startsWith('redis'));
   test.each(lockBackendCases(capabilities))('$name', async ({ run }) => {
     const world = new World();
     await run(harnessOf(name, world));

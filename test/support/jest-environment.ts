@@ -3,8 +3,8 @@ import diagnostics from 'node:diagnostics_channel';
 import { runInContext } from 'node:vm';
 import { TestEnvironment } from 'jest-environment-node';
 
-// A worker loads the library again for each test file. Node.js may forget a channel when an earlier one of that name is
-// collected (nodejs/node#59910), and its events are lost. So no channel is ever collected here.
+// A Jest worker loads the library again for each test file. When Node.js garbage-collects a diagnostics channel, it can drop the
+// events of a newer channel with the same name (nodejs/node#59910). This wrapper keeps every channel alive.
 const functions = diagnostics as unknown as Record<string, (name: string) => object>;
 const kept = new Set<object>();
 for (const name of ['channel', 'tracingChannel']) {
@@ -16,10 +16,10 @@ for (const name of ['channel', 'tracingChannel']) {
   };
 }
 
-// Async contexts and hooks belong to the worker, not to the test file. If they stayed, each promise of all later files would pay for them.
+// Async contexts and hooks outlive their test file, and would slow down every promise of later files. `teardown` disables them.
 const enabled = new Set<AsyncLocalStorage<unknown> | AsyncHook>();
 const storage = AsyncLocalStorage.prototype as unknown as Record<string, (...args: unknown[]) => unknown>;
-const enable = storage['_enable']; // newer versions of Node.js need none of this
+const enable = storage['_enable']; // absent on Node.js 24, whose contexts need no hooks
 if (enable) {
   storage['_enable'] = function (this: AsyncLocalStorage<unknown>) {
     enabled.add(this);
@@ -35,7 +35,7 @@ Object.assign(hooks, {
   },
 });
 
-/** Globals that no test replaces. In jest's sandbox, each use of a global is a call into Node.js, which makes busy code five times slower. */
+/** Globals that no test replaces. Declaring them as constants avoids Jest's slow sandbox lookup, which makes hot code five times slower. */
 const CONSTANT =
   'Array, BigInt, Boolean, Buffer, Error, JSON, Map, Math, Number, Object, Promise, Reflect, RegExp, Set, String, Symbol, WeakMap, WeakSet';
 

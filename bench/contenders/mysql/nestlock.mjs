@@ -1,6 +1,6 @@
 import { mysqlBackend, transactionOf } from '../../../dist/backends/sql/mysql/index.mjs';
 import { nestlock } from '../nestlock.mjs';
-import { increment } from './by-hand.mjs';
+import { increment } from './handwritten-sql.mjs';
 
 export const create = async (pool, { ttl, strategy }) => ({
   ...(await nestlock({ backend: mysqlBackend({ pool, strategy, table: `nestlock_${strategy}` }), ttl })),

@@ -1,4 +1,4 @@
-import { byHand } from './by-hand.mjs';
+import { byHand } from './handwritten-sql.mjs';
 
 /** Runs all handwritten statements on one connection. */
 export async function create(pool, options) {

@@ -1,6 +1,6 @@
 import { postgresBackend, transactionOf } from '../../../dist/backends/sql/postgres/index.mjs';
 import { nestlock } from '../nestlock.mjs';
-import { increment } from './by-hand.mjs';
+import { increment } from './handwritten-sql.mjs';
 
 export const create = async (pool, { ttl, strategy }) => ({
   ...(await nestlock({ backend: postgresBackend({ pool, strategy, table: `nestlock_${strategy}` }), ttl })),

@@ -1,4 +1,4 @@
-import { byHand } from './by-hand.mjs';
+import { byHand } from './handwritten-sql.mjs';
 
 /** Takes a connection from the pool for each handwritten transaction or standalone statement. */
 export const create = (pool, options) =>

@@ -59,7 +59,7 @@ local function fastPath(key, arg)
     return nil
   elseif operation == 'release' then
     local holder = redis.pcall('GET', lock)
-    if type(holder) == 'table' then return nil end -- the key of something else
+    if type(holder) == 'table' then return nil end -- the key contains other data
     return holder == id and redis.call('DEL', lock) or 0
   end
   local taken = redis.pcall('SET', lock, id, 'NX', 'PX', ARGV[arg + 2])
@@ -75,7 +75,7 @@ local function fastPath(key, arg)
   return last + 1
 end
 
--- A free lock needs nothing of what follows.
+-- An uncontended lock needs none of the code below.
 local reply = fastPath(1, 1)
 if reply and not KEYS[7] and ARGV[1] ~= 'renew' then return reply end
 
@@ -99,7 +99,7 @@ local function createSlowPath()
     redis.call('PEXPIRE', key, int(math.max(ms, redis.call('PTTL', key))))
   end
 
-  -- Whether there are at least n shared holders. A rank is found as fast as a count, which needs a right of its own.
+  -- Whether there are at least n shared holders. Uses ranks, because ZCOUNT would need a further ACL permission.
   local function hasHolders(n)
     local holder = redis.call('ZRANGE', shared, int(-n), int(-n), 'WITHSCORES')
     return (tonumber(holder[2]) or 0) >= limits
@@ -267,8 +267,8 @@ local function createSlowPath()
     return holder and holder:sub(1, 24) == id:sub(1, 24)
   end
 
-  -- Takes over the lock from a holder of the same family, or from the given one. Returns the first token, or 0. The holder itself keeps its
-  -- last one. If no token is given, the last one must be known: otherwise a request that is late would take the lock from a newer try.
+  -- Takes over the lock from a holder of the same ticket family, or from the holder "from". Returns the first token, or 0. A repeated request
+  -- keeps its token. A request for the next token must name the last one, or a delayed request could take the lock from a newer attempt.
   local function resume(id, ttl, fences, rest)
     local holder, last = redis.call('GET', lock), tonumber(redis.call('GET', fence)) or 0
     local token, from = rest:match('^(%S+) ?(%S*)$')
@@ -292,10 +292,10 @@ local function createSlowPath()
     return token
   end
 
-  -- For a resumed lock that was released: a failover may have lost that, and how the lock went from one holder to the next.
+  -- Repeats the release of a resumed lock, because a failover may have lost both the release and the earlier takeovers.
   local function outdate(id, last)
     if (tonumber(redis.call('GET', fence)) or 0) > last then return 0 end
-    redis.call('SET', fence, int(last), 'EX', 86400) -- so that nobody records it again
+    redis.call('SET', fence, int(last), 'EX', 86400) -- prevents a reclaim by an earlier holder
     return isFamily(redis.call('GET', lock), id) and redis.call('DEL', lock) or 0
   end
 
@@ -306,7 +306,7 @@ local function createSlowPath()
     return holder:match('^%x+%-%x+%-%x+%-%x+%-%x+') ~= nil or (#holder <= 256 and not holder:find('[%s<>{}"]'))
   end
 
-  -- Takes the lock from a holder, which cannot record it again. Returns 1 if it had the lock.
+  -- Force-releases a holder, and prevents it from reclaiming the lock. Returns 1 if it held the lock.
   local function free(id)
     local expiry = tonumber(redis.call('ZSCORE', shared, id) or 0)
     if redis.call('GET', lock) == id then
@@ -358,12 +358,12 @@ local function createSlowPath()
     return token or { us, math.min(ttl, math.max(0, nextExpiry() - now)) }
   end
 
-  -- Records a holder again whose last token is given, unless there was a newer one. Returns 1 if it holds the lock.
+  -- Restores a holder after data loss, unless a holder with a token above "last" has existed. Returns 1 if it holds the lock.
   local function reclaim(id, ttl, last, permits)
     redis.call('PEXPIRE', fence, 86400000) -- first, as in renewShared
     if permits and last < (tonumber(redis.call('HGET', claims, 'freed')) or 0) then return 0 end
     local holder, known = redis.call('GET', lock), tonumber(redis.call('GET', fence)) or 0
-    if known <= last then -- all other holders that are known had lost the lock before
+    if known <= last then -- all other recorded holders are older, and have lost the lock
       redis.call('SET', fence, int(last), 'EX', 86400)
       redis.call('DEL', lock)
       if not permits then redis.call('DEL', shared, limited) end
@@ -450,7 +450,7 @@ while true do
     ok, reply = pcall(slowPath, operation, arg, key)
     if not ok and type(reply) ~= 'table' then reply = redis.error_reply(reply) end
   end
-  -- The server has become a replica, or has lost its own, and nothing was written. If the whole call fails, the client looks for the primary.
+  -- The server is now a replica, or has too few replicas, so nothing was written. Failing the whole call makes the client find the primary.
   if type(reply) == 'table' and reply.err and (reply.err:find('READONLY', 1, true) or reply.err:find('NOREPLICAS', 1, true)) then
     return reply
   end
@@ -460,4 +460,4 @@ while true do
   if not KEYS[key] then return replies end
   reply = fastPath(key, arg)
 end
-`;
+`.replace(/\s*-- .*/g, ''); // Comments are not sent, so that editing one does not change the script's SHA-1.

@@ -1,50 +1,37 @@
 import { existsSync, readFileSync, readdirSync } from 'node:fs';
-import { basename, join, relative } from 'node:path';
+import { dirname, join } from 'node:path';
+import type { SqlStrategy } from '../../../lib/backends/sql/database/options';
 
-const root = join(__dirname, '../../..');
-const backends = join(root, 'lib/backends');
+/** The suites that each SQL strategy runs. The compiler rejects this table if a strategy is missing. */
+const SQL_SUITES: Record<SqlStrategy, readonly string[]> = {
+  lease: ['conformance', 'faults'],
+  transaction: ['conformance', 'faults'],
+  optimistic: ['conformance'], // holds no lock that a fault could affect
+};
 
-/** All files below a folder of lib/backends, as paths from there. */
-function filesOf(folder: string): readonly string[] {
-  return readdirSync(join(backends, folder), { recursive: true, encoding: 'utf8' });
+/** The folders of the backends, relative to both lib/backends and test/backends. */
+const folders = readdirSync(join(__dirname, '../../../lib/backends'), { recursive: true, encoding: 'utf8' })
+  .filter((file) => file.endsWith('.backend.ts'))
+  .map((file) => dirname(file).replaceAll('\\', '/'));
+
+function suitesOf(folder: string): string[] {
+  if (folder === 'memory') return ['conformance'];
+  if (!folder.startsWith('sql/')) return ['conformance', 'faults'];
+  return Object.entries(SQL_SUITES).flatMap(([strategy, suites]) => suites.map((suite) => `${suite}-${strategy}`));
 }
 
-/** `postgres` for sql/postgres/postgres.backend.ts */
-function namesOf(files: readonly string[], kind: string): readonly string[] {
-  return files.filter((file) => file.endsWith(`.${kind}.ts`)).map((file) => basename(file, `.${kind}.ts`));
-}
-
-/** The test files that run the conformance kit, without `.test.ts`. */
-const conformance = readdirSync(__dirname)
-  .filter(
-    (file) => file.endsWith('.test.ts') && readFileSync(join(__dirname, file), 'utf8').includes('lockBackendCases('),
-  )
-  .map((file) => basename(file, '.test.ts'));
-
-describe('every backend has a conformance test', () => {
-  const folders = readdirSync(backends, { withFileTypes: true }).filter(
-    (entry) => entry.isDirectory() && entry.name !== 'kit', // what they share
-  );
-
-  test.each(folders.map(({ name }) => name))('%s', (folder) => {
-    const files = filesOf(folder);
-    const names = namesOf(files, 'backend');
-    const strategies = namesOf(files, 'strategy');
-    expect({ [`${folder}/**/*.backend.ts`]: names }).not.toEqual({ [`${folder}/**/*.backend.ts`]: [] });
-
-    // redis.test.ts or redis-cluster.test.ts; with strategies, one for each: postgres-lease.test.ts
-    const isTested = (name: string): boolean =>
-      conformance.some((test) => test === name || test.startsWith(`${name}-`));
-    const wanted = names.flatMap((name) =>
-      strategies.length === 0 ? [name] : strategies.map((strategy) => `${name}-${strategy}`),
-    );
-    const missing = wanted
-      .filter((name) => !isTested(name))
-      .map((name) => `${relative(root, __dirname)}/${name}.test.ts`);
-    expect(missing).toEqual([]);
+describe('every backend has a conformance test and a fault test', () => {
+  test('the backends are found', () => {
+    const known = ['memory', 'mongodb', 'redis', 'sql/mysql', 'sql/postgres', 'sqlite', 'zookeeper'];
+    expect(folders).toEqual(expect.arrayContaining(known));
   });
 
-  test('the folder of the backends is found', () => {
-    expect(existsSync(join(backends, 'memory'))).toBe(true);
+  test.each(folders)('%s', (folder) => {
+    const missing = suitesOf(folder).filter((suite) => {
+      const file = join(__dirname, '..', folder, `${suite}.test.ts`);
+      const call = suite.startsWith('faults') ? 'describeFaults(' : 'lockBackendCases(';
+      return !existsSync(file) || !readFileSync(file, 'utf8').includes(call);
+    });
+    expect(missing.map((suite) => `test/backends/${folder}/${suite}.test.ts`)).toEqual([]);
   });
 });

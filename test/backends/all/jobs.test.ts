@@ -21,7 +21,7 @@ const fail = (): never => {
 
 jest.setTimeout(120_000);
 
-describe.each(Object.entries<Store>(STORES).filter(([, store]) => !store.isLeftOut))('%s', (name, store) => {
+describe.each(Object.entries<Store>(STORES).filter(([, store]) => !store.isSkipped))('%s', (name, store) => {
   const isTransaction = name.endsWith('-transaction');
   let server: Place;
   let first: number;

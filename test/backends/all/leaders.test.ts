@@ -49,7 +49,7 @@ class Candidate {
 
 const { 'postgres-transaction': _, 'mysql-transaction': __, ...stores } = STORES;
 
-test.concurrent.each(Object.entries<Store>(stores).filter(([, store]) => !store.isLeftOut))(
+test.concurrent.each(Object.entries<Store>(stores).filter(([, store]) => !store.isSkipped))(
   '%s: when leaders are shut down, killed and stopped, there is always a next one, and never two at once',
   async (name, store) => {
     const server = await store.start();

@@ -32,7 +32,7 @@ jest.setTimeout(120_000);
 
 describe.each([
   ['memory', undefined],
-  ...Object.entries<Store>(withLeases).filter(([, store]) => !store.isLeftOut),
+  ...Object.entries<Store>(withLeases).filter(([, store]) => !store.isSkipped),
 ] as const)('%s', (_, kind) => {
   const memory = memoryBackend();
   let server: Place | undefined;

@@ -40,7 +40,7 @@ whereNetworksWork(test)('a held lock is not given to a process that a cut networ
   const other = await workerOn(far, ...group.sentinels.slice(1));
   await take(holder);
   const heal = await network.cut([before, near], [...others, far]);
-  await group.noticeWithin(1_000);
+  await group.setDownAfter(1_000);
   const [, sentinel] = group.sentinels as [RedisServer, RedisServer];
   await until('a new primary', async () => {
     const [host] = (await sentinel.command('sentinel', 'get-master-addr-by-name', group.name)) as [string];

@@ -10,7 +10,7 @@ import { type PostgresServer, startPostgres } from '../../support/servers/postgr
 import { type RedisServer, startRedis } from '../../support/servers/redis';
 import { type SentinelGroup, startSentinel } from '../../support/servers/sentinel';
 import { startZooKeeper, type ZooKeeperServer } from '../../support/servers/zookeeper';
-import type { Way, Work } from '../../support/processes/process-exit.fixture';
+import type { BackendSetup, Work } from '../../support/processes/process-exit.fixture';
 import { spawnScript } from '../../support/processes/spawn';
 
 let redis: RedisServer;
@@ -34,7 +34,7 @@ beforeAll(async () => {
 afterAll(() => Promise.all([redis, cluster, group, postgres, mariadb, zookeeper, file].map((each) => each?.stop())));
 
 const at = ({ host, port }: { host: string; port: number }) => ({ host, port });
-const WAYS: Record<string, () => Way> = {
+const WAYS: Record<string, () => BackendSetup> = {
   Redis: () => ['redis', { url: redis.url }],
   'Redis, with a client': () => ['client', redis.url],
   'Redis, with node-redis': () => ['node-redis', redis.url],
@@ -49,7 +49,7 @@ const WAYS: Record<string, () => Way> = {
 };
 
 /** Resolves with the exit code of a child process that only the backend can keep alive. */
-async function endOf(way: Way, work: Work): Promise<unknown> {
+async function endOf(way: BackendSetup, work: Work): Promise<unknown> {
   const child = spawnScript(join(__dirname, '../../support/processes/process-exit.fixture.ts'), [
     JSON.stringify([way, work]),
   ]);
@@ -60,7 +60,7 @@ async function endOf(way: Way, work: Work): Promise<unknown> {
   return code;
 }
 
-it.concurrent.each<[string, Way]>([
+it.concurrent.each<[string, BackendSetup]>([
   ['Redis', ['redis', { url: 'redis://127.0.0.1:1', commandTimeout: 1_000 }]],
   ['PostgreSQL', ['postgres', { url: 'postgres://127.0.0.1:1/none', commandTimeout: 1_000 }]],
   ['MariaDB', ['mysql', { url: 'mysql://127.0.0.1:1/none', commandTimeout: 1_000 }]],

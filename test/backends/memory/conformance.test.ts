@@ -1,8 +1,8 @@
 import { lockBackendCases } from '../../../lib/testing';
-import { EVERYTHING, memoryHarness } from './harness';
+import { ALL_CAPABILITIES, memoryHarness } from './harness';
 
 describe('memory', () => {
-  for (const { name, run } of lockBackendCases(EVERYTHING)) {
+  for (const { name, run } of lockBackendCases(ALL_CAPABILITIES)) {
     test(name, () => run(memoryHarness()));
   }
 });

@@ -3,7 +3,7 @@ import type { LockBackend } from '../../../lib/core/backend';
 import type { BackendFaults, LockBackendCapability, LockBackendHarness } from '../../../lib/testing';
 import { FakeClock, faultyBackend } from '../../../lib/testing';
 
-export const EVERYTHING: readonly LockBackendCapability[] = [
+export const ALL_CAPABILITIES: readonly LockBackendCapability[] = [
   'acquire',
   'shared',
   'permits',

@@ -9,7 +9,7 @@ import { type MongoServer, startMongo, startReplicaSet } from '../../support/ser
 import { whereMongoRuns } from '../../support/servers/mongodb-program';
 import { HOST } from '../../support/servers/ports';
 import { startProxy } from '../../support/servers/proxy';
-import { CUTTABLE, PATIENT, UNREACHABLE } from '../../support/conformance/command-timeouts';
+import { PARTITION_TIMEOUT, LONG_TIMEOUT, UNREACHABLE_TIMEOUT } from '../../support/conformance/command-timeouts';
 
 const CASES = lockBackendCases(['acquire', 'shared', 'permits', 'handoff', 'leases', 'fair', 'reacquire']);
 
@@ -43,18 +43,18 @@ async function runOn(server: MongoServer, run: LockBackendCase['run']): Promise<
     ttl: 3_000,
     renewedTtl: 9_000,
     advance: (ms) => sleep(ms),
-    connect: async () => backendAt(server.port, PATIENT),
+    connect: async () => backendAt(server.port, LONG_TIMEOUT),
     async connectCuttable() {
       const proxy = await startProxy(server);
       closers.push(() => proxy.close());
-      return { backend: backendAt(proxy.port, CUTTABLE), cut: () => proxy.cut() };
+      return { backend: backendAt(proxy.port, PARTITION_TIMEOUT), cut: () => proxy.cut() };
     },
     async unreachable() {
       const sockets = new Set<Socket>();
       const silent = createServer((socket) => sockets.add(socket.on('error', () => undefined)));
       await once(silent.listen(0, HOST), 'listening');
       closers.push(() => [silent.close(), sockets.forEach((socket) => socket.destroy())]);
-      return backendAt((silent.address() as AddressInfo).port, UNREACHABLE);
+      return backendAt((silent.address() as AddressInfo).port, UNREACHABLE_TIMEOUT);
     },
     async residue() {
       const held = { _id: { $in: [...rows] }, expiresAt: { $gt: Date.now() * 1_000 } };

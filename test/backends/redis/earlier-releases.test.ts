@@ -4,8 +4,8 @@ import { startRedis, type RedisServer } from '../../support/servers/redis';
 import { describeLeases } from '../../compat/leases';
 import { load } from '../../compat/load';
 import { testVersionPairs } from '../../compat/version-pairs';
-import { RIGHTS } from './first-release-acl';
-import { countHolders, join, passOn, type Member } from '../../compat/service';
+import { RIGHTS } from '../../compat/first-release-acl';
+import { countHolders, join, expectHandover, type Member } from '../../compat/service';
 import { releases, type Version } from '../../compat/versions';
 
 let server: RedisServer;
@@ -50,7 +50,7 @@ testVersionPairs(
   async (first, second) => {
     await server.command('ACL', 'SETUSER', 'few', ...RIGHTS);
     const url = server.url.replace('//', '//few:secret@');
-    await passOn(await start(first, { url }), await start(second, { url }));
+    await expectHandover(await start(first, { url }), await start(second, { url }));
   },
   releases.slice(0, 1),
 );

@@ -4,7 +4,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { Redis as Redis5 } from 'ioredis5';
 import { LockTimeoutError, LockUnavailableError } from '../../../lib/core/errors';
 import type { LockService } from '../../../lib/core/lock-service';
-import type { Way, Work } from '../../support/processes/process-exit.fixture';
+import type { BackendSetup, Work } from '../../support/processes/process-exit.fixture';
 import { spawnScript } from '../../support/processes/spawn';
 import { type RedisServer, startRedis } from '../../support/servers/redis';
 import { until } from '../../support/servers/until';
@@ -23,7 +23,7 @@ const serviceWithGrace = (url: string, own = grace): Promise<LockService> =>
 const members = (): Promise<unknown> => redis.server.command('zcard', MEMBERS);
 
 describe('a process that ends in good order is not waited for', () => {
-  const ways: [string, () => Way, Work[]][] = [
+  const ways: [string, () => BackendSetup, Work[]][] = [
     [
       'ioredis',
       () => ['redis', { url: redis.server.url, grace }],

@@ -1,5 +1,5 @@
 import type { RedisServer } from '../../support/servers/redis';
-import { onStandstill } from '../../tools/chaos/stalls';
+import { onStall } from '../../tools/chaos/stalls';
 import { until } from '../../support/servers/until';
 import { queued, serviceOn, untilNotifiable, useRedis } from './support';
 
@@ -58,7 +58,7 @@ it('processes with and without notifications take turns in one queue', async () 
     await serviceOn({ url: server.url, notifications: false }, { ttl, warn }),
   ];
   let hasStalled = false; // after a stall, the waiter that was not notified may miss its turn
-  const stopLooking = onStandstill(({ from, to }) => (hasStalled ||= to - from > 1_000));
+  const stopLooking = onStall(({ from, to }) => (hasStalled ||= to - from > 1_000));
   const lock = await services[0]!.acquire('k', { ttl: 60_000 });
   const served: number[] = [];
   const waiting: Promise<unknown>[] = [];

@@ -13,7 +13,7 @@ import { type RedisServer, startRedis } from '../../support/servers/redis';
 import { until } from '../../support/servers/until';
 
 /** Options for requests that must not time out, however busy the machine is. */
-const PATIENT = { commandTimeout: '20s' } as const;
+const LONG_TIMEOUT_OPTIONS = { commandTimeout: '20s' } as const;
 
 const toStop: { stop?(): Promise<unknown>; close?(): Promise<unknown> }[] = [];
 afterEach(async () => {
@@ -51,7 +51,7 @@ test.each(['ioredis', 'node-redis'])(
     toStop.push(proxy);
     const { url } = proxy;
     const way = driver === 'ioredis' ? { url } : { client: createClient({ url }) };
-    const locks = serviceOn(redisBackend({ ...way, ...PATIENT }));
+    const locks = serviceOn(redisBackend({ ...way, ...LONG_TIMEOUT_OPTIONS }));
     await locks.run('k', () => undefined);
     await first.command('replicaof', second.host, second.port);
     ({ port } = second);
@@ -62,13 +62,16 @@ test.each(['ioredis', 'node-redis'])(
 test('a server without INFO: locks work, and the boot warns of nothing', async () => {
   const { url } = await start({ conf: ['rename-command INFO ""', 'rename-command CONFIG ""'] });
   const ways = [
-    redisBackend({ url, ...PATIENT }),
-    redisBackend({ client: new Redis(url, { lazyConnect: true }), ...PATIENT }),
-    redisBackend({ client: createClient({ url }), ...PATIENT }),
+    redisBackend({ url, ...LONG_TIMEOUT_OPTIONS }),
+    redisBackend({ client: new Redis(url, { lazyConnect: true }), ...LONG_TIMEOUT_OPTIONS }),
+    redisBackend({ client: createClient({ url }), ...LONG_TIMEOUT_OPTIONS }),
   ];
   for (const backend of ways) {
     const warnings: string[] = [];
-    const [one, other] = [serviceOn(backend, warnings), serviceOn(redisBackend({ url, ...PATIENT }), warnings)];
+    const [one, other] = [
+      serviceOn(backend, warnings),
+      serviceOn(redisBackend({ url, ...LONG_TIMEOUT_OPTIONS }), warnings),
+    ];
     await one.open();
     const lock = await one.acquire('k');
     const waiting = other.run('k', () => 'done');
@@ -94,7 +97,7 @@ test('TLS: a boot that cannot work says what to set', async () => {
     await serviceOn(redisBackend(target), warnings).open();
     return warnings[0];
   };
-  expect(await warningOf({ url, options: { tls }, ...PATIENT })).toBeUndefined();
+  expect(await warningOf({ url, options: { tls }, ...LONG_TIMEOUT_OPTIONS })).toBeUndefined();
   expect(await warningOf(url)).toMatch(/self-signed certificate.* "ca" in the options "tls"/);
   expect(await warningOf(url.replace('rediss', 'redis'))).toMatch(/connect with "rediss:\/\/"/);
   expect(await warningOf({ url: plain.url.replace('redis', 'rediss'), options: { tls } })).toMatch(

@@ -12,7 +12,7 @@ import { HOST } from '../../support/servers/ports';
 import { startPostgres } from '../../support/servers/postgres';
 import { startProxy } from '../../support/servers/proxy';
 import { until } from '../../support/servers/until';
-import { CUTTABLE, PATIENT, UNREACHABLE } from '../../support/conformance/command-timeouts';
+import { PARTITION_TIMEOUT, LONG_TIMEOUT, UNREACHABLE_TIMEOUT } from '../../support/conformance/command-timeouts';
 
 /** A database server for the conformance cases. */
 export interface SqlServer {
@@ -109,11 +109,11 @@ export async function runCaseOn(
     renewedTtl: 9_000,
     ...(strategy !== 'lease' && { maxHolds: MAX_HOLDS }),
     advance: (ms) => sleep(ms),
-    connect: async () => backendAt(server, PATIENT),
+    connect: async () => backendAt(server, LONG_TIMEOUT),
     async connectCuttable() {
       const proxy = await startProxy(server);
       closers.push(() => proxy.close());
-      return { backend: backendAt(proxy, CUTTABLE), cut: () => proxy.cut() };
+      return { backend: backendAt(proxy, PARTITION_TIMEOUT), cut: () => proxy.cut() };
     },
     async unreachable() {
       const sockets = new Set<Socket>();
@@ -123,7 +123,7 @@ export async function runCaseOn(
         silent.close();
         for (const socket of sockets) socket.destroy();
       });
-      return backendAt({ host: HOST, port: (silent.address() as AddressInfo).port }, UNREACHABLE);
+      return backendAt({ host: HOST, port: (silent.address() as AddressInfo).port }, UNREACHABLE_TIMEOUT);
     },
     residue: inUse,
   };

@@ -70,19 +70,19 @@ describe.each(DATABASES)('$name', (database) => {
       let isDone = false;
       const done = (): void => void (isDone = true);
       all.then(done, done);
-      const eye = await on().pool(1).connect();
+      const inspector = await on().pool(1).connect();
       try {
         for (; !isDone; await sleep(20)) {
-          expect((await eye.query(database.sessions)).length).toBeLessThanOrEqual(10);
+          expect((await inspector.query(database.sessions)).length).toBeLessThanOrEqual(10);
         }
       } finally {
-        eye.release();
+        inspector.release();
       }
-      const stays = (await all).flat();
-      expect(stays).toHaveLength(2 * 40 * 2);
+      const intervals = (await all).flat();
+      expect(intervals).toHaveLength(2 * 40 * 2);
       for (const key of KEYS) {
         checkExclusion(
-          stays.filter((stay) => stay.key === key),
+          intervals.filter((interval) => interval.key === key),
           0,
         );
       }

@@ -3,10 +3,10 @@ import { sqliteBackend } from '../../../lib/backends/sqlite';
 import { memoryBackend } from '../../../lib/backends/memory/memory.backend';
 import { type BackendFaults, faultyBackend, lockBackendCases } from '../../../lib/testing';
 import { LockDatabase } from '../../support/servers/lock-database';
-import { DOWN, EVERYTHING } from '../memory/harness';
+import { DOWN, ALL_CAPABILITIES } from '../memory/harness';
 
 describe('sqlite', () => {
-  for (const { name, run } of lockBackendCases(EVERYTHING)) {
+  for (const { name, run } of lockBackendCases(ALL_CAPABILITIES)) {
     test.concurrent(name, async () => {
       const database = new LockDatabase();
       const file = database.url;

@@ -34,16 +34,24 @@ const cliOn = (runtime: string, url: string, ...args: string[]): Command =>
 it('the CLI does not print the ExperimentalWarning of Node.js 22', async () => {
   const [node, file] = [await nodeOf('22'), join(project.dir, 'quiet.db')];
   await cliOn(node, file, 'run', 'k', '--', 'true').ended; // creates the file, with a warning if the tests run in a container
-  expect(await cliOn(node, file, 'run', 'k', '--quiet', '--', 'true').ended).toEqual({ code: 0, out: '', told: '' });
-  const { told } = await cliOn(node, file, 'run', 'k', '--json', '--', 'true').ended;
-  expect(JSON.parse(told)).toEqual({ event: 'acquired', key: 'k' });
+  expect(await cliOn(node, file, 'run', 'k', '--quiet', '--', 'true').ended).toEqual({
+    code: 0,
+    stdout: '',
+    stderr: '',
+  });
+  const { stderr } = await cliOn(node, file, 'run', 'k', '--json', '--', 'true').ended;
+  expect(JSON.parse(stderr)).toEqual({ event: 'acquired', key: 'k' });
 });
 
 describe('on Bun', () => {
   it('the SQLite backend is refused before it opens the file', async () => {
     const file = join(project.dir, 'bun.db');
-    const { code, out, told } = await cliOn(await bun(), file, 'run', 'k', '--', 'echo', 'ran').ended;
-    expect({ code, out, told }).toEqual({ code: 2, out: '', told: expect.stringContaining('does not support Bun') });
+    const { code, stdout, stderr } = await cliOn(await bun(), file, 'run', 'k', '--', 'echo', 'ran').ended;
+    expect({ code, stdout, stderr }).toEqual({
+      code: 2,
+      stdout: '',
+      stderr: expect.stringContaining('does not support Bun'),
+    });
     expect(existsSync(file)).toBe(false);
   });
 
@@ -54,10 +62,10 @@ describe('on Bun', () => {
     const lock = await locks.acquire('k');
     const run = cliOn(await bun(), redis.url, 'run', 'k', '--ttl', '3s', '--', ...job.words('never'));
     try {
-      await run.says('waiting for the lock');
+      await run.waitForOutput('waiting for the lock');
       await sleep(3_000);
       await lock.release();
-      await job.begins();
+      await job.waitUntilRunning();
       run.signal('SIGSTOP');
       expect(await job.linesWhileLocked(locks, 'k')).toBe(0);
     } finally {

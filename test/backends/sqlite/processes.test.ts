@@ -135,10 +135,10 @@ it('a process that opens the file takes no lock away', async () => {
     await backend.close!();
     await new Promise(setImmediate); // lets the event loop deliver the workers' replies
   }
-  const stays = (await loads).flat(); // rejects if a worker has lost a lock
+  const intervals = (await loads).flat(); // rejects if a worker has lost a lock
   for (const { key } of jobs) {
     checkExclusion(
-      stays.filter((stay) => stay.key === key),
+      intervals.filter((interval) => interval.key === key),
       1,
     );
   }

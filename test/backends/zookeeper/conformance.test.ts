@@ -1,17 +1,17 @@
 import { lockBackendCases } from '../../../lib/testing';
 import { startZooKeeper, type ZooKeeperServer } from '../../support/servers/zookeeper';
-import { expectNothingLeft, placeAt, runCaseOn, SESSIONS, type ZooKeeperPlace } from './harness';
+import { expectNothingLeft, connectInspector, runCaseOn, SESSIONS, type ZooKeeperDeployment } from './harness';
 
 describe('zookeeper', () => {
   let server: ZooKeeperServer;
-  let place: ZooKeeperPlace;
+  let place: ZooKeeperDeployment;
 
   beforeAll(async () => {
     server = await startZooKeeper();
-    place = await placeAt([server]);
+    place = await connectInspector([server]);
   });
   afterAll(async () => {
-    place?.eye.close();
+    place?.inspector.close();
     await server?.stop();
   });
 

@@ -1,18 +1,18 @@
 import { lockBackendCases } from '../../../lib/testing';
 import { startZooKeeper, type ZooKeeperServer } from '../../support/servers/zookeeper';
-import { expectNothingLeft, placeAt, runCaseOn, type ZooKeeperPlace } from './harness';
+import { expectNothingLeft, connectInspector, runCaseOn, type ZooKeeperDeployment } from './harness';
 import { essentials } from '../../support/conformance/case-samples';
 
 describe('zookeeper, with the nodes of a mutex of Curator', () => {
   let server: ZooKeeperServer;
-  let place: ZooKeeperPlace;
+  let place: ZooKeeperDeployment;
 
   beforeAll(async () => {
     server = await startZooKeeper();
-    place = await placeAt([server]);
+    place = await connectInspector([server]);
   });
   afterAll(async () => {
-    place?.eye.close();
+    place?.inspector.close();
     await server?.stop();
   });
 

@@ -9,7 +9,7 @@ import type { LockBackendCapability, LockBackendCase, LockBackendHarness } from 
 import { HOST } from '../../support/servers/ports';
 import { startProxy, type TcpProxy } from '../../support/servers/proxy';
 import { until } from '../../support/servers/until';
-import { CUTTABLE, PATIENT, UNREACHABLE } from '../../support/conformance/command-timeouts';
+import { PARTITION_TIMEOUT, LONG_TIMEOUT, UNREACHABLE_TIMEOUT } from '../../support/conformance/command-timeouts';
 import type { ZooKeeperServer } from '../../support/servers/zookeeper';
 
 /** The backend's capabilities. It has no leases per lock: a lock ends with the session of its process. */
@@ -26,24 +26,24 @@ const ROOT = '/nestlock';
 /** The session timeout, in ms. Long enough for a busy machine, since much of it passes without a heartbeat. */
 const SESSION = 15_000;
 
-/** The servers of a ZooKeeper deployment, and a plain client (`eye`) with which tests inspect their nodes. */
-export interface ZooKeeperPlace {
+/** The servers of a ZooKeeper deployment, and a plain client (`inspector`) with which tests inspect their nodes. */
+export interface ZooKeeperDeployment {
   readonly servers: readonly ZooKeeperServer[];
-  readonly eye: ZooKeeper;
+  readonly inspector: ZooKeeper;
 }
 
-export async function placeAt(servers: readonly ZooKeeperServer[]): Promise<ZooKeeperPlace> {
+export async function connectInspector(servers: readonly ZooKeeperServer[]): Promise<ZooKeeperDeployment> {
   const connect = servers.map(({ connectString }) => connectString).join();
-  const eye = new ZooKeeper({ connect, timeout: 30_000, debug_level: 0 });
-  const connected = once(eye, 'connect');
-  eye.init({});
+  const inspector = new ZooKeeper({ connect, timeout: 30_000, debug_level: 0 });
+  const connected = once(inspector, 'connect');
+  inspector.init({});
   await connected;
-  return { servers, eye };
+  return { servers, inspector };
 }
 
 /** Runs a conformance case. Checks only that case's keys, so that cases can run concurrently. */
 export async function runCaseOn(
-  { servers, eye }: ZooKeeperPlace,
+  { servers, inspector }: ZooKeeperDeployment,
   run: LockBackendCase['run'],
   options: Partial<ZooKeeperBackendOptions> = {},
 ): Promise<void> {
@@ -63,21 +63,21 @@ export async function runCaseOn(
     ttl: SESSION / 3,
     renewedTtl: SESSION,
     advance: (ms) => sleep(ms),
-    connect: async () => backendAt(servers, PATIENT),
+    connect: async () => backendAt(servers, LONG_TIMEOUT),
     async connectCuttable() {
       const proxies: TcpProxy[] = [];
       for (const server of servers) proxies.push(await startProxy(server));
       closers.push(...proxies.map((proxy) => () => proxy.close()));
-      return { backend: backendAt(proxies, CUTTABLE), cut: () => proxies.forEach((proxy) => proxy.cut()) };
+      return { backend: backendAt(proxies, PARTITION_TIMEOUT), cut: () => proxies.forEach((proxy) => proxy.cut()) };
     },
     async unreachable() {
       const rejecting = createServer((socket) => socket.destroy()); // occupies the port: another process could take a free one
       await once(rejecting.listen(0, HOST), 'listening');
       closers.push(() => rejecting.close());
-      return backendAt([{ host: HOST, port: (rejecting.address() as AddressInfo).port }], UNREACHABLE);
+      return backendAt([{ host: HOST, port: (rejecting.address() as AddressInfo).port }], UNREACHABLE_TIMEOUT);
     },
     residue: async () =>
-      (await Promise.all([...keys].map((key) => childrenOf(eye, join(ROOT, nodeNameOf(key)))))).flat(),
+      (await Promise.all([...keys].map((key) => childrenOf(inspector, join(ROOT, nodeNameOf(key)))))).flat(),
   };
   try {
     await run(harness);
@@ -87,17 +87,17 @@ export async function runCaseOn(
 }
 
 /** Expects that no backend sessions and no ephemeral nodes remain. Call it after all cases have run. */
-export async function expectNothingLeft({ servers, eye }: ZooKeeperPlace): Promise<void> {
-  await until('sessions that have ended', async () => (await childrenOf(eye, `${ROOT}/%sessions`)).length === 0);
+export async function expectNothingLeft({ servers, inspector }: ZooKeeperDeployment): Promise<void> {
+  await until('sessions that have ended', async () => (await childrenOf(inspector, `${ROOT}/%sessions`)).length === 0);
   for (const server of servers) {
     await until('a server that knows of no nodes', async () => !(await server.fourLetter('dump')).includes(ROOT));
   }
 }
 
-async function childrenOf(eye: ZooKeeper, path: string): Promise<string[]> {
+async function childrenOf(inspector: ZooKeeper, path: string): Promise<string[]> {
   try {
-    await eye.sync(path);
-    return await eye.get_children(path, false);
+    await inspector.sync(path);
+    return await inspector.get_children(path, false);
   } catch (error) {
     if (/no node/.test((error as Error).message)) return [];
     throw error;

@@ -1,7 +1,7 @@
 import { cp, readFile, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { startZooKeeper, type ZooKeeperServer } from '../../support/servers/zookeeper';
-import { describeDrivers, tryDrivers } from '../../package/drivers';
+import { describeDrivers, probeDrivers } from '../../package/drivers';
 import { describeTypes } from '../../package/entries';
 import { makeProject, type Project } from '../../package/project';
 import { zookeeper } from '../../package/consumer-sources';
@@ -81,7 +81,7 @@ describe('with zookeeper as the only driver', () => {
       const file = join(driver, 'package.json');
       const manifest = JSON.parse(await readFile(file, 'utf8')) as object;
       await writeFile(file, JSON.stringify({ ...manifest, version: '6.2.3' }));
-      expect(await tryDrivers(project)).toMatchObject({
+      expect(await probeDrivers(project)).toMatchObject({
         zookeeper: {
           boot:
             'LockConfigError: zookeeperBackend() works with zookeeper 7, found 6.2.3. ' +

@@ -19,7 +19,7 @@ it.each(faults)(
     const proxy = await proxyOf(zookeeper.server);
     const worker = await workerOn(proxy.connectString, { waitTimeout: '2s' });
     const churning = worker.ask('churnSockets', MS);
-    const striving = ['a', 'b', 'c', 'd', 'e', 'f'].map((key) => worker.ask('strive', key, MS));
+    const acquiring = ['a', 'b', 'c', 'd', 'e', 'f'].map((key) => worker.ask('acquireRepeatedly', key, MS));
     for (const end = performance.now() + MS - 2_000; performance.now() < end;) {
       strike(proxy);
       await sleep(every);
@@ -29,7 +29,7 @@ it.each(faults)(
     const { answered, unanswered } = await churning;
     expect(unanswered).toBe(0);
     expect(answered).toBeGreaterThan(50);
-    await Promise.all(striving);
+    await Promise.all(acquiring);
     expect(await worker.ask('acquire', 'k', {})).toBeDefined();
     await worker.ask('release', 'k');
   },

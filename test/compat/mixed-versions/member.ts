@@ -22,7 +22,7 @@ export class Member {
 
   static async start(version: Version, name: string, places: StoreAddresses): Promise<Member> {
     const args = [JSON.stringify([`${name} (${version.name})`, places])];
-    const member = new Member(version, await spawnIn(version, 'fleets/member.fixture.ts', args));
+    const member = new Member(version, await spawnIn(version, 'mixed-versions/member.fixture.ts', args));
     await member.answer();
     return member;
   }

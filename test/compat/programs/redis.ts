@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import { Redis } from 'ioredis';
 import { LockService } from 'nestlock';
 import { redisBackend, type RedisBackendOptions, type RedisClient } from 'nestlock/redis';
-import { RIGHTS } from '../../backends/redis/first-release-acl';
+import { RIGHTS } from '../first-release-acl';
 import { lockWith, outcome, LONG_TIMEOUT, type Questions } from '../program';
 
 const url = process.env['REDIS_URL']!;

@@ -16,7 +16,7 @@ interface JobOptions extends RunOptions {
 }
 export const job: JobOptions = { name: 'nightly', ttl: 1_000 };
 
-export async function passOn(
+export async function expectHandover(
   locks: LockService,
   forRun: RunOptions,
   forAcquire: AcquireOptions,

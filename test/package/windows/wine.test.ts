@@ -82,7 +82,7 @@ describe('the CLI', () => {
     );
     const job = new Job(project.dir, key);
     const run = cli('run', key, '--ttl', ttl, '--', 'node', 'job.cjs', key);
-    await job.begins();
+    await job.waitUntilRunning();
     return { run, job };
   }
 

@@ -28,7 +28,7 @@ export interface Store {
   /** Whether the store is a file, which has no server to kill and no connections to break. */
   readonly isFile?: boolean;
   /** Whether the tests are skipped because the server is not available on this machine. */
-  readonly isLeftOut?: boolean;
+  readonly isSkipped?: boolean;
   /** Whether the store supports shared locks. Default: true. */
   readonly hasShared?: boolean;
 }
@@ -59,7 +59,7 @@ export const STORES = {
   mongodb: {
     start: () => startMongo(),
     connect: ({ url }, { commandTimeout }) => ['mongodb', { url: url!, commandTimeout }],
-    isLeftOut: !HAS_MONGO,
+    isSkipped: !HAS_MONGO,
   },
   sqlite: {
     start: async () => new LockDatabase(),

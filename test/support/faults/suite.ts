@@ -14,7 +14,7 @@ export function describeFaults(name: keyof typeof STORES): void {
 
   const canHappen = ({ needsServer = false }: Case): boolean => !needsServer || store.isFile !== true;
 
-  (store.isLeftOut ? describe.skip : describe)(name, () => {
+  (store.isSkipped ? describe.skip : describe)(name, () => {
     for (const fault of CALLER_FAULTS.filter(canHappen))
       test.concurrent(fault.name, () => Scenario.play(store, place, fault));
     for (const fault of SERVER_FAULTS.filter(canHappen)) test(fault.name, () => Scenario.play(store, place, fault));

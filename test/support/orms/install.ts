@@ -7,7 +7,7 @@ import { promisify } from 'node:util';
  */
 const GENERATE = `
   export PRISMA_SCHEMA_ENGINE_BINARY=/bin/true CHECKPOINT_DISABLE=1
-  [ -d ../node_modules/.prisma/mysql ] || {
+  [ -d ../../node_modules/.prisma/mysql ] || {
     npx prisma generate --schema prisma/postgresql.prisma &&
     npx prisma generate --schema prisma/mysql.prisma
   }`;

@@ -19,22 +19,22 @@ export type BackendChoice =
   | ['sqlite', SqliteBackendOptions];
 
 /** A longer timeout than the default, because tests share the machine and servers may reply slowly. */
-export const PATIENT = { commandTimeout: '10s' } as const;
+export const LONG_TIMEOUT_OPTIONS = { commandTimeout: '10s' } as const;
 
 export function makeBackend([kind, options]: BackendChoice): LockBackend {
   switch (kind) {
     case 'redis':
-      return redisBackend({ ...PATIENT, ...options });
+      return redisBackend({ ...LONG_TIMEOUT_OPTIONS, ...options });
     case 'zookeeper':
-      return zookeeperBackend({ ...PATIENT, ...options });
+      return zookeeperBackend({ ...LONG_TIMEOUT_OPTIONS, ...options });
     case 'postgres':
-      return postgres.postgresBackend({ ...PATIENT, ...options });
+      return postgres.postgresBackend({ ...LONG_TIMEOUT_OPTIONS, ...options });
     case 'mysql':
-      return mysql.mysqlBackend({ ...PATIENT, ...options });
+      return mysql.mysqlBackend({ ...LONG_TIMEOUT_OPTIONS, ...options });
     case 'mongodb':
-      return mongoBackend(options); // the default commandTimeout is longer than PATIENT's
+      return mongoBackend(options); // the default commandTimeout is longer already
     case 'sqlite':
-      return sqliteBackend({ ...PATIENT, ...options });
+      return sqliteBackend({ ...LONG_TIMEOUT_OPTIONS, ...options });
   }
 }
 

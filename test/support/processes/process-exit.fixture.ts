@@ -6,26 +6,32 @@ import type * as NodeRedis from 'redis';
 import { redisBackend, type RedisBackendOptions } from '../../../lib/backends/redis';
 import type { LockBackend } from '../../../lib/core/backend';
 import { LockService } from '../../../lib/core/lock-service';
-import { type BackendChoice, makeBackend, PATIENT } from './backend-choice';
+import { type BackendChoice, makeBackend, LONG_TIMEOUT_OPTIONS } from './backend-choice';
 
 type ClientWay = 'node-redis' | 'node-redis-cluster' | 'client' | 'cluster client';
-export type Way = BackendChoice | [ClientWay, url: string, options?: RedisBackendOptions];
+export type BackendSetup = BackendChoice | [ClientWay, url: string, options?: RedisBackendOptions];
 
 // Load the drivers lazily, because loading them takes longer than everything else.
 const load = createRequire(__filename);
 const ioredis = () => load('ioredis') as typeof IoRedis;
 const nodeRedis = () => load('redis') as typeof NodeRedis;
 
-function backendOf(way: Way): LockBackend {
+function backendOf(way: BackendSetup): LockBackend {
   switch (way[0]) {
     case 'node-redis':
-      return redisBackend({ client: nodeRedis().createClient({ url: way[1] }), ...PATIENT, ...way[2] });
+      return redisBackend({ client: nodeRedis().createClient({ url: way[1] }), ...LONG_TIMEOUT_OPTIONS, ...way[2] });
     case 'node-redis-cluster':
-      return redisBackend({ client: nodeRedis().createCluster({ rootNodes: [{ url: way[1] }] }), ...PATIENT });
+      return redisBackend({
+        client: nodeRedis().createCluster({ rootNodes: [{ url: way[1] }] }),
+        ...LONG_TIMEOUT_OPTIONS,
+      });
     case 'client':
-      return redisBackend({ client: new (ioredis().Redis)(way[1], { lazyConnect: true }), ...PATIENT });
+      return redisBackend({ client: new (ioredis().Redis)(way[1], { lazyConnect: true }), ...LONG_TIMEOUT_OPTIONS });
     case 'cluster client':
-      return redisBackend({ client: new (ioredis().Cluster)([way[1]], { lazyConnect: true }), ...PATIENT });
+      return redisBackend({
+        client: new (ioredis().Cluster)([way[1]], { lazyConnect: true }),
+        ...LONG_TIMEOUT_OPTIONS,
+      });
     default:
       return makeBackend(way);
   }
@@ -87,6 +93,6 @@ const WORK = {
 
 export type Work = keyof typeof WORK;
 
-const [way, work] = JSON.parse(process.argv[2]!) as [Way, Work];
+const [way, work] = JSON.parse(process.argv[2]!) as [BackendSetup, Work];
 process.disconnect(); // closes the IPC channel: the test only observes the exit
 void WORK[work](new LockService({ backend: backendOf(way), ttl: 60_000 }));

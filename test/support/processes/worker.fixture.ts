@@ -101,22 +101,25 @@ const commands = {
     return observations.get(key)!;
   },
   /** Acquires the lock repeatedly for `ms` milliseconds, and records errors. A critical section ends early if its lock is lost. */
-  async strive(key: string, ms: number): Promise<{ readonly stays: HeldInterval[]; readonly errors: string[] }> {
-    const stays: HeldInterval[] = [];
+  async acquireRepeatedly(
+    key: string,
+    ms: number,
+  ): Promise<{ readonly intervals: HeldInterval[]; readonly errors: string[] }> {
+    const intervals: HeldInterval[] = [];
     const errors: string[] = [];
     for (const end = performance.now() + ms; performance.now() < end;) {
       const lock = await locks.acquire(key).catch(({ name }: Error) => void errors.push(name));
       if (!lock) continue;
       const { since, heldAt } = await observe(lock, 5);
-      if (heldAt) stays.push({ key, shared: false, token: String(lock.fencingToken), from: since, to: heldAt });
+      if (heldAt) intervals.push({ key, shared: false, token: String(lock.fencingToken), from: since, to: heldAt });
       if (!lock.held) errors.push('LockLostError');
       await lock.release();
     }
-    return { stays, errors };
+    return { intervals, errors };
   },
   /** Runs all jobs concurrently. Each job runs its critical sections one after another. */
   async load(jobs: readonly Job[]): Promise<HeldInterval[]> {
-    const stays: HeldInterval[] = [];
+    const intervals: HeldInterval[] = [];
     const work = async ({ key, sections, options: terms }: Job): Promise<void> => {
       for (let i = 0; i < sections; i++) {
         await locks.run(
@@ -125,14 +128,20 @@ const commands = {
             const from = stamp();
             await nextTurn();
             lock.assertHeld();
-            stays.push({ key, shared: terms.mode === 'shared', token: String(lock.fencingToken), from, to: stamp() });
+            intervals.push({
+              key,
+              shared: terms.mode === 'shared',
+              token: String(lock.fencingToken),
+              from,
+              to: stamp(),
+            });
           },
           terms,
         );
       }
     };
     await Promise.all(jobs.map(work));
-    return stays;
+    return intervals;
   },
   /** Enters a critical section, and sends statements in the lock's transaction. The critical section stays open until `leave`. */
   enter(key: string, statements: readonly string[]): Promise<void> {

@@ -72,13 +72,13 @@ export class SentinelGroup {
   /** Kills the primary. Resolves with the new primary as soon as all Sentinels report it. */
   async killPrimary(): Promise<RedisServer> {
     const before = await this.knownPrimary();
-    await this.noticeWithin(500);
+    await this.setDownAfter(500);
     await before.kill();
     return this.successorOf(before);
   }
 
   /** Sets `down-after-milliseconds` on all Sentinels. */
-  async noticeWithin(ms: number): Promise<void> {
+  async setDownAfter(ms: number): Promise<void> {
     await Promise.all(
       this.sentinels.map((each) => each.command('sentinel', 'set', NAME, 'down-after-milliseconds', ms)),
     );

@@ -50,7 +50,7 @@ const watchdog = (tidy = ''): string => `
   read -r _
   end "$(cat "$0/pid")"
   (cd "$0"; ${tidy})
-  # Again if a process has left a file with its last breath.
+  # Retry, because a dying process may have created another file.
   rm -rf "$0" || { sleep 1; rm -rf "$0"; }`;
 
 /** A real server that runs as a child process in a temporary folder. Neither the server nor the folder outlives this process. */

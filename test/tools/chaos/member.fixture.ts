@@ -12,7 +12,7 @@ import { type Entry, now, type Outcome } from './history';
 import { type BrokenChoice, type Order, PERMITS, type Plan } from './plan';
 import { Random } from './random';
 import type { Access } from './registers';
-import { onStandstill } from './stalls';
+import { onStall } from './stalls';
 
 const plan = JSON.parse(process.argv[2]!) as Plan;
 const { member, ttl, commandTimeout, hasHandles, table } = plan;
@@ -242,7 +242,7 @@ function exitWithParent(): void {
 }
 
 process.on('disconnect', exitWithParent);
-onStandstill((interval) => write({ what: 'stood', member, ...interval }));
+onStall((interval) => write({ what: 'stood', member, ...interval }));
 
 /** Runs the callers. The process then exits on its own, unless a handle has leaked. */
 async function main(): Promise<void> {

@@ -6,7 +6,7 @@ import {
   onCluster,
   onOneServer,
   onSentinel,
-  type RedisPlace,
+  type RedisDeployment,
 } from '../../backends/redis/conformance/harness';
 import { startCluster } from '../../support/servers/cluster';
 import { startProxy, type Target, type TcpProxy } from '../../support/servers/proxy';
@@ -131,7 +131,7 @@ export async function clusterDeployment(): Promise<Deployment> {
 }
 
 function deploymentOn(
-  topology: RedisPlace,
+  topology: RedisDeployment,
   options: RedisBackendOptions = {},
 ): Pick<Deployment, 'commandTimeout' | 'link' | 'ask' | 'leftovers'> {
   return {

@@ -11,7 +11,7 @@ import { MemberSupervisor } from './member-supervisor';
 jest.mock('./member-supervisor');
 jest.mock('./history', () => ({ ...jest.requireActual<object>('./history'), now: jest.fn() }));
 // The event loop monitor would report each jump of the simulated clock, and so excuse every lost lock.
-jest.mock('./stalls', () => ({ ...jest.requireActual<object>('./stalls'), onStandstill: () => () => {} }));
+jest.mock('./stalls', () => ({ ...jest.requireActual<object>('./stalls'), onStall: () => () => {} }));
 
 /** The server's response times, in ms. */
 const [FAST, SLOW] = [50, 3_000];

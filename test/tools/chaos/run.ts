@@ -10,7 +10,7 @@ import type { Deployment } from './deployment';
 import { Registers } from './registers';
 import { SHIFTED_CLOCK_MEMBER, schedule } from './schedule';
 import { MemberSupervisor } from './member-supervisor';
-import { onSlowReply, onStandstill, STALL } from './stalls';
+import { onSlowReply, onStall, STALL } from './stalls';
 import { injectFaults } from './inject-faults';
 
 export interface RunOptions {
@@ -54,7 +54,7 @@ export async function run({ deployment, seed, duration, members = 4, membersOnly
   // A busy machine may stall this process. It runs the proxies, so its stalls delay all messages.
   const stalls: Disturbance[] = [];
   const note = (interval: Interval): void => void stalls.push({ kind: STALL, ...interval });
-  const stopMonitoring = onStandstill(note);
+  const stopMonitoring = onStall(note);
   const stopProbing = onSlowReply(() => deployment.ask(), note);
   try {
     await deployment.table?.create(KEYS);

@@ -31,7 +31,7 @@ export function onSlowReply(ask: () => Promise<unknown>, report: (interval: Inte
 }
 
 /** Reports each stall of this process's event loop. Does not keep the process alive. */
-export function onStandstill(report: (interval: Interval) => void): () => void {
+export function onStall(report: (interval: Interval) => void): () => void {
   let from = now();
   const timer = setInterval(() => {
     const to = now();

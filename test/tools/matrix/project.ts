@@ -60,7 +60,7 @@ export class Project {
     const args = [
       ...['node_modules/jest/bin/jest.js', '--runTestsByPath', ...files.map((file) => `test/${file}.test.ts`)],
       ...['--json', `--outputFile=${outputFile}`, `--cacheDirectory=${join(this.folder, 'node_modules/.cache/jest')}`],
-      ...['--setupFilesAfterEnv=./test/matrix/old-drivers.ts', '--forceExit'],
+      ...['--setupFilesAfterEnv=./test/tools/matrix/old-drivers.ts', '--forceExit'],
     ];
     const jest = spawn(node, args, { cwd: this.folder, env, stdio: 'inherit', signal: interruption.signal });
     const [code, signal] = (await once(jest, 'exit')) as [number | null, string | null];

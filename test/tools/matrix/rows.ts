@@ -21,7 +21,7 @@ const sqlFaults = (backend: string): string[] =>
 const redis = (server: 'Redis' | 'Valkey'): Suite => ({
   uses: [server, 'ioredis', 'node-redis', 'iovalkey'],
   files: [
-    ...['backends/redis/conformance/standalone', 'backends/redis/faults', 'backends/redis/conformance/cluster'],
+    ...['backends/redis/conformance', 'backends/redis/faults', 'backends/redis/conformance/cluster'],
     ...['backends/redis/conformance/sentinel', 'backends/redis/sentinel-clients', 'backends/redis/sentinel-partition'],
   ],
 });
@@ -79,7 +79,7 @@ export const ROWS: readonly Row[] = [
   {
     name: 'ci',
     versions: { Valkey: '9.1.0', MySQL: '8.4.2' },
-    suites: [{ uses: ['Valkey', 'ioredis'], files: ['backends/redis/conformance/standalone'] }, MYSQL_CONFORMANCE],
+    suites: [{ uses: ['Valkey', 'ioredis'], files: ['backends/redis/conformance'] }, MYSQL_CONFORMANCE],
   },
   {
     name: 'oldest',

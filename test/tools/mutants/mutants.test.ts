@@ -1,12 +1,13 @@
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { nonEmpty } from '../../support/non-empty';
 import type { Failure } from './working-copy';
 import { MUTANTS, mutated } from './mutants';
 import { type Depth, findDetectingTests } from './detection';
 
 test('each mutant has a name of its own, fits its file, and suspects tests that exist', () => {
   expect(new Set(MUTANTS.map(({ name }) => name)).size).toBe(MUTANTS.length);
-  for (const mutant of MUTANTS) {
+  for (const mutant of nonEmpty(MUTANTS, 'a mutant')) {
     const source = readFileSync(join(__dirname, '../../../lib', mutant.file), 'utf8');
     expect(mutated(mutant, source)).not.toBe(source);
     expect(mutant.suspects.filter((file) => !existsSync(join(__dirname, '../..', file)))).toEqual([]);

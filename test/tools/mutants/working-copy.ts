@@ -66,7 +66,7 @@ export class WorkingCopy {
     if (files.length === 0) return [];
     const args = [
       ...['--runTestsByPath', ...files.map((file) => join('test', file)), `--testTimeout=${TIMEOUT}`, '--forceExit'],
-      ...['--reporters=./test/mutants/reporter.cjs', `--cacheDirectory=${join(this.folder, '.cache')}`],
+      ...['--reporters=./test/tools/mutants/reporter.cjs', `--cacheDirectory=${join(this.folder, '.cache')}`],
       ...(only ? [`--testNamePattern=^${only.replace(/[^\w ]/g, '\\$&')}$`] : []),
     ];
     const jest = fork(JEST, args, { cwd: this.folder, execArgv: [], stdio: ['ignore', 'ignore', 'pipe', 'ipc'] });

@@ -7,6 +7,7 @@ import { root } from '../../package/npm';
 const TESTS = [
   'test/unit/',
   'test/nest/',
+  'test/backends/\\w+/unit/',
   'test/backends/sql/transactions/calls.test',
   'test/backends/sql/transactions/failures.test',
 ];

@@ -3,11 +3,11 @@ import { type FakeClock, type LockBackendCapability, lockBackendCases } from '..
 import { ESSENTIAL } from '../../support/conformance/case-samples';
 import { BROKEN } from './broken-backends';
 import { CASE_NAMES } from './case-names';
-import { EVERYTHING, memoryHarness } from '../../backends/memory/harness';
+import { ALL_CAPABILITIES, memoryHarness } from '../../backends/memory/harness';
 
-const cases = lockBackendCases(EVERYTHING);
+const cases = lockBackendCases(ALL_CAPABILITIES);
 const allBut = (...missing: readonly LockBackendCapability[]): readonly LockBackendCapability[] =>
-  EVERYTHING.filter((capability) => !missing.includes(capability));
+  ALL_CAPABILITIES.filter((capability) => !missing.includes(capability));
 
 describe('the conformance kit', () => {
   test('each case has a name of its own', () => {
@@ -16,7 +16,7 @@ describe('the conformance kit', () => {
   });
 
   test('no released case has changed its name', () => {
-    const without = EVERYTHING.flatMap((missing) => lockBackendCases(allBut(missing)));
+    const without = ALL_CAPABILITIES.flatMap((missing) => lockBackendCases(allBut(missing)));
     expect([...cases, ...without].map(({ name }) => name)).toEqual(expect.arrayContaining([...CASE_NAMES]));
   });
 

@@ -3,7 +3,7 @@ import { LockUnavailableError } from '../../../lib/core/errors';
 import type { Lock } from '../../../lib/core/lock';
 import { LockService } from '../../../lib/core/lock-service';
 import { type BackendFaults, FakeClock, faultyBackend, lockBackendCases } from '../../../lib/testing';
-import { EVERYTHING, memoryHarness } from '../../backends/memory/harness';
+import { ALL_CAPABILITIES, memoryHarness } from '../../backends/memory/harness';
 
 const ttl = 1_000;
 
@@ -33,7 +33,7 @@ describe('faultyBackend', () => {
   };
 
   describe('keeps the contract of a backend with small delays', () => {
-    for (const { name, run } of lockBackendCases(EVERYTHING)) {
+    for (const { name, run } of lockBackendCases(ALL_CAPABILITIES)) {
       const delay = { delayRequest: 1, delayReply: 2 };
       const slow: BackendFaults = { acquire: delay, renew: delay, release: delay };
       test(name, () => run(memoryHarness((inner) => faultyBackend(inner, slow))));

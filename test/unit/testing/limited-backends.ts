@@ -5,7 +5,7 @@ import { memoryBackend } from '../../../lib/backends/memory/memory.backend';
 import type { BackendFaults, LockBackendCapability, LockBackendHarness } from '../../../lib/testing';
 import { FakeClock, faultyBackend } from '../../../lib/testing';
 import { deriveClaim } from '../../../lib/testing/derive-claim';
-import { DOWN, EVERYTHING, harnessOf, memoryHarness } from '../../backends/memory/harness';
+import { DOWN, ALL_CAPABILITIES, harnessOf, memoryHarness } from '../../backends/memory/harness';
 import { wrap } from './wrap-backend';
 
 /** A correct backend that lacks some capabilities. */
@@ -15,7 +15,7 @@ export interface LimitedBackend {
 }
 
 const allBut = (...missing: readonly LockBackendCapability[]): readonly LockBackendCapability[] =>
-  EVERYTHING.filter((capability) => !missing.includes(capability));
+  ALL_CAPABILITIES.filter((capability) => !missing.includes(capability));
 
 export const LIMITED: Readonly<Record<string, LimitedBackend>> = {
   'supports exclusive claims only': {
@@ -39,7 +39,7 @@ export const LIMITED: Readonly<Record<string, LimitedBackend>> = {
     harness: () => memoryHarness(wrap(() => ({ acquire: (claim, next) => next(deriveClaim(claim, { fences: 1 })) }))),
   },
   'confirms a renewal only when it is asked again': {
-    can: EVERYTHING,
+    can: ALL_CAPABILITIES,
     harness: () =>
       memoryHarness(
         wrap(() => {

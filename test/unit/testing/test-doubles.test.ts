@@ -1,7 +1,7 @@
 import { LockLostError, LockTimeoutError, LockUnavailableError } from '../../../lib/core/errors';
 import { LockService } from '../../../lib/core/lock-service';
 import { FakeClock, TestLockBackend, lockBackendCases } from '../../../lib/testing';
-import { EVERYTHING, harnessOf } from '../../backends/memory/harness';
+import { ALL_CAPABILITIES, harnessOf } from '../../backends/memory/harness';
 
 const ttl = 1_000;
 
@@ -23,7 +23,7 @@ describe('TestLockBackend', () => {
   });
 
   describe('keeps the contract of a backend', () => {
-    for (const { name, run } of lockBackendCases(EVERYTHING)) {
+    for (const { name, run } of lockBackendCases(ALL_CAPABILITIES)) {
       const clock = new FakeClock();
       test(name, () => run(harnessOf(clock, { backend: new TestLockBackend({ clock, prefix: '' }) })));
     }

@@ -2,7 +2,7 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { SCRIPT } from '../../../../lib/backends/redis/script';
 import { lockBackendCases } from '../../../../lib/testing';
-import { EVERYTHING, expectNothingLeft, runCaseOn, type RedisPlace } from '../conformance/harness';
+import { ALL_CAPABILITIES, expectNothingLeft, runCaseOn, type RedisDeployment } from '../conformance/harness';
 import { type RedisServer, startRedis } from '../../../support/servers/redis';
 import { RIGHTS } from './acl-commands';
 import { essentials } from '../../../support/conformance/case-samples';
@@ -20,7 +20,7 @@ test('the documentation lists exactly the commands that are used, all of which t
 
 describe('a user with the rights of the first release', () => {
   let server: RedisServer;
-  const place = (): RedisPlace => ({
+  const place = (): RedisDeployment => ({
     nodes: [server],
     reach(at) {
       const { host, port } = at(server);
@@ -34,7 +34,7 @@ describe('a user with the rights of the first release', () => {
   });
   afterAll(() => server?.stop());
 
-  for (const { name, run } of essentials(lockBackendCases(EVERYTHING)))
+  for (const { name, run } of essentials(lockBackendCases(ALL_CAPABILITIES)))
     test.concurrent(name, () => runCaseOn(place(), run));
   test('no key and no connection is left', () => expectNothingLeft(place()));
 });

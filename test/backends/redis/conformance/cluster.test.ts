@@ -1,6 +1,6 @@
 import { lockBackendCases } from '../../../../lib/testing';
-import { EVERYTHING } from './harness';
+import { ALL_CAPABILITIES } from './harness';
 import { describeCluster } from './suites';
 import { essentials } from '../../../support/conformance/case-samples';
 
-describe('redis cluster', () => describeCluster(essentials(lockBackendCases(EVERYTHING))));
+describe('redis cluster', () => describeCluster(essentials(lockBackendCases(ALL_CAPABILITIES))));

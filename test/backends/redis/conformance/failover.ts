@@ -5,7 +5,7 @@ import { LockLostError } from '../../../../lib/core/errors';
 import type { Lock } from '../../../../lib/core/lock';
 import { LockService } from '../../../../lib/core/lock-service';
 import { until } from '../../../support/servers/until';
-import type { RedisPlace } from './harness';
+import type { RedisDeployment } from './harness';
 
 /** In ms. Longer than a failover takes. */
 const TTL = 6_000;
@@ -15,7 +15,7 @@ const TTL = 6_000;
  * keeps the lock or gets a `LockLostError`, and that the waiters then get the lock in turn, with increasing fencing tokens.
  * Unhandled rejections need no check here, since they fail the test anyway.
  */
-export async function expectSafeFailover(place: RedisPlace, failover: () => Promise<unknown>): Promise<void> {
+export async function expectSafeFailover(place: RedisDeployment, failover: () => Promise<unknown>): Promise<void> {
   const processes = [1, 2, 3].map(() => {
     const backend = redisBackend({ commandTimeout: '30s', ...place.reach((server) => server) });
     return new LockService({ backend, prefix: '', ttl: TTL, waitTimeout: Infinity, shutdownTimeout: 0 });

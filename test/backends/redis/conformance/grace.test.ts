@@ -1,9 +1,9 @@
 import { lockBackendCases } from '../../../../lib/testing';
-import { EVERYTHING, onOneServer } from './harness';
+import { ALL_CAPABILITIES, onOneServer } from './harness';
 import { describeStandalone } from './suites';
 
 describe('redis with "grace"', () =>
-  describeStandalone(lockBackendCases(EVERYTHING), (server) => {
+  describeStandalone(lockBackendCases(ALL_CAPABILITIES), (server) => {
     const place = onOneServer(server);
     return { ...place, reach: (at) => ({ ...place.reach(at), grace: '2m' }) };
   }));

@@ -12,9 +12,9 @@ import { startProxy, type Target, type TcpProxy } from '../../../support/servers
 import type { RedisServer } from '../../../support/servers/redis';
 import type { SentinelGroup } from '../../../support/servers/sentinel';
 import { until } from '../../../support/servers/until';
-import { CUTTABLE, PATIENT, UNREACHABLE } from '../../../support/conformance/command-timeouts';
+import { PARTITION_TIMEOUT, LONG_TIMEOUT, UNREACHABLE_TIMEOUT } from '../../../support/conformance/command-timeouts';
 
-export const EVERYTHING: readonly LockBackendCapability[] = [
+export const ALL_CAPABILITIES: readonly LockBackendCapability[] = [
   'acquire',
   'shared',
   'permits',
@@ -29,7 +29,7 @@ export const EVERYTHING: readonly LockBackendCapability[] = [
 export type At = (server: RedisServer) => Readonly<RedisAddress>;
 
 /** A Redis deployment: a single server, a Sentinel group or a Cluster. */
-export interface RedisPlace {
+export interface RedisDeployment {
   /** The servers that store keys. */
   readonly nodes: readonly RedisServer[];
   /** The sentinels, which store no keys and only report the addresses of the nodes. */
@@ -39,7 +39,7 @@ export interface RedisPlace {
   reach(at: At): RedisBackendOptions;
 }
 
-export function onOneServer(server: RedisServer): RedisPlace {
+export function onOneServer(server: RedisServer): RedisDeployment {
   return {
     nodes: [server],
     reach(at) {
@@ -49,7 +49,7 @@ export function onOneServer(server: RedisServer): RedisPlace {
   };
 }
 
-export function onSentinel({ name, nodes, sentinels }: SentinelGroup): RedisPlace {
+export function onSentinel({ name, nodes, sentinels }: SentinelGroup): RedisDeployment {
   return {
     nodes,
     guides: sentinels,
@@ -58,7 +58,7 @@ export function onSentinel({ name, nodes, sentinels }: SentinelGroup): RedisPlac
   };
 }
 
-export function onCluster({ nodes }: RedisCluster): RedisPlace {
+export function onCluster({ nodes }: RedisCluster): RedisDeployment {
   return {
     nodes,
     lingers: 2_000,
@@ -77,7 +77,7 @@ export function natMap(servers: readonly RedisServer[], at: At): Record<string, 
 }
 
 /** Runs a conformance case. Checks only that case's keys, so that cases can run concurrently. */
-export async function runCaseOn(place: RedisPlace, run: LockBackendCase['run']): Promise<void> {
+export async function runCaseOn(place: RedisDeployment, run: LockBackendCase['run']): Promise<void> {
   const closers: (() => unknown)[] = [];
   const keys = new Set<string>();
   const servers = [...place.nodes, ...(place.guides ?? [])];
@@ -94,13 +94,13 @@ export async function runCaseOn(place: RedisPlace, run: LockBackendCase['run']):
     ttl: 3_000,
     renewedTtl: 9_000,
     advance: (ms) => sleep(ms),
-    connect: async () => backendAt((server) => server, PATIENT),
+    connect: async () => backendAt((server) => server, LONG_TIMEOUT),
     async connectCuttable() {
       const own = new Map<Target, TcpProxy>();
       for (const server of servers) own.set(server, await startProxy(server));
       closers.push(...[...own.values()].map((proxy) => () => proxy.close()));
       return {
-        backend: backendAt((server) => own.get(server)!, CUTTABLE),
+        backend: backendAt((server) => own.get(server)!, PARTITION_TIMEOUT),
         cut: () => own.forEach((proxy) => proxy.cut()),
       };
     },
@@ -109,7 +109,7 @@ export async function runCaseOn(place: RedisPlace, run: LockBackendCase['run']):
       await once(rejecting.listen(0, HOST), 'listening');
       closers.push(() => rejecting.close());
       const { port } = rejecting.address() as AddressInfo;
-      return backendAt(({ host }) => ({ host, port }), UNREACHABLE);
+      return backendAt(({ host }) => ({ host, port }), UNREACHABLE_TIMEOUT);
     },
     residue: async () => {
       // Retry on errors: after a failover, the sentinels close the connections of the server that they demote to a replica.
@@ -125,7 +125,7 @@ export async function runCaseOn(place: RedisPlace, run: LockBackendCase['run']):
 }
 
 /** Expects that no keys and no client connections remain. Call it after all cases have run. */
-export async function expectNothingLeft({ nodes, lingers = 0 }: RedisPlace): Promise<void> {
+export async function expectNothingLeft({ nodes, lingers = 0 }: RedisDeployment): Promise<void> {
   await sleep(lingers);
   await until(
     'backends that have closed their connections',

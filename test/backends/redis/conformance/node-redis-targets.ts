@@ -2,7 +2,7 @@ import type { NodeRedisClient, RedisAddress, RedisBackendOptions } from '../../.
 import type { RedisCluster } from '../../../support/servers/cluster';
 import type { RedisServer } from '../../../support/servers/redis';
 import type { SentinelGroup } from '../../../support/servers/sentinel';
-import { addressOf, natMap, type RedisPlace } from './harness';
+import { addressOf, natMap, type RedisDeployment } from './harness';
 
 // Deployments that the backend reaches through a passed-in node-redis client of any version. These clients are never connected.
 
@@ -29,14 +29,16 @@ function sharing<O>(create: (options: O) => NodeRedisClient): (options: O) => Re
   };
 }
 
-export function oneServerBy({ createClient }: Pick<NodeRedis, 'createClient'>): (server: RedisServer) => RedisPlace {
+export function oneServerBy({
+  createClient,
+}: Pick<NodeRedis, 'createClient'>): (server: RedisServer) => RedisDeployment {
   const by = sharing(createClient);
   return (server) => ({ nodes: [server], reach: (at) => by({ socket: addressOf(at)(server) }) });
 }
 
 export function sentinelBy({
   createSentinel,
-}: Pick<NodeRedis, 'createSentinel'>): (group: SentinelGroup) => RedisPlace {
+}: Pick<NodeRedis, 'createSentinel'>): (group: SentinelGroup) => RedisDeployment {
   const by = sharing(createSentinel);
   return ({ name, nodes, sentinels }) => ({
     nodes,
@@ -45,7 +47,9 @@ export function sentinelBy({
   });
 }
 
-export function clusterBy({ createCluster }: Pick<NodeRedis, 'createCluster'>): (cluster: RedisCluster) => RedisPlace {
+export function clusterBy({
+  createCluster,
+}: Pick<NodeRedis, 'createCluster'>): (cluster: RedisCluster) => RedisDeployment {
   const by = sharing(createCluster);
   return ({ nodes }) => ({
     nodes,

@@ -1,6 +1,6 @@
 import { lockBackendCases } from '../../../../lib/testing';
-import { EVERYTHING } from './harness';
+import { ALL_CAPABILITIES } from './harness';
 import { describeSentinel } from './suites';
 import { essentials } from '../../../support/conformance/case-samples';
 
-describe('redis behind sentinels', () => describeSentinel(essentials(lockBackendCases(EVERYTHING))));
+describe('redis behind sentinels', () => describeSentinel(essentials(lockBackendCases(ALL_CAPABILITIES))));

@@ -3,7 +3,7 @@ import { startCluster } from '../../../support/servers/cluster';
 import { startRedis } from '../../../support/servers/redis';
 import { type SentinelGroup, startSentinel } from '../../../support/servers/sentinel';
 import { expectSafeFailover } from './failover';
-import { expectNothingLeft, onCluster, onOneServer, onSentinel, runCaseOn, type RedisPlace } from './harness';
+import { expectNothingLeft, onCluster, onOneServer, onSentinel, runCaseOn, type RedisDeployment } from './harness';
 
 // The suites that run with each version of ioredis. The test file selects the version, since only a test file can mock the module.
 // Pass `on` to reach the servers with a driver other than ioredis.
@@ -21,7 +21,7 @@ export function describeCluster(cases: Cases, on = onCluster): void {
 export function describeSentinel(cases: Cases, on = onSentinel): void {
   const half = cases.length / 2;
   let group: SentinelGroup;
-  const place = (): RedisPlace => on(group);
+  const place = (): RedisDeployment => on(group);
 
   beforeAll(async () => {
     group = await startSentinel();
@@ -40,10 +40,10 @@ export function describeSentinel(cases: Cases, on = onSentinel): void {
 function testOnNewServers<S extends { stop(): Promise<unknown> }>(
   cases: Cases,
   start: () => Promise<S>,
-  on: (servers: S) => RedisPlace,
+  on: (servers: S) => RedisDeployment,
 ): void {
   let servers: S;
-  const place = (): RedisPlace => on(servers);
+  const place = (): RedisDeployment => on(servers);
 
   beforeAll(async () => {
     servers = await start();
@@ -54,10 +54,10 @@ function testOnNewServers<S extends { stop(): Promise<unknown> }>(
   testNothingLeft(place);
 }
 
-function testEachCase(cases: Cases, place: () => RedisPlace): void {
+function testEachCase(cases: Cases, place: () => RedisDeployment): void {
   for (const { name, run } of cases) test.concurrent(name, () => runCaseOn(place(), run));
 }
 
-function testNothingLeft(place: () => RedisPlace): void {
+function testNothingLeft(place: () => RedisDeployment): void {
   test('no key and no connection is left', () => expectNothingLeft(place()));
 }

@@ -7,7 +7,7 @@ export const redis: readonly Mutant[] = [
     file: 'backends/redis/script.ts',
     from: "redis.pcall('GET', lock) == id and redis.call('PEXPIRE'",
     to: "redis.call('PEXPIRE'",
-    suspects: ['backends/redis/inspection.test.ts', 'backends/redis/conformance/standalone.test.ts'],
+    suspects: ['backends/redis/inspection.test.ts', 'backends/redis/conformance.test.ts'],
   },
   {
     name: 'redis-token-follows-clock',
@@ -31,7 +31,7 @@ export const redis: readonly Mutant[] = [
     file: 'backends/redis/script.ts',
     from: ', tonumber(lowest[2]) or limits, lowestLimit())',
     to: ')',
-    suspects: ['backends/redis/conformance/standalone.test.ts'],
+    suspects: ['backends/redis/conformance.test.ts'],
   },
   {
     name: 'redis-deadline-from-reply',
