@@ -29,6 +29,7 @@ import { boot, serve } from '../nest/support';
 import { type PostgresServer, startPostgres } from '../support/servers/postgres';
 import { type RedisServer, startRedis } from '../support/servers/redis';
 import { until } from '../support/servers/until';
+import { nonEmpty } from '../support/non-empty';
 import { LocksStorage } from './context/nestjs-locks';
 import { type Block, readPage } from './pages';
 import { codeOf, expectAllToHaveRun, run, runSync } from './run';
@@ -468,7 +469,7 @@ describe('transactions.md', () => {
 describe('testing.md', () => {
   const blocks = readPage('docs/guide/testing.md').blocks.filter(({ lang }) => lang === 'ts');
   // Each block is a test file.
-  for (const block of blocks) describe(`line ${block.line}`, () => void runSync(block));
+  for (const block of nonEmpty(blocks, 'a ts block')) describe(`line ${block.line}`, () => void runSync(block));
 });
 
 expectAllToHaveRun(

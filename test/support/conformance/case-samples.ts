@@ -1,4 +1,5 @@
 import type { LockBackendCase } from '../../../lib/testing';
+import { nonEmpty } from '../non-empty';
 
 // Each store runs the full conformance suite once. With another driver, topology or option, most cases would be redundant.
 
@@ -36,6 +37,6 @@ export const ESSENTIAL: readonly string[] = [
   'a renewal that is not answered is unknown, not lost',
 ];
 
-export const essentials = (cases: Cases): Cases => cases.filter(({ name }) => ESSENTIAL.includes(name));
+export const essentials = (cases: Cases): Cases => nonEmpty(cases.filter(({ name }) => ESSENTIAL.includes(name)), 'an essential case');
 
 export const every = (nth: number, cases: Cases): Cases => cases.filter((_, i) => i % nth === 0);
