@@ -79,27 +79,20 @@ describe('the page of npm start, in a browser', () => {
     expect(await page.locator('#with h2').textContent()).toBe('With nestlock (store: SQLite)');
   });
 
-  test('by keyboard, the buyers come again, and the focus stays', async () => {
-    await page.keyboard.press('Tab');
-    await page.keyboard.press('Enter');
-    await isSelling();
-    await canUse(again);
-    expect(await button(again).evaluate((element) => element.matches(':focus-visible'))).toBe(true);
-    await expectFairSale();
-  });
-
   test('the holder of the lock is killed, another one goes on, and a new process takes its place', async () => {
     await canUse(kill);
     const before = server.instances();
-    await button(kill).click();
+    // Use the keyboard, to check that the button keeps the focus while it is disabled.
+    for (const key of ['Tab', 'Tab', 'Enter']) await page.keyboard.press(key);
     await page.locator('#with .down', { hasText: 'is down' }).waitFor({ timeout });
     await says(
-      /^SupervisedInstance (\d) was killed while it held the lock. SupervisedInstance (?!\1)\d continued the sale after [\d.]+ m?s.$/,
+      /^Instance (\d) was killed while it held the lock. Instance (?!\1)\d continued the sale after [\d.]+ m?s.$/,
     );
     await canUse(again);
     await expectFairSale();
     await says(/1 buyer received no response/, '#with .failures');
     await canUse(kill);
+    expect(await button(kill).evaluate((element) => element.matches(':focus-visible'))).toBe(true);
     const after = server.instances();
     expect(after).toHaveLength(before.length);
     expect(after.filter((pid) => before.includes(pid))).toHaveLength(before.length - 1);

@@ -13,6 +13,9 @@ const demo = join(root, 'dist-sample/demo/cli');
 /** Matches the warning that the scheduler prints on a busy machine. */
 const LATE = /^\[Cron\] Missed execution deadline.*\n/gm;
 
+/** Matches the notice that the first run on a machine prints. */
+const INSTALLING = /^Installing .* …\n/gm;
+
 /** Node.js 22 warns that SQLite is experimental. */
 const QUIET = '--disable-warning=ExperimentalWarning';
 
@@ -37,7 +40,7 @@ async function node(args: readonly string[], { stopAt, signal, folder = tmpdir()
   });
   child.stderr.on('data', (chunk: Buffer) => (stderr += chunk.toString()));
   const [code, endedBy] = (await once(child, 'close')) as [number | null, NodeJS.Signals | null];
-  return { code, endedBy, stdout, stderr: stderr.replace(LATE, '') };
+  return { code, endedBy, stdout, stderr: stderr.replace(LATE, '').replace(INSTALLING, '') };
 }
 
 /** Runs the demo. `problems` contains the standard error output and the failed checks. */
