@@ -1,7 +1,7 @@
 const { exports: entries } = require('./package.json');
 const swc = require('./scripts/swc.cjs');
 
-/** `nestlock/redis` -> lib/…: the entry's source instead of what was built from it. */
+/** Maps each entry point, such as `nestlock/redis`, to its source in lib/ instead of the build output. */
 const moduleNameMapper = Object.fromEntries(
   Object.entries(entries)
     .filter(([, target]) => typeof target === 'object')
@@ -13,10 +13,10 @@ const moduleNameMapper = Object.fromEntries(
 
 const plainJs = { ...swc, jsc: { target: 'es2022', parser: { syntax: 'ecmascript' } } };
 
-/** Packages that exist as ES modules only; jest runs CommonJS, so they are compiled to it. */
+/** ESM-only packages, which are compiled to CommonJS for Jest. */
 const esModules = ['@nestjs', '@tokenizer', '@borewit', 'file-type', 'strtok3', 'token-types', 'uint8array-extras'];
 
-/** Packed releases, which test/compat unpacks into a cache. They use `import()`, which jest does not know. */
+/** Packed releases, which test/compat unpacks into a cache. They use `import()`, which Jest does not support. */
 const releases = ['\\.cache/nestlock', 'nestlock'];
 
 /** These tests need Wine, servers from conda-forge or a newer Node.js. They run only if an argument names their folder. */
@@ -44,9 +44,9 @@ module.exports = {
   ],
   collectCoverageFrom: ['lib/**/*.ts'],
   reporters: [['default', { summaryThreshold: Infinity }]], // scripts/test.mjs lists the failures
-  // Most tests wait most of the time: two cores serve several workers.
+  // Most tests spend their time waiting, so two cores can serve several workers.
   maxConcurrency: 20,
   maxWorkers: 7,
   workerGracefulExitTimeout: 10_000, // Node.js needs longer than the usual 500 ms to free the memory of many test files
-  testTimeout: 900_000, // far more than `until` waits, which can say what for
+  testTimeout: 900_000, // much longer than the timeout of `until`, whose error is more specific
 };

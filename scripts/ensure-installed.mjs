@@ -13,7 +13,7 @@ const all = join(root, 'test/node_modules');
 /** The subsets of packages. A `workspace`, relative to `folder`, selects the packages that its package.json names. */
 const PURPOSES = {
   build: { name: 'the build', folder: '.' },
-  app: { name: 'the sample app', folder: 'test', omitDev: true },
+  app: { name: 'the demo', folder: 'test', omitDev: true },
   unit: { name: 'the unit tests', folder: 'test', workspace: 'support/packages/unit' },
   main: { name: 'the main tests', folder: 'test', workspace: 'support/packages/main' },
   tests: { name: 'all tests', folder: 'test' },

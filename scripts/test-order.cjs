@@ -1,19 +1,28 @@
 const { default: Sequencer } = require('@jest/test-sequencer');
 
-/** The folders whose files take longest, which is mostly waiting. */
-const LONGEST = ['package', 'demo', 'chaos', 'compat', 'conformance', 'variants', 'faults', 'zookeeper'];
+/** Matches the slowest test files, in the order in which they start. Most of them spend their time waiting. */
+const SLOW = [
+  /\/more-seeds\.test/,
+  /\/test\/(package|sample)\/|\/packed\.test/,
+  /\/(conformance|faults)(-\w+)?\.test/,
+  /\/test\/(tools\/chaos|compat|cli|simulation|backends\/all)\/|\/earlier-\w+\.test/,
+  /\/test\/backends\/(redis\/conformance|zookeeper(?!\/unit))\//,
+];
 
 /** This file forces about 200 garbage collections. It runs first, because a used worker's large heap makes each ten times slower. */
-const needsNewWorker = ({ path }) => path.endsWith('leftovers.test.ts');
+const needsNewWorker = ({ path }) => path.endsWith('unit/memory-leaks.test.ts');
 
-/** Mixes the longest files, in this order, with the others: so both cores have work until the end, and no long file ends alone. */
+/** Spreads the slow files over the first half of the run, so that both cores stay busy and no slow file runs alone at the end. */
 module.exports = class extends Sequencer {
   sort(tests) {
-    const rank = ({ path }) => LONGEST.findIndex((folder) => path.includes(`/test/${folder}/`));
+    const rank = ({ path }) => SLOW.findIndex((pattern) => pattern.test(path));
     const sorted = [...super.sort(tests)];
-    const long = sorted.filter((test) => rank(test) >= 0).sort((a, b) => rank(a) - rank(b));
+    const slow = sorted.filter((test) => rank(test) >= 0).sort((a, b) => rank(a) - rank(b));
     const others = sorted.filter((test) => rank(test) < 0);
-    const placed = [long, others].flatMap((list) => list.map((test, i) => ({ test, at: i / list.length })));
+    const placed = [
+      ...slow.map((test, i) => ({ test, at: i / slow.length / 2 })),
+      ...others.map((test, i) => ({ test, at: i / others.length })),
+    ];
     const mixed = placed.sort((a, b) => a.at - b.at).map(({ test }) => test);
     return [...mixed.filter(needsNewWorker), ...mixed.filter((test) => !needsNewWorker(test))];
   }

@@ -2,7 +2,17 @@ import { existsSync } from 'node:fs';
 import { join, posix } from 'node:path';
 import { type Page, allPages, parsePage, readPage, root } from './pages';
 
-const pages = [...allPages(), ...['CONTRIBUTING.md', 'SECURITY.md', 'bench/README.md'].map((path) => readPage(path))];
+const pages = [
+  ...allPages(),
+  ...[
+    'CONTRIBUTING.md',
+    'SECURITY.md',
+    'bench/README.md',
+    'demo/README.md',
+    'sample-app/README.md',
+    'test/README.md',
+  ].map((path) => readPage(path)),
+];
 
 function faults(page: Page, others: readonly Page[]): string[] {
   return page.links
@@ -50,7 +60,7 @@ it('the index links to every page', () => {
 
 it('every path of the repository in backticks exists', () => {
   const named = allPages().flatMap(({ codes }) =>
-    codes.filter(({ code }) => /^(test|lib|bench|sample-app|docs)\/\S+$/.test(code)),
+    codes.filter(({ code }) => /^(test|lib|bench|sample-app|demo|docs)\/\S+$/.test(code)),
   );
   expect(named.length).toBeGreaterThan(30);
   expect(named.filter(({ code }) => !existsSync(join(root, code)))).toEqual([]);

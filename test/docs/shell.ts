@@ -1,5 +1,5 @@
 import { readArguments } from '../../lib/cli/arguments';
-import { parseFlags } from '../../sample-app/demo/flags';
+import { parseFlags } from '../../demo/cli/parse-flags';
 import type { Block } from './pages';
 
 interface Manifest {

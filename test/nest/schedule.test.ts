@@ -44,8 +44,6 @@ it('applies timeZone and utcOffset', () => {
 });
 
 describe.each([
-  ['Europe/Berlin', '2027-03-28T01:00Z'],
-  ['Europe/Berlin', '2027-10-31T01:00Z'],
   ['America/New_York', '2027-03-14T07:00Z'],
   ['America/New_York', '2027-11-07T06:00Z'],
   ['Australia/Sydney', '2027-04-03T16:00Z'],

@@ -6,6 +6,9 @@ const root = join(__dirname, '../..');
 const fixture = join(__dirname, 'types.fixture.ts');
 const exactFixture = join(__dirname, 'exact-types.fixture.ts');
 
+/** The parsed files, which all compilations share. */
+const parsed = new Map<string, ts.SourceFile | undefined>();
+
 /** Returns the compiler errors for `text`, used as the content of `file`. `others` overrides the repository's compiler options. */
 function diagnose(text: string, file = fixture, others: ts.CompilerOptions = {}): string[] {
   const { config } = ts.readConfigFile(join(root, 'tsconfig.json'), (path) => ts.sys.readFile(path)) as {
@@ -14,8 +17,11 @@ function diagnose(text: string, file = fixture, others: ts.CompilerOptions = {})
   const options = { ...ts.parseJsonConfigFileContent(config, ts.sys, root).options, ...others };
   const host = ts.createCompilerHost(options);
   const { getSourceFile } = host;
-  host.getSourceFile = (name, version, ...others) =>
-    name === file ? ts.createSourceFile(name, text, version) : getSourceFile.call(host, name, version, ...others);
+  host.getSourceFile = (name, version, ...others) => {
+    if (name === file) return ts.createSourceFile(name, text, version);
+    if (!parsed.has(name)) parsed.set(name, getSourceFile.call(host, name, version, ...others));
+    return parsed.get(name);
+  };
   const program = ts.createProgram([file], options, host);
   return ts.getPreEmitDiagnostics(program, program.getSourceFile(file)).map(({ messageText, start, file }) => {
     const line = file!.getLineAndCharacterOfPosition(start ?? 0).line + 1;

@@ -1,6 +1,6 @@
 import hooks, { type AsyncHook, AsyncLocalStorage } from 'node:async_hooks';
 import diagnostics from 'node:diagnostics_channel';
-import { runInContext } from 'node:vm';
+import vm, { type CompileFunctionOptions, runInContext, Script } from 'node:vm';
 import { TestEnvironment } from 'jest-environment-node';
 
 // A Jest worker loads the library again for each test file. When Node.js garbage-collects a diagnostics channel, it can drop the
@@ -32,6 +32,21 @@ Object.assign(hooks, {
     const hook = createHook(callbacks);
     enabled.add(hook);
     return hook;
+  },
+});
+
+// Jest compiles every module again for each test file. A `Script` can run in any context, so each worker compiles a module only once.
+const scripts = new Map<string, { readonly source: string; readonly script: Script }>();
+const { compileFunction } = vm;
+Object.assign(vm, {
+  compileFunction(code: string, parameters: readonly string[] = [], options: CompileFunctionOptions = {}): unknown {
+    const { filename, parsingContext } = options;
+    if (!filename || !parsingContext) return compileFunction(code, parameters, options);
+    const source = `(function (${parameters.join()}) {\n${code}\n})`;
+    if (scripts.get(filename)?.source !== source) {
+      scripts.set(filename, { source, script: new Script(source, { filename, lineOffset: -1 }) });
+    }
+    return scripts.get(filename)!.script.runInContext(parsingContext);
   },
 });
 

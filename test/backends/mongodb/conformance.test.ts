@@ -5,6 +5,7 @@ import { rowName } from '../../../lib/backends/kit/row-names';
 import { mongoBackend } from '../../../lib/backends/mongodb';
 import type { LockBackend } from '../../../lib/core/backend';
 import { type LockBackendCase, lockBackendCases } from '../../../lib/testing';
+import { essentials } from '../../support/conformance/case-samples';
 import { type MongoServer, startMongo, startReplicaSet } from '../../support/servers/mongodb';
 import { whereMongoRuns } from '../../support/servers/mongodb-program';
 import { HOST } from '../../support/servers/ports';
@@ -14,9 +15,9 @@ import { PARTITION_TIMEOUT, LONG_TIMEOUT, UNREACHABLE_TIMEOUT } from '../../supp
 const CASES = lockBackendCases(['acquire', 'shared', 'permits', 'handoff', 'leases', 'fair', 'reacquire']);
 
 whereMongoRuns(describe).each([
-  ['a standalone server', () => startMongo()],
-  ['a replica set', async () => (await startReplicaSet({ size: 1 })).members[0]!],
-])('mongodb, %s', (_, start) => {
+  ['a standalone server', () => startMongo(), essentials(CASES)],
+  ['a replica set', async () => (await startReplicaSet({ size: 1 })).members[0]!, CASES],
+])('mongodb, %s', (_, start, cases) => {
   let server: MongoServer;
 
   beforeAll(async () => {
@@ -24,7 +25,7 @@ whereMongoRuns(describe).each([
   });
   afterAll(() => server?.stop());
 
-  for (const { name, run } of CASES) test.concurrent(name, () => runOn(server, run));
+  for (const { name, run } of cases) test.concurrent(name, () => runOn(server, run));
 });
 
 /** Runs a conformance case. Checks only that case's keys, so that cases can run concurrently. */

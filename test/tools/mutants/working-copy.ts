@@ -15,7 +15,7 @@ const JEST = join(ROOT, 'node_modules/jest/bin/jest.js');
 const TIMEOUT = 130_000;
 
 /** Matches the test files that run the built or packed library, which does not contain the mutation. */
-const BUILT = /^package\/|\/packed\.test|^sample\/(demo|browser|loading)\./;
+const BUILT = /^package\/|\/packed\.test|^sample\/(demo|browser|copy|loading)\./;
 
 export interface Failure {
   /** Relative to `test/`. */

@@ -1,0 +1,15 @@
+import { spawnSync } from 'node:child_process';
+import { join } from 'node:path';
+
+/** Runs `npm run simulate`. Only a separate process can observe unhandled rejections. */
+export function simulate(...args: string[]): string {
+  const program = ['--require', join(__dirname, '../../scripts/typescript.cjs'), join(__dirname, 'main.ts')];
+  const { status, stdout, stderr } = spawnSync(process.execPath, [...program, ...args], { encoding: 'utf8' });
+  return `${stdout}${stderr}exit code ${status}`;
+}
+
+/** Plays `count` consecutive seeds, and expects at least 1,000 critical sections and no violation. */
+export function expectSeedsToPass(first: number, count: number): void {
+  const summary = `^\\s${count} of ${count} seeds, \\d{4,} critical sections, .* 0 failed\nexit code 0$`;
+  expect(simulate('--from', String(first), '--seeds', String(count))).toMatch(new RegExp(summary));
+}
