@@ -6,7 +6,7 @@ import { runSample } from './sample.mjs';
 
 const HELP = `npm start
 
-Starts the sample app, with a page that compares a ticket shop with and without locks.
+Starts the demo's shop, with a page that compares a ticket shop with and without locks.
 With "-- --watch", the app restarts when a file changes.
 
 Environment variables (demo/shop/settings.ts lists all of them):
