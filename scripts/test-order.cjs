@@ -9,7 +9,7 @@ const SLOW = [
   /\/test\/backends\/(redis\/conformance|zookeeper(?!\/unit))\//,
 ];
 
-/** This file forces about 200 garbage collections. It runs first, because a used worker's large heap makes each ten times slower. */
+/** This file forces about 100 garbage collections. It runs first, because a used worker's large heap makes each ten times slower. */
 const needsNewWorker = ({ path }) => path.endsWith('unit/memory-leaks.test.ts');
 
 /** Spreads the slow files over the first half of the run, so that both cores stay busy and no slow file runs alone at the end. */

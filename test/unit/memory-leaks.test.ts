@@ -25,14 +25,17 @@ const KEYS = 1_000;
 /** Returns a long key, so that leaked keys are measurable. */
 const keyOf = (i: number): string => `${'k'.repeat(1_000)}:${i}`;
 
+/** The heap growth per round of `KEYS` keys that counts as a leak, in bytes. */
+const LEAK = KEYS * 500;
+
 /**
- * Returns the heap growth in bytes per round of `KEYS` keys, after a warm-up round. Takes the minimum of three rounds:
- * a leak shows in every round, but noise from earlier tests and from V8's compiler only in some.
+ * Returns the heap growth in bytes per round of `KEYS` keys, after a warm-up round. Tries up to three rounds: a leak shows
+ * in every round, but noise from earlier tests and from V8's compiler only in some.
  */
 async function growth(round: (from: number, to: number) => Promise<number>, first: number): Promise<number> {
   let before = await round(0, first);
   let least = Infinity;
-  for (let i = 0; i < 3; i++) {
+  for (let i = 0; i < 3 && least >= LEAK; i++) {
     const after = await round(first + i * KEYS, first + (i + 1) * KEYS);
     least = Math.min(least, after - before);
     before = after;
@@ -77,7 +80,7 @@ describe('many different keys leave no memory behind, in the core or in the memo
       script.warnings.length = 0;
       return heap();
     };
-    expect(await growth(round, 200)).toBeLessThan(KEYS * 500);
+    expect(await growth(round, 200)).toBeLessThan(LEAK);
     holder.finish();
     await script.clock.advance(0);
   });
@@ -97,7 +100,7 @@ describe('many different keys leave no memory behind, in the core or in the memo
       backend.claims.length = backend.commands.length = calls.length = 0;
       return heap();
     };
-    expect(await growth(round, 100)).toBeLessThan(KEYS * 500);
+    expect(await growth(round, 100)).toBeLessThan(LEAK);
   });
 
   test('10,000 keys, one after the other', async () => {
