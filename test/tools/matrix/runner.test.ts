@@ -1,3 +1,5 @@
+import { existsSync } from 'node:fs';
+import { join } from 'node:path';
 import { readPage } from '../../docs/pages';
 import type { Component, Versions } from './components';
 import { type Installed, Installer } from './installer';
@@ -100,4 +102,10 @@ it('docs/compatibility.md lists exactly the versions that the rows pin', () => {
     (cells[column]!.match(/\d+(\.\d+)+|latest/g) ?? []).map((version) => `${nameOf(cells[0]!)} ${version}`),
   );
   expect(new Set(listed)).toEqual(new Set(pinned.map(([component, version]) => `${nameOf(component)} ${version}`)));
+});
+
+it('the rows name only test files that exist', () => {
+  const files = ROWS.flatMap(({ suites }) => suites.flatMap((suite) => suite.files));
+  expect(files).toContain('backends/redis/conformance');
+  expect(files.filter((file) => !existsSync(join(__dirname, '../..', `${file}.test.ts`)))).toEqual([]);
 });
