@@ -1,5 +1,5 @@
-// `npm run api:update`: records the public API of every entry point in test/package/api, from its declarations. `--check` does
-// not change the records. Its last line is a JSON list of differences and of members without a comment.
+// `npm run api:update` reads the declarations of every entry point and records its public API in test/package/api. With `--check`, the
+// script writes no records, and ends its output with a JSON list of the API differences and the members without a comment.
 import { mkdirSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join, relative } from 'node:path';
@@ -11,7 +11,7 @@ import { root } from './run.mjs';
 
 const reports = 'test/package/api';
 
-/** Declarations of drivers' types. Their members need no comments. */
+/** Matches the declaration files that describe the types of database drivers. Members in these files need no doc comments. */
 const DRIVERS = /backends\/.+\/(clients?|data-source)\.d\.ts$/;
 
 const isCheck = process.argv.includes('--check');
@@ -59,7 +59,7 @@ function recordOne(config, compilerState) {
   return complaints;
 }
 
-/** A member without a comment has the comment of the type that declares it, as in editors. */
+/** Yields a complaint about a declaration without a doc comment, unless it is a member that inherits a comment from a base type. */
 function* undocumented({ sourceFilePath, sourceFileLine, sourceFileColumn }, program) {
   if (DRIVERS.test(sourceFilePath)) return;
   const file = program.getSourceFile(sourceFilePath);
@@ -89,7 +89,8 @@ function configOf(name, types) {
         reportFileName: `${name}.api.md`,
         reportFolder: join(root, reports),
         reportTempFolder: temporary,
-        includeForgottenExports: true, // users can see the types that exported types contain
+        // Also record the unexported types that exported types refer to, because users can see them.
+        includeForgottenExports: true,
       },
       docModel: { enabled: false },
       dtsRollup: { enabled: false },

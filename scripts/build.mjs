@@ -124,7 +124,7 @@ if (process.argv[1] === fileURLToPath(import.meta.url)) {
   ) {
     console.error('nestlock was not built, since its development packages are omitted.');
   } else {
-    // Before `prepare`, the package manager has already installed the build dependencies, in its own layout.
+    // Skip the installation when running as the `prepare` script: the package manager has already installed the build dependencies.
     const isReady = option === '--prepare' && existsSync(tool('typescript'));
     const purpose = target === 'lib' ? 'build' : 'app';
     process.exitCode = (isReady || (await ensureInstalled(purpose))) && (await ensureBuilt(target)) ? 0 : 1;

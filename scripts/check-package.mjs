@@ -6,7 +6,7 @@ import { ensureBuilt } from './build.mjs';
 import { ensureInstalled } from './ensure-installed.mjs';
 import { node, npm, tool } from './run.mjs';
 
-/** In bytes. */
+/** The maximum size of the packed tarball, in bytes. */
 const MAX_SIZE = 330_000;
 
 const folder = mkdtempSync(join(tmpdir(), 'nestlock-pack-'));

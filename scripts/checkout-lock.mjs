@@ -8,7 +8,7 @@ const file = join(root, '.working');
 
 let isHeld = false;
 
-/** Runs the work after any installation or build that another process runs in this checkout. Re-entrant. */
+/** Waits until no other process is installing or building in this checkout, then runs `work` under the lock. Calls can be nested. */
 export async function withCheckoutLock(work) {
   if (isHeld) return work();
   for (let isLogged = false; !tryLock(); isLogged = true) {
@@ -24,7 +24,7 @@ export async function withCheckoutLock(work) {
   }
 }
 
-/** Creates the lock file, and returns false if it exists. Deletes the file of a process that has exited. */
+/** Tries to create the lock file, and returns whether that succeeded. Deletes an existing lock file if its owner process has exited. */
 function tryLock() {
   try {
     writeFileSync(file, String(process.pid), { flag: 'wx' });

@@ -10,7 +10,10 @@ import { npm, root } from './run.mjs';
 const modules = join(root, 'node_modules');
 const all = join(root, 'test/node_modules');
 
-/** The subsets of packages. A `workspace`, relative to `folder`, selects the packages that its package.json names. */
+/**
+ * The subset of packages to install for each purpose. With `workspace` (a path relative to `folder`), only the dependencies in that
+ * workspace's package.json are installed.
+ */
 const PURPOSES = {
   build: { name: 'the build', folder: '.' },
   app: { name: 'the demo', folder: 'test', omitDev: true },
@@ -37,7 +40,7 @@ async function install(purpose) {
   const missing = countMissing(purpose);
   if (missing > 0) {
     console.error(`Installing ${missing} packages for ${name} …`);
-    // `npm ci` deletes node_modules first, whereas `npm install` keeps the installed packages.
+    // Use `npm install` if some packages are already installed, because `npm ci` would delete them first.
     const command = Object.keys(installedIn(folder)).length > 0 ? ['install', '--no-save'] : ['ci'];
     const options = ['--prefix', folder, omitDev ? '--omit=dev' : '--include=dev', ...NPM_OPTIONS];
     if (workspace) options.push('--workspace', join(root, folder, workspace));
@@ -57,7 +60,10 @@ function isSupportedNode() {
   return major > 20 || (major === 20 && minor >= 19);
 }
 
-/** Compares the lock file with npm's list of installed packages, because modification times mean nothing after a checkout. */
+/**
+ * Counts the required packages that are missing or have the wrong version, by comparing package-lock.json with npm's list of installed
+ * packages. File modification times cannot show this, because a Git checkout changes them.
+ */
 function countMissing({ folder, omitDev, workspace }) {
   const locked = packagesOf(join(folder, 'package-lock.json'));
   const wanted = workspace ? [...dependencyTree(workspace, locked)] : Object.keys(locked);
@@ -116,7 +122,8 @@ function link() {
   }
   const linkTo = (target, name) => symlinkSync(join('../test/node_modules', target), join(modules, name), 'junction');
   for (const name of packagesIn(all)) linkTo(name, name);
-  // Node.js 20 has no SQLite, and better-sqlite3 may take minutes to compile. The demo and `npm test` use the compatible libsql.
+  // If better-sqlite3 is not installed, link the compatible libsql under its name. The demo and `npm test` need an SQLite driver on Node.js
+  // 20, which has none built in, and better-sqlite3 may take minutes to compile.
   if (!existsSync(join(all, 'better-sqlite3')) && existsSync(join(all, 'libsql'))) linkTo('libsql', 'better-sqlite3');
 }
 

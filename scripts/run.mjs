@@ -10,21 +10,24 @@ export const tool = (path) => join(root, 'node_modules', path);
 
 export const node = (...args) => run(process.execPath, args);
 
-// npm is a .cmd file on Windows, which only a shell can start. Its output goes to stderr, because the stdout of `npm pack` must
-// contain only the tarball's name.
+// Runs npm, through a shell on Windows, where npm is a .cmd file. Redirects npm's output to stderr, because this script may run during `npm
+// pack`, whose stdout must contain only the tarball's name.
 export const npm = (...args) =>
   run('npm', args, { shell: process.platform === 'win32', stdio: ['inherit', process.stderr, 'inherit'] });
 
 let signalled;
 
-/** Runs a command on this terminal and resolves with its exit code. Forwards signals, and starts no command after a signal. */
+/**
+ * Runs a command on this terminal and resolves with its exit code. Forwards termination signals to the command. After such a signal, later
+ * calls resolve without starting their command.
+ */
 export function run(command, args, options = {}) {
   if (signalled) return Promise.resolve(exitCode(null, signalled));
   return new Promise((resolve) => {
     const child = spawn(command, args, { cwd: root, stdio: 'inherit', ...options });
     const stopListening = onSignal((signal) => {
       signalled = signal;
-      // The terminal has already sent Ctrl-C to the child.
+      // Forward the signal, except for Ctrl-C in a terminal, which the terminal has already sent to the child.
       if (signal !== 'SIGINT' || !process.stdin.isTTY) child.kill(signal);
     });
     const finish = (code) => {
@@ -53,7 +56,10 @@ function onSignal(listener) {
   };
 }
 
-/** Calls back when the parent exits. npm sends signals to the shell that started this process, and the shell does not forward them. */
+/**
+ * Calls `onGone` when the parent process exits. This detects that npm was terminated: npm sends signals only to the shell that started this
+ * process, and that shell exits without forwarding them.
+ */
 function watchParent(onGone) {
   const parent = process.ppid;
   const watch = setInterval(() => {

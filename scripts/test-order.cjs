@@ -9,7 +9,10 @@ const SLOW = [
   /\/test\/backends\/(redis\/conformance|zookeeper(?!\/unit))\//,
 ];
 
-/** This file forces about 100 garbage collections. It runs first, because a used worker's large heap makes each ten times slower. */
+/**
+ * Matches the memory leak test, which must run first, in a new Jest worker. The test forces about 100 garbage collections, and each takes
+ * ten times longer once earlier test files have grown the worker's heap.
+ */
 const needsNewWorker = ({ path }) => path.endsWith('unit/memory-leaks.test.ts');
 
 /** Spreads the slow files over the first half of the run, so that both cores stay busy and no slow file runs alone at the end. */

@@ -5,7 +5,7 @@
 export default async function installPrograms(): Promise<void> {
   const selection = process.env['NESTLOCK_TEST_SERVERS'];
   if (!selection) return;
-  // These modules import the drivers, which `npm test -- test/unit` does not install.
+  // Import the installers lazily, because they load the database drivers, which `npm test -- test/unit` does not install.
   const { MAIN_PROGRAMS, OTHER_PROGRAMS } = await import('./servers/all-programs');
   const needed = selection === 'main' ? MAIN_PROGRAMS : [...MAIN_PROGRAMS, ...OTHER_PROGRAMS];
   const results = await Promise.allSettled(needed.map((install) => install()));

@@ -3,8 +3,8 @@ import diagnostics from 'node:diagnostics_channel';
 import vm, { type CompileFunctionOptions, runInContext, Script } from 'node:vm';
 import { TestEnvironment } from 'jest-environment-node';
 
-// A Jest worker loads the library again for each test file. When Node.js garbage-collects a diagnostics channel, it can drop the
-// events of a newer channel with the same name (nodejs/node#59910). This wrapper keeps every channel alive.
+// Keeps every diagnostics channel from being garbage-collected. Each test file loads nestlock again, and so requests channels with the same
+// names. When Node.js collects an old channel, it can drop the events of a newer one with that name (nodejs/node#59910).
 const functions = diagnostics as unknown as Record<string, (name: string) => object>;
 const kept = new Set<object>();
 for (const name of ['channel', 'tracingChannel']) {
@@ -16,10 +16,12 @@ for (const name of ['channel', 'tracingChannel']) {
   };
 }
 
-// Async contexts and hooks outlive their test file, and would slow down every promise of later files. `teardown` disables them.
+// Records the enabled async hooks and `AsyncLocalStorage` instances, so that `teardown` can disable them. Otherwise they would outlive
+// their test file and slow down every promise in later test files.
 const enabled = new Set<AsyncLocalStorage<unknown> | AsyncHook>();
 const storage = AsyncLocalStorage.prototype as unknown as Record<string, (...args: unknown[]) => unknown>;
-const enable = storage['_enable']; // absent on Node.js 24, whose contexts need no hooks
+// Node.js 24 has no `_enable` method, because its `AsyncLocalStorage` does not use async hooks.
+const enable = storage['_enable'];
 if (enable) {
   storage['_enable'] = function (this: AsyncLocalStorage<unknown>) {
     enabled.add(this);
@@ -35,7 +37,8 @@ Object.assign(hooks, {
   },
 });
 
-// Jest compiles every module again for each test file. A `Script` can run in any context, so each worker compiles a module only once.
+// Caches each compiled module as a `Script`, which can run in the context of any test file. Without this cache, a Jest worker would compile
+// every module again for each test file.
 const scripts = new Map<string, { readonly source: string; readonly script: Script }>();
 const { compileFunction } = vm;
 Object.assign(vm, {
@@ -50,7 +53,10 @@ Object.assign(vm, {
   },
 });
 
-/** Globals that no test replaces. Declaring them as constants avoids Jest's slow sandbox lookup, which makes hot code five times slower. */
+/**
+ * The globals that `setup` redeclares as constants in the test's context, because looking up a global through Jest's sandbox makes hot code
+ * five times slower. No test replaces these globals.
+ */
 const CONSTANT =
   'Array, BigInt, Boolean, Buffer, Error, JSON, Map, Math, Number, Object, Promise, Reflect, RegExp, Set, String, Symbol, WeakMap, WeakSet';
 

@@ -1,7 +1,8 @@
 import type { LockBackendCase } from '../../../lib/testing';
 import { nonEmpty } from '../non-empty';
 
-// Each store runs the full conformance suite once. With another driver, topology or option, most cases would be redundant.
+// Selects subsets of the conformance cases. The full suite runs once per store. Additional drivers, topologies and options run only a
+// subset, because most cases would be redundant.
 
 type Cases = readonly LockBackendCase[];
 
@@ -37,6 +38,10 @@ export const ESSENTIAL: readonly string[] = [
   'a renewal that is not answered is unknown, not lost',
 ];
 
-export const essentials = (cases: Cases): Cases => nonEmpty(cases.filter(({ name }) => ESSENTIAL.includes(name)), 'an essential case');
+export const essentials = (cases: Cases): Cases =>
+  nonEmpty(
+    cases.filter(({ name }) => ESSENTIAL.includes(name)),
+    'an essential case',
+  );
 
 export const every = (nth: number, cases: Cases): Cases => cases.filter((_, i) => i % nth === 0);

@@ -2,7 +2,7 @@
 
 /** For cases in which every request must get a reply, however busy the machine is. */
 export const LONG_TIMEOUT = '60s';
-/** For connections that work at first and are then cut. Cases wait for this timeout to expire, but for no more than ten ttls. */
+/** The `commandTimeout` for cases that cut a working connection. These cases wait for the timeout to expire, but at most ten ttls. */
 export const PARTITION_TIMEOUT = '20s';
-/** For a store that never replies. Cases only wait for this timeout to expire. */
+/** The `commandTimeout` for cases in which the store never replies. It is short, because these cases only wait for it to expire. */
 export const UNREACHABLE_TIMEOUT = '2s';

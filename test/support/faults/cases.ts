@@ -14,7 +14,8 @@ export const CALLER_FAULTS: readonly Case[] = [
     name: 'the holder is killed: the next waiter gets the lock, with a greater token',
     async play(scenario) {
       const { key, store } = scenario;
-      const ttl = store.endsWithHolder ? LONG : SHORT; // so that only the expected mechanism can release the lock
+      // If the store releases a lock when its holder dies, use a long ttl to rule out expiry. Other stores need the ttl to expire.
+      const ttl = store.endsWithHolder ? LONG : SHORT;
       const [holder, next] = await Promise.all([scenario.worker({ ttl }), scenario.service()]);
       const token = await until('a lock', () => holder.ask('acquire', key, {}));
       const waiting = next.acquire(key);
@@ -46,7 +47,8 @@ export const CALLER_FAULTS: readonly Case[] = [
       const token = await until('a lock', () => holder.ask('acquire', key, {}));
       const observed = holder.ask('observed', key);
       const firstStep = holder.ask('stall', key, SHORT / 2);
-      await holder.ask('find', key); // after this reply, `stall` has started
+      // The worker starts commands in order, so the reply to `find` proves that the `stall` command above has started.
+      await holder.ask('find', key);
       holder.signal('SIGSTOP');
       const nextToken = await next.ask('acquire', key, {});
       expect(BigInt(nextToken)).toBeGreaterThan(BigInt(token));
@@ -132,7 +134,8 @@ export const CALLER_FAULTS: readonly Case[] = [
       const next = await waiting;
       stopped.signal('SIGCONT');
       await next.release();
-      await late.catch((error: unknown) => expect(error).toMatchObject(UNAVAILABLE)); // its connection may be gone
+      // The suspended worker's acquisition may fail, because the worker may have lost its connection in the meantime.
+      await late.catch((error: unknown) => expect(error).toMatchObject(UNAVAILABLE));
       await stopped.ask('release', key).catch(() => undefined);
       const token = await until('another lock', () => stopped.ask('acquire', key, {}));
       expect(BigInt(token)).toBeGreaterThan(next.fencingToken);
@@ -185,7 +188,8 @@ export const CALLER_FAULTS: readonly Case[] = [
         scenario.service(),
       ]);
       await until('a connection', () => faulty.ask('acquire', key, {}));
-      await faulty.ask('release', key); // the key is now initialized in the store
+      // The acquisition above and this release initialize the key in the store before the proxy starts to drop replies.
+      await faulty.ask('release', key);
       proxy.drop('replies');
       await expect(faulty.ask('acquire', key, {})).rejects.toMatchObject(UNAVAILABLE);
       proxy.cut();
@@ -290,16 +294,19 @@ export const SERVER_FAULTS: readonly Case[] = [
       const lock = await until('a lock', () => locks.acquire(key));
       place.pause();
       try {
-        const { now } = systemClock; // the lease's clock: another clock may differ after a wall clock adjustment
+        // Measure with the clock that the lease uses, because another clock may disagree with it after a wall clock adjustment.
+        const { now } = systemClock;
         const [start, left] = [now(), lock.remainingTime()];
         let heldFor = 0;
         await until('the loss', () => {
-          const since = now() - start; // read before `lock.held`, because the process may be preempted in between
+          // Read the time before `lock.held`, so that a pause of this process between the two reads cannot inflate `heldFor`.
+          const since = now() - start;
           if (lock.held) heldFor = since;
           return lock.signal.aborted;
         });
         expect(now() - start).toBeGreaterThanOrEqual(left);
-        expect(heldFor).toBeLessThan(SHORT); // the last confirmed renewal was sent before `start`
+        // The lock must end within one ttl of `start`, because its last confirmed renewal was sent before `start`.
+        expect(heldFor).toBeLessThan(SHORT);
         await expect(locks.tryAcquire(`${key} free`)).rejects.toMatchObject(UNAVAILABLE);
       } finally {
         place.resume();

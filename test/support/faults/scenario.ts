@@ -17,7 +17,7 @@ export const LONG = 60_000;
 const WAIT = 40_000;
 
 interface CallerOptions {
-  /** Default: `LONG`. */
+  /** The ttl of the caller's locks, in ms. Default: `LONG`. */
   readonly ttl?: number;
   readonly commandTimeout?: number;
   readonly maxLocalHandoffs?: number;
@@ -72,13 +72,16 @@ export class Scenario {
     const worker = await Worker.start(choice, options, env);
     this.closers.push(async () => {
       await worker.close();
-      // A fault may interrupt the purge that follows the first lock, which then emits a warning.
+      // Ignore purge warnings: the backend purges old records after its first lock, and an injected fault may interrupt that purge.
       expect(worker.uncaught.filter((text) => !text.includes('[NESTLOCK_PURGE]'))).toEqual([]);
     });
     return worker;
   }
 
-  /** Starts a fault-injecting proxy in front of the server. Use it only with workers: the ZooKeeper client can block its process. */
+  /**
+   * Starts a fault-injecting proxy in front of the server. Connect to the proxy only from child processes (`worker()`), because the
+   * ZooKeeper client can block its process, and the proxy runs in this process.
+   */
   async proxy(): Promise<TcpProxy> {
     const proxy = await startProxy(this.server);
     this.closers.push(() => proxy.close());
@@ -95,7 +98,7 @@ export class Scenario {
   };
 
   private optionsFor({ ttl = LONG, at = this.place, maxLocalHandoffs = 0, ...terms }: CallerOptions) {
-    // Through a proxy, a reply may never arrive, so the default timeout is shorter.
+    // Default to a shorter `commandTimeout` for connections through a proxy, because the proxy may drop replies.
     const { commandTimeout = at === this.place ? LONG : 15_000 } = terms;
     const choice = this.store.connect(at, { ttl, commandTimeout });
     return { choice, options: { ttl, waitTimeout: WAIT, maxLocalHandoffs } };
@@ -109,7 +112,10 @@ export interface Case {
   play(scenario: Scenario): Promise<void>;
 }
 
-/** Asserts that the previous holder's `held` and `remainingTime()` never claimed the lock at or after `since`, the next grant. */
+/**
+ * Asserts that two holders did not overlap. The previous holder must have last seen `held` as true before `since`, the time at which the
+ * next holder acquired the lock. Every deadline that its `remainingTime()` implied must also be before `since`.
+ */
 export function expectNoOverlap(before: Observation, since: string): void {
   const ms = (stamp: string): number => Number(BigInt(stamp) - BigInt(since)) / 1e6;
   expect(ms(before.heldAt!)).toBeLessThan(0);

@@ -4,13 +4,17 @@ import type { LockService } from '../../../lib/core/lock-service';
 import type { TcpProxy } from '../servers/proxy';
 import { until } from '../servers/until';
 
-/** The ttl, and the delay of each request and each reply, in ms. A round trip takes much longer than the clock drift margin. */
+/**
+ * `TTL` is the lock's ttl, and `DELAY` is the latency that the proxy adds in each direction, both in ms. The delay makes a round trip much
+ * longer than the clock drift margin, so that the margin alone cannot make the test pass.
+ */
 const TTL = 6_000;
 const DELAY = 200;
 
 /**
- * Asserts that a lock's deadline counts from when the request was sent, both after the grant and after a renewal. The store may have
- * started the lease at any moment of the round trip. A busy machine only reduces the remaining time.
+ * Asserts that a lock's deadline counts from when the acquire or renew request was sent, not from when the reply arrived, because the store
+ * may have started the lease at any moment in between. A busy machine cannot fail the assertion, which is an upper bound on the remaining
+ * time.
  *
  * @param locks - a service that connects to its store through `proxy`
  */

@@ -39,7 +39,7 @@ const sql = (kind: 'postgres' | 'mysql', strategy: SqlStrategy, start: Store['st
   ...(strategy === 'transaction' && { endsWithHolder: true, hasShared: false }),
 });
 
-/** Each store is configured to keep its granted locks when it is killed and restarted. */
+/** The stores that the fault tests run against. Each store is configured to keep its granted locks when it is killed and restarted. */
 export const STORES = {
   redis: {
     start: () => startRedis({ conf: ['appendonly yes', 'appendfsync always'] }),

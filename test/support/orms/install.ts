@@ -2,8 +2,8 @@ import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
 
 /**
- * Generates the Prisma clients. The last step creates the folder that marks the generation as complete. The environment stops Prisma from
- * downloading its migration engine, which is not needed: tests must need no server other than the package registry.
+ * A shell script that generates the Prisma clients, unless the MySQL client, which is generated last, already exists. The environment
+ * variables stop Prisma from downloading its unused migration engine, because the tests may download only from the package registry.
  */
 const GENERATE = `
   export PRISMA_SCHEMA_ENGINE_BINARY=/bin/true CHECKPOINT_DISABLE=1

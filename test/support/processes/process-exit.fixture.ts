@@ -55,7 +55,10 @@ const WORK = {
     await locks.run(KEY, () => undefined);
     await locks.close();
   },
-  /** A second service waits in the store, and not in the first service's queue. */
+  /**
+   * Waits for a held lock, then closes the services. The waiter uses a second `LockService`, so that it waits in the store instead of in
+   * the holder's in-process queue.
+   */
   async 'a wait, and close()'(locks: LockService) {
     const other = new LockService({ backend: backendOf(way), waitTimeout: Infinity });
     const lock = await locks.acquire(KEY);
@@ -71,7 +74,7 @@ const WORK = {
     await locks.run(KEY, wait, { maxHold: 1_500 }).catch(() => undefined);
     process.exitCode = 0;
   },
-  /** `close` waits for the pending acquisition of an unfinished call. */
+  /** Calls `close()` shortly after starting a `run()`. The process must stay alive while `close()` waits for the pending acquisition. */
   async 'the end'(locks: LockService) {
     process.exitCode = 1;
     locks.run(KEY, () => undefined).catch(() => undefined);
@@ -87,7 +90,8 @@ const WORK = {
       process.exitCode = 0;
       void lock.release();
     };
-    setTimeout(release, 1_500).unref(); // the timer alone does not keep the process alive
+    // The timer is unreferenced, so that only the held lock can keep the process alive until the release.
+    setTimeout(release, 1_500).unref();
   },
 };
 

@@ -22,7 +22,7 @@ export interface Observation {
   readonly since: string;
   /** The last time that `lock.held` was true. Undefined if the lock was already lost when it was acquired. */
   readonly heldAt: string | undefined;
-  /** The latest deadline that `remainingTime()` ever implied. */
+  /** The maximum of the current time plus `remainingTime()`, over all polls of the lock. */
   readonly promised: string;
   /** When the lock's signal was aborted. Undefined if the lock was released. */
   readonly abortedAt: string | undefined;
@@ -54,7 +54,7 @@ const sections = new Map<string, FinishSection>();
 const observations = new Map<string, Promise<Observation>>();
 const contended = new Set<string>();
 subscribe('nestlock:contended', (event) => void contended.add((event as LockEvent).key));
-/** Lets the worker exit at once, even if the test has not released its locks. */
+/** Makes `close()` release the held locks, so that the worker can exit at once even if the test has not released them. */
 const onShutdown = 'release';
 const stamp = (): string => String(process.hrtime.bigint());
 
@@ -197,7 +197,8 @@ async function observe(lock: Lock, ms = Infinity): Promise<Observation> {
   let abortedAt: string | undefined;
   lock.signal.addEventListener('abort', () => (abortedAt = stamp()));
   for (;;) {
-    const now = stamp(); // read before the lock's state, because the process may be suspended in between
+    // Read the time before the lock's state, so that a suspension between the reads cannot make the lock appear to be held for longer.
+    const now = stamp();
     const remaining = BigInt(Math.floor(lock.remainingTime() * 1e6));
     if (!lock.held || performance.now() > end) break;
     heldAt = now;

@@ -18,7 +18,7 @@ interface PendingRequest {
   reject(error: Error): void;
 }
 
-/** Node.js 22 warns that `node:sqlite` is experimental. */
+/** The Node.js flags of the child process. They suppress the warning of Node.js 22 that `node:sqlite` is experimental. */
 const FLAGS = ['--disable-warning=ExperimentalWarning'];
 
 /** Controls a LockService in a child process. See worker.fixture.ts for the commands. */
@@ -41,7 +41,7 @@ export class Worker {
     this.child = spawnScript(join(__dirname, 'worker.fixture.ts'), args, more, FLAGS, before);
     this.ended = once(this.child, 'exit');
     this.child.stderr!.on('data', (data: Buffer) => {
-      // mysql2 prints this warning when MySQL sends an error packet before it closes an idle connection.
+      // Ignore the warning that mysql2 prints when MySQL sends an error packet before closing an idle connection.
       const text = data.toString().replace(/^Warning: got packets out of order.*\n/gm, '');
       if (text !== '') this.uncaught.push(text);
     });

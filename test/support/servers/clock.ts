@@ -7,7 +7,7 @@ export async function movableClock(): Promise<(folder: string) => readonly strin
   const library = await libfaketime();
   return (folder) => [
     'env',
-    // Preload libc too: libfaketime deadlocks at startup with a malloc that reads the time, such as the one in Redis.
+    // Preload libc too, so that its malloc is used. libfaketime deadlocks at startup with a malloc that reads the time, as Redis's does.
     `LD_PRELOAD=${library}:libc.so.6`,
     `FAKETIME_TIMESTAMP_FILE=${join(folder, 'clock')}`,
     'FAKETIME_NO_CACHE=1',

@@ -51,7 +51,8 @@ async function join(nodes: readonly RedisServer[]): Promise<void> {
   const primaries = nodes.slice(0, NODES);
   for (const [i, node] of nodes.entries()) {
     await node.command('cluster', 'set-config-epoch', i + 1);
-    const slots = Array.from({ length: start(i + 1) - start(i) }, (_, n) => start(i) + n); // Redis 6.2 has no ADDSLOTSRANGE
+    // List every slot for ADDSLOTS, because Redis 6.2 has no ADDSLOTSRANGE command.
+    const slots = Array.from({ length: start(i + 1) - start(i) }, (_, n) => start(i) + n);
     if (primaries.includes(node)) await node.command('cluster', 'addslots', ...slots);
     await node.command('cluster', 'meet', nodes[0]!.host, nodes[0]!.port);
   }

@@ -29,8 +29,8 @@ export const IS_MYSQL = MYSQLD !== undefined;
 export const MYSQL_PRODUCT = IS_MYSQL ? 'MySQL' : 'MariaDB';
 
 /**
- * Without TLS, each account's first login after MySQL starts needs the server's public key. mysql2 3.26 and later request that key
- * only with this option, and earlier versions warn that the option is unknown.
+ * The URL query string that lets mysql2 request the MySQL server's public key. Without TLS, each account needs that key for its first login
+ * after a server start. The option is omitted before mysql2 3.26, which does not need it and warns that it is unknown.
  */
 const URL_QUERY =
   IS_MYSQL && packageVersion('mysql2').localeCompare('3.26', 'en', { numeric: true }) >= 0
@@ -49,7 +49,7 @@ const NO_DISK_SYNC = [
   ...['--loose-innodb-flush-method=nosync', IS_MYSQL ? '--sync-binlog=0' : '--loose-debug-no-sync'],
 ];
 
-/** MySQL supports this option since 8.0.30. */
+/** Limits the size of MySQL's redo log. The `--loose` prefix lets versions before 8.0.30, which lack this option, ignore it. */
 const SMALL_REDO_LOG = '--loose-innodb-redo-log-capacity=16M';
 
 const SETUP = `
@@ -88,7 +88,7 @@ interface Programs {
 }
 
 export class MariaDbServer extends ServerWithClock {
-  /** The URL of an account with all privileges. On MySQL it can have a query string, which other accounts also need. */
+  /** The URL of an account with all privileges. On MySQL it can have a query string, which the URLs of other accounts must also include. */
   readonly url: string;
 
   constructor(
@@ -96,7 +96,7 @@ export class MariaDbServer extends ServerWithClock {
     { conf = [], durable, movableClock }: MariaDbOptions,
     { binary, installer, before }: Programs,
   ) {
-    // If run as root, the installer would change the owners of files in Debian's package.
+    // Run as an unprivileged user: as root, `mariadb-install-db` would change the owners of files in Debian's package.
     const user = unprivilegedUser('nobody');
     super(
       {
@@ -123,7 +123,7 @@ export class MariaDbServer extends ServerWithClock {
             ...(IS_MYSQL ? [SMALL_REDO_LOG, '--mysqlx=OFF'] : ['--innodb-log-file-size=16M']),
             `--init-file=${join(folder, 'setup.sql')}`,
           ],
-          // Each commit still reaches the operating system's cache, so only a power failure could lose it.
+          // Skip disk syncs unless `durable` is set. Commits still reach the operating system's cache, so they survive a killed server.
           ...(durable ? [] : NO_DISK_SYNC),
           ...EXTRA_ARGUMENTS,
           ...conf.map((line) => `--${line}`),

@@ -6,7 +6,7 @@ import { CLIENT_OPTIONS, formReplicaSet, MEMBER_ARGS, MongoServer, type ReplicaS
 import { mongoProgram } from './mongodb-program';
 import type { Host } from './network';
 
-/** A fixed port is safe, because each host is a separate network namespace. */
+/** The port of every replica set member. It cannot be in use already, because each member runs in its own network namespace. */
 const PORT = 27_017;
 
 /** Starts a replica set with MongoDB's default settings and one member on each host, and resolves when it is healthy. */
@@ -15,7 +15,10 @@ export async function startReplicaSetOn(hosts: readonly Host[]): Promise<Replica
   return formReplicaSet(hosts.map((host) => new HostedMember(host, binary)));
 }
 
-/** No route leads into a network namespace, so `client` connects through a Unix socket, which no partition affects. */
+/**
+ * A replica set member in a network namespace. This process has no route into the namespace, so `client` connects through a relay on a Unix
+ * socket. Simulated network partitions do not affect that connection.
+ */
 class HostedMember extends MongoServer {
   override readonly client: MongoClient;
   private readonly relay: Server;

@@ -23,7 +23,7 @@ const SET = 'set';
 /** The arguments of `mongod` for a member of a replica set. */
 export const MEMBER_ARGS = ['--replSet', SET, '--oplogSize', '128'];
 
-/** The options of a test's own client, which must wait for a restart and notice it soon. */
+/** The options of the `MongoClient` for a test's own queries. They make the client wait for a restarting server and detect it quickly. */
 export const CLIENT_OPTIONS = { serverSelectionTimeoutMS: 120_000, heartbeatFrequencyMS: 500 };
 
 /** Starts a standalone MongoDB server. Journaled writes survive `kill()` and `start()`. */
@@ -55,7 +55,7 @@ export async function formReplicaSet(servers: readonly MongoServer[], settings: 
 
 export class MongoServer extends Server {
   readonly address: string;
-  /** Connects directly to this server, and names the database `app`. */
+  /** The URL for a direct connection to the database `app` on this server. */
   readonly url: string;
   /** A client for the test's own queries. It connects on first use. */
   readonly client: MongoClient;
@@ -68,7 +68,8 @@ export class MongoServer extends Server {
         command: ({ host, folder }) => [
           ...[binary, '--bind_ip', host, '--port', String(port), '--dbpath', folder, '--nounixsocket'],
           ...['--wiredTigerCacheSizeGB', '0.25', '--setParameter', 'diagnosticDataCollectionEnabled=false'],
-          ...['--setParameter', 'enableTestCommands=1', ...args], // for fail points
+          // Test commands let tests inject errors with MongoDB's `configureFailPoint` command.
+          ...['--setParameter', 'enableTestCommands=1', ...args],
         ],
         ready: /waiting for connections/i,
         stopSignal: 'SIGKILL', // a member of a replica set would take 15 s to shut down
@@ -86,14 +87,15 @@ export class MongoServer extends Server {
   }
 
   override async stop(): Promise<void> {
-    if (this.running) this.resume(); // the client ends its sessions first
+    // Resume the server in case it is paused, because `client.close()` needs the server to end the client's sessions.
+    if (this.running) this.resume();
     await this.client.close();
     await super.stop();
   }
 }
 
 export class ReplicaSet {
-  /** Names all members, and the database `app`. */
+  /** The URL of the database `app`, with the addresses of all replica set members. */
   readonly url: string;
 
   constructor(readonly members: readonly MongoServer[]) {

@@ -46,10 +46,12 @@ class Namespace {
   private readonly answered: (() => void)[] = [];
 
   constructor() {
-    // Detached, like the servers, so that Ctrl-C does not reach it. Without --norc, bash would read .bashrc, because stdin is a socket.
+    // Spawn bash detached, so that Ctrl-C does not destroy the namespace before this process is done.
+    // Pass --norc, because bash otherwise reads .bashrc when its stdin is a socket.
     this.holder = spawn('/bin/bash', ['--norc', '-c', NAMESPACE_SCRIPT], { detached: true });
     for (const each of this.holder.stdio) (each as Socket).unref();
-    this.holder.stdin.on('error', () => {}); // `ended` reports the cause
+    // Ignore write errors: if the process has exited, `this.ended` rejects with its error output.
+    this.holder.stdin.on('error', () => {});
     createInterface(this.holder.stdout).on('line', () => this.answered.shift()?.());
     this.ended = text(this.holder.stderr).then((errorOutput) => {
       throw new Error(`There is no network namespace: ${errorOutput.trim() || 'it was closed'}`);
@@ -135,7 +137,7 @@ export class Network {
     const others = Array.from({ length: MAX_HOSTS }, (_, i) => i + 1).filter((each) => each !== nr);
     await host.ip(
       ...['link set lo up', `address add ${host.address}/24 dev eth0`, 'link set eth0 up'],
-      // Static ARP entries: a failed lookup would tell the sender that a partitioned host is unreachable.
+      // Add static ARP entries. Otherwise, an ARP lookup could fail during a partition and tell the sender that the host is unreachable.
       ...others.map((each) => `neigh add ${addressOf(each)} lladdr ${hardwareAddressOf(each)} nud permanent dev eth0`),
       ...[`rule add pref ${LOCAL_RULE_PRIORITY} lookup local`, 'rule del pref 0'],
     );

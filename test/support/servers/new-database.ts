@@ -2,7 +2,7 @@ import { execFileSync } from 'node:child_process';
 import { existsSync, mkdirSync, renameSync, rmSync, statSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
 
-/** Resolved against the working directory, which is always the repository root. */
+/** The folder of the cached data directories. The path is relative to the working directory, which is always the repository root. */
 const CACHE = resolve('node_modules/.cache/nestlock/new-databases');
 
 /**
@@ -15,7 +15,7 @@ export function newDatabase(binary: string, data: string, install: () => void): 
   const { size, mtimeMs } = statSync(binary);
   const template = join(CACHE, `${binary.split('/').at(-1)}-${size}-${Math.floor(mtimeMs)}`);
   const owner = statSync(dirname(data)).uid;
-  // In a copy of the project, the cached files may have the wrong owner.
+  // Use the cached directory only if it has the right owner. Copying the project may have changed the owner.
   if (existsSync(template) && statSync(template).uid === owner) return copy(template, data);
   install();
   mkdirSync(CACHE, { recursive: true });

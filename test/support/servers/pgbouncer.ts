@@ -49,7 +49,7 @@ export class PgBouncerServer extends Server {
         },
         command: ({ folder }) => [binary, join(folder, 'pgbouncer.ini')],
         ready: /process up: PgBouncer/,
-        // Since version 1.23, SIGTERM waits for the clients to disconnect. SIGQUIT does not.
+        // Stop with SIGQUIT, because since PgBouncer 1.23, SIGTERM waits for the clients to disconnect.
         stopSignal: 'SIGQUIT',
       },
       port,

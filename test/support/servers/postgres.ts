@@ -56,9 +56,11 @@ export async function anyPostgres(): Promise<{ readonly url: string; stop(): Pro
 }
 
 export class PostgresServer extends ServerWithClock {
-  /** Connects as a superuser. */
+  /** The connection URL of a superuser account. */
   readonly url: string;
-  /** The pool for `query`. A new connection costs the server 30 ms of CPU time, and many tests poll. */
+  /**
+   * The connection pool for `query`. It reuses connections, because many tests poll and each new one costs the server 30 ms of CPU time.
+   */
   private readonly pool: Pool;
 
   /** @param before - builds the command prefix for a server in `folder` */
@@ -96,7 +98,7 @@ export class PostgresServer extends ServerWithClock {
         },
         command: ({ folder }) => [...before(folder), binary, '-D', join(folder, 'data')],
         ready: /database system is ready to accept connections/,
-        // SIGTERM would wait for the clients to disconnect.
+        // Stop with SIGINT, because SIGTERM would wait for the clients to disconnect.
         stopSignal: 'SIGINT',
         tidy: REMOVE_LEFTOVERS,
       },
@@ -104,10 +106,12 @@ export class PostgresServer extends ServerWithClock {
       movableClock ?? false,
     );
     this.url = `postgres://${USER}:${PASSWORD}@${this.host}:${port}/postgres`;
-    const connectionString = on ? `${this.url}?host=${this.folder}` : this.url; // the Unix socket's folder
-    const allowExitOnIdle = 'unref' in Client.prototype; // the option fails before pg 8.7
+    // Reach a server in another network namespace through the Unix socket in its folder.
+    const connectionString = on ? `${this.url}?host=${this.folder}` : this.url;
+    // Enable `allowExitOnIdle` only if the client has `unref`. The option fails before pg 8.7, which added that method.
+    const allowExitOnIdle = 'unref' in Client.prototype;
     this.pool = new Pool({ connectionString, max: 50, idleTimeoutMillis: 200, allowExitOnIdle });
-    // The server may be killed at any moment, even while a client is in use.
+    // Ignore the error events of the pool and its clients, because a test may kill the server at any moment.
     this.pool.on('error', () => {});
     this.pool.on('connect', (client) => client.on('error', () => {}));
   }

@@ -1,8 +1,8 @@
 import { readdirSync, readFileSync } from 'node:fs';
 
 /**
- * Returns `pid` followed by the pids of all its descendants. A process group would not do: PostgreSQL runs each connection in a process
- * with its own session.
+ * Returns `pid` followed by the pids of all its descendants, so that each can be signalled. A signal to the process group would miss
+ * PostgreSQL's connection processes, because each of them starts its own session and process group.
  */
 export function processTree(pid: number): number[] {
   return [pid, ...children(pid).flatMap(processTree)];
@@ -14,7 +14,7 @@ const FREEZE_TIMEOUT = 1_000;
 /** Suspends a process tree and returns its pids. Parents are suspended first, so that they cannot fork new children. */
 export function freeze(pid: number): number[] {
   send('SIGSTOP', [pid]);
-  // The threads keep running for a moment after the signal.
+  // Wait until the process has stopped before listing its children, because its threads keep running for a moment after SIGSTOP.
   const deadline = performance.now() + FREEZE_TIMEOUT;
   while (!hasStopped(pid) && performance.now() < deadline);
   return [pid, ...children(pid).flatMap(freeze)];

@@ -19,7 +19,7 @@ export function chosenProgram(name: string): string | undefined {
   return CHOSEN.map((folder) => join(folder, name)).find(isExecutable);
 }
 
-/** Installs the package `$0` under a file lock, so that waiting test processes find it installed. The lock ends with its process. */
+/** A shell script that installs the Debian package `$0` unless it is installed. A file lock makes concurrent test processes take turns. */
 const INSTALL = `
   export DEBIAN_FRONTEND=noninteractive
   exec flock /var/lib/dpkg sh -c '

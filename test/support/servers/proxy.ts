@@ -99,7 +99,7 @@ export class TcpProxy implements Target {
     for (const link of this.links) if (which?.(link) ?? true) destroy(link);
   }
 
-  /** Silently drops data. With 'both', connections appear to be open, but neither side receives anything. */
+  /** Silently drops data in the given direction. If requests and replies are both dropped, the connections stay open but carry no data. */
   drop(direction: Direction | 'both', which = allConnections): void {
     this.addFault({ kind: 'drop', direction, which });
   }
@@ -174,10 +174,11 @@ export class TcpProxy implements Target {
       const chunk = (direction === 'requests' ? rewrite : rewriteReply)?.(data) ?? data;
       if (!this.shouldDrop(link, direction)) enqueue(() => to.write(chunk));
     });
-    from.on('error', () => {}); // 'close' follows
+    // Ignore socket errors: each is followed by a 'close' event, which is handled below.
+    from.on('error', () => {});
     from.on('close', () => {
       if (to.destroyed) this.links.delete(link);
-      // A `drop` fault also hides the closing of the connection.
+      // While a `drop` fault is active, leave the other socket open, so that its peer does not notice the disconnection.
       else if (this.faultOf(link, direction, 'drop')) link.halfOpen = true;
       else enqueue(() => to.destroy());
     });

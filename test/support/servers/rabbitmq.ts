@@ -52,6 +52,7 @@ export async function startRabbitMq(): Promise<Server> {
       ),
   );
   const stop = server.stop.bind(server);
-  server.stop = () => server.kill().then(stop); // also ends epmd
+  // Make `stop()` kill the whole process tree first, so that Erlang's port mapper (epmd) is terminated too.
+  server.stop = () => server.kill().then(stop);
   return server;
 }

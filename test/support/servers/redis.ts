@@ -96,7 +96,8 @@ export class RedisServer extends Server {
     const client = on
       ? new Redis({ path: join(this.folder, SOCKET), ...(password && { password }), ...options })
       : new Redis(this.url, options);
-    client.on('error', () => {}); // the command fails as well
+    // Ignore error events, because a connection error also rejects the command below.
+    client.on('error', () => {});
     try {
       return await client.call(name, ...args);
     } finally {

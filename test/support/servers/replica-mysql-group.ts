@@ -7,7 +7,7 @@ import { until } from './until';
 
 export interface MysqlGroupOptions {
   readonly mode: 'single-primary' | 'multi-primary';
-  /** A group needs three members to survive the crash of one. */
+  /** The number of members. A group needs three members to survive the crash of one. */
   readonly size: 2 | 3;
 }
 
@@ -18,7 +18,9 @@ export interface MysqlGroup {
   readonly second: MariaDbServer;
   /** Waits until `second` has applied everything that `first` has committed. */
   replicated(): Promise<void>;
-  /** Makes `second` certify transactions without applying them. Resolves with a function that ends the lag. */
+  /**
+   * Makes the member `second` lag: it accepts (certifies) transactions but does not apply them. Resolves with a function that ends the lag.
+   */
   lag(): Promise<() => void>;
   /** Waits until `second` is a primary. */
   elected(): Promise<void>;
@@ -30,7 +32,8 @@ export async function startMysqlGroup({ mode, size }: MysqlGroupOptions): Promis
   const addresses = (await freePorts(size)).map((port) => `${HOST}:${port}`);
   const conf = [
     ...['plugin-load-add=group_replication.so', `report-host=${HOST}`],
-    'replica-parallel-workers=1', // one blocked transaction then blocks all later ones: see `lag`
+    // Use a single applier thread, so that the one transaction that `lag()` blocks also blocks all later transactions.
+    'replica-parallel-workers=1',
     ...[`group-replication-group-name=${randomUUID()}`, `group-replication-group-seeds=${addresses.join()}`],
     ...['group-replication-start-on-boot=OFF', 'group-replication-recovery-get-public-key=ON'],
     `group-replication-ip-allowlist=${HOST}`,
@@ -72,7 +75,10 @@ async function join(member: MariaDbServer): Promise<void> {
   await untilMemberHas(member, "MEMBER_STATE = 'ONLINE'");
 }
 
-/** Locks a table on `member`, and sends the applier a write to that table. Clients can still use all other tables. */
+/**
+ * Stalls replication on `member` by locking a table there and writing to that table on `writer`. Clients can still use all other tables.
+ * Resolves with a function that unlocks the table.
+ */
 async function lag(writer: MariaDbServer, member: MariaDbServer): Promise<() => void> {
   await applied(writer, member);
   const connection = await createConnection({ uri: member.url, connectTimeout: 60_000 });

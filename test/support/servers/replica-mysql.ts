@@ -43,7 +43,8 @@ export async function startMysqlNode(conf: readonly string[]): Promise<MariaDbSe
   const node = await startOnFreePort((port) => {
     const options = { conf: [`server-id=${port}`, 'gtid-mode=ON', 'enforce-gtid-consistency', ...conf] };
     const server = new MariaDbServer(port, options, programs);
-    rmSync(join(server.folder, 'data/auto.cnf'), { force: true }); // all copies of the data folder have the same server UUID
+    // Delete auto.cnf, so that MySQL generates a new server UUID. All copies of the cached data directory contain the same UUID.
+    rmSync(join(server.folder, 'data/auto.cnf'), { force: true });
     return server;
   });
   await node.query('RESET BINARY LOGS AND GTIDS');
@@ -62,7 +63,7 @@ export async function statusOf(server: MariaDbServer, name: string): Promise<str
   return row?.Value;
 }
 
-/** Kills the servers and removes their folders. An orderly shutdown would wait for the other servers. */
+/** Kills the servers and removes their folders. Killing avoids an orderly shutdown, in which each server would wait for the others. */
 export async function killAll(servers: readonly MariaDbServer[]): Promise<void> {
   await Promise.all(servers.map((server) => server.kill().then(() => server.stop())));
 }

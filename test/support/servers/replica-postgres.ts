@@ -22,8 +22,9 @@ export async function startPostgresPair(
   mode: 'sync' | 'async',
   { conf = [] }: Pick<PostgresOptions, 'conf'> = {},
 ): Promise<PostgresPair> {
-  const binary = realpathSync(await postgresProgram()); // a link in PATH may have no pg_basebackup beside it
-  // Without timeouts, replication resumes on the same connection however long a test has blocked the link.
+  // Resolve symbolic links, because pg_basebackup is looked up in the folder of the real `postgres` executable.
+  const binary = realpathSync(await postgresProgram());
+  // Disable the replication timeouts, so that the replication connection survives however long a test blocks it.
   const primary = await startPostgres({ conf: ['wal_sender_timeout = 0', 'wal_receiver_timeout = 0', ...conf] });
   const link = await startProxy(primary);
   const standby = await startOnFreePort((port) => new PostgresStandby(port, binary, primary, link)).catch(
@@ -33,14 +34,15 @@ export async function startPostgresPair(
     },
   );
   if (mode === 'sync') {
-    await primary.query("ALTER SYSTEM SET synchronous_standby_names = '*'"); // after the backup, so the standby does not inherit it
+    // Enable synchronous replication only after the standby has copied the primary's files, so that it does not inherit the setting.
+    await primary.query("ALTER SYSTEM SET synchronous_standby_names = '*'");
     await primary.query('SELECT pg_reload_conf()');
   }
   const hasStandby = async (condition: string, value: unknown): Promise<boolean> =>
     (await primary.query(`SELECT 1 FROM pg_stat_replication WHERE state = 'streaming' AND ${condition}`, [value]))
       .length > 0;
   await until(`a standby in ${mode} mode`, () => hasStandby('sync_state = $1', mode));
-  // Commits begin to wait only after the checkpointer has reloaded the configuration.
+  // Force a checkpoint, so that the checkpointer process reloads the configuration. Only then do commits wait for a synchronous standby.
   await primary.query('CHECKPOINT');
   return {
     primary,
@@ -61,7 +63,7 @@ export async function startPostgresPair(
 }
 
 export class PostgresStandby extends Server {
-  /** Connects as the primary's superuser. */
+  /** The standby's connection URL, with the credentials of the primary's superuser. */
   readonly url: string;
 
   constructor(port: number, binary: string, primary: PostgresServer, link: TcpProxy) {

@@ -4,7 +4,10 @@ import type { TcpProxy } from './proxy';
 export interface ReplicaPair<Primary, Standby> {
   readonly primary: Primary;
   readonly standby: Standby;
-  /** Carries the replication stream. With synchronous replication, `hold('both')` blocks every commit until `restore()`. */
+  /**
+   * The proxy between the primary and the standby. With synchronous replication, buffering its traffic in both directions with
+   * `link.hold('both')` blocks every commit until `link.restore()`.
+   */
   readonly link: TcpProxy;
   /** Waits until the standby has applied everything that the primary has committed. */
   replicated(): Promise<void>;

@@ -29,7 +29,7 @@ export async function startSentinel(options: SentinelOptions = {}): Promise<Sent
     const { host, port } = primary;
     const replicas = await all(2, (i) => start({ conf: [...conf, `replicaof ${host} ${port}`], on: hosts[i + 1] }));
     const nodes = [primary, ...replicas];
-    // Sentinels discover the replicas through the primary.
+    // Wait for the replicas before starting the Sentinels, which discover the replicas by asking the primary.
     await until('replicas in sync', async () => (await replicasOf(primary)) === replicas.length);
     const watch = [
       `sentinel monitor ${NAME} ${host} ${port} 2`,

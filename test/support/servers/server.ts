@@ -21,7 +21,7 @@ export interface Place {
 
 /** Describes how to run one kind of server. */
 export interface Recipe {
-  /** Used in the folder name and in error messages. */
+  /** The server's name, which appears in the name of its temporary folder and in error messages. */
   readonly name: string;
   /** The user who runs the server and owns its folder. Default: the current user. */
   readonly user?: User | undefined;
@@ -169,7 +169,8 @@ export class Server implements Place {
       cwd: this.folder,
       detached: true,
       stdio: ['ignore', log, log],
-      ...(!on && user), // entering a namespace requires root, so nsenter switches the user
+      // Switch the user here only for a server outside a network namespace. Entering one requires root, so nsenter switches afterwards.
+      ...(!on && user),
     };
     const child = spawn('/bin/bash', command, options);
     closeSync(log);
@@ -183,7 +184,7 @@ export class Server implements Place {
     child.ref();
     const ended = once(child, 'exit');
     child.kill(signal);
-    // A paused process handles the signal only after it is resumed.
+    // Resume the server in case it is paused, because a paused process does not handle the signal.
     this.resume();
     const timer = setTimeout(() => send('SIGKILL', freeze(this.pid)), STOP_TIMEOUT);
     await ended;

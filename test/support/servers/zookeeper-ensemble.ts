@@ -121,7 +121,7 @@ async function prepare(
         const { quorum, election } = each === id || !isolable ? own.get(each)! : proxyPorts.get(`${id}-${each}`)!;
         return `server.${each}=${hosts[peer]?.address ?? HOST}:${quorum}:${election}`;
       });
-      // `initLimit` is generous because no test depends on it. `syncLimit` applies after the initial synchronization.
+      // Set `initLimit`, the timeout of a follower's initial synchronization, high enough for a busy machine. No test depends on it.
       const conf = [...peers, 'initLimit=100', `syncLimit=${syncLimit}`, ...(options.conf ?? [])];
       return [id, new ZooKeeperServer(ports.pop()!, { ...options, conf, myid: id, on: hosts[i] }, java)];
     }),
@@ -129,11 +129,13 @@ async function prepare(
 
   const wires = (isolable ? PAIRS : []).map(([from, to]): Wire => {
     const { quorum, election } = proxyPorts.get(`${from}-${to}`)!;
-    // A server closes an election connection from a peer with a lower id, and connects back to the address that the peer announced.
+    // Rewrite the election port that `from` announces to the port of the proxy for the opposite direction. A server closes an election
+    // connection from a peer with a lower id and connects back to the announced address, which would otherwise bypass the proxies.
     const back = proxyPorts.get(`${to}-${from}`)!;
     const rewrite = (request: Buffer): Buffer => replacePort(request, own.get(from)!.election, back.election);
     const proxies = [
-      // A follower may connect before its leader listens. It retries a refused connection, but not one that is accepted and then closed.
+      // With `patience`, the proxy keeps a follower's connection open until the leader listens. Otherwise the proxy would accept and then
+      // close the connection, and a follower retries only connections that are refused.
       new TcpProxy({ host: HOST, port: own.get(to)!.quorum }, quorum, { patience: 1_000 }),
       new TcpProxy({ host: HOST, port: own.get(to)!.election }, election, { rewrite }),
     ];

@@ -54,7 +54,7 @@ export async function anyZooKeeper(): Promise<ZooKeeper> {
 /** Returns the start of the server's command: `java`, the JVM options and the class path. */
 export async function javaWithZooKeeper(): Promise<readonly string[]> {
   const java = await program('java', 'default-jre-headless', OTHERWISE);
-  // The manifest of zookeeper.jar lists all required libraries except a logger.
+  // The class path needs only zookeeper.jar and a logger, because the jar's manifest lists all other required libraries.
   const jar = await file('/usr/share/java/zookeeper.jar', 'libzookeeper-java', OTHERWISE);
   const logger = await file('/usr/share/java/slf4j-simple.jar', 'libslf4j-java', OTHERWISE);
   return [java, ...JVM, '-cp', `${jar}:${logger}`];
