@@ -34,7 +34,8 @@ export class JavaWorker extends EventEmitter {
     const source = fileURLToPath(new URL('contenders/zookeeper/CuratorBench.java', import.meta.url));
     const [program, ...rest] = java('warn', source, ...args);
     this.#process = spawn(program, rest, { stdio: ['pipe', 'pipe', 'inherit'] });
-    this.#process.stdin.on('error', () => undefined); // the handlers below report the exit
+    // Ignore errors on stdin: if the Java process has exited, the handlers below report the exit.
+    this.#process.stdin.on('error', () => undefined);
     this.#process.on('error', () => this.emit('exit', 'no java'));
     this.#process.on('exit', (...how) => this.emit('exit', ...how));
     createInterface({ input: this.#process.stdout }).on('line', (line) => this.emit('message', JSON.parse(line)));

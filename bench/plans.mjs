@@ -1,5 +1,6 @@
-// A plan sets the durations (in ms) and repetitions of all cases. `pairs` applies to uncontended comparisons that have a goal,
-// and `sidePairs` to the others. `patienceMs` is how long the runner waits for the last caller of a contended round.
+// A plan sets the durations (in ms) and repetitions of all benchmark cases.
+// `pairs` sets the rounds and process restarts of uncontended comparisons with a goal, and `sidePairs` of comparisons without a goal.
+// `patienceMs` is how long the runner waits for the last caller of a contended round.
 // `zookeeper` and `mongodb` override the plan for these stores: Java warms up slowly, and a majority write takes milliseconds.
 
 /** `warmUpDelay` is the retry delay of polling contenders during the warm-up: 100 callers that poll faster overload the server. */
@@ -40,7 +41,8 @@ const long = {
   counted: { ttl: 10_000, rivalMs: 2_000 },
   allRivals: true,
   route: { warmUpRequests: 10_000, requests: 2_500, rounds: 10, restarts: 1 },
-  unlockedRoute: { warmUpRequests: 20_000, requests: 1_500, rounds: 20, restarts: 5 }, // the difference is small
+  // This case needs many rounds, because the difference between apps with and without `LockModule` is small.
+  unlockedRoute: { warmUpRequests: 20_000, requests: 1_500, rounds: 20, restarts: 5 },
   hotRow: { rounds: 13, roundMs: 400 },
   growth: { ...quick.growth, rounds: 3, warmUpMs: 4_000, limitMs: 20_000 },
   zookeeper: { ...zookeeper, pairs: { rounds: 12, restarts: 1 } },
@@ -49,7 +51,7 @@ const long = {
 
 const once = { rounds: 1, restarts: 0 };
 
-/** Checks only that the cases run. */
+/** A minimal plan that only checks that the benchmark cases run. */
 const smoke = {
   ...quick,
   name: 'smoke',

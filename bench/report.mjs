@@ -1,7 +1,7 @@
 const format = (digits) =>
   new Intl.NumberFormat('en-US', { maximumFractionDigits: digits, minimumFractionDigits: digits });
 
-/** Formats a number with two decimals below 10, one below 100, and none from 100. */
+/** Formats a number with two decimal places if it is below 10, with one if it is below 100, and otherwise with none. */
 export function number(value) {
   if (!Number.isFinite(value)) return '–';
   return format(value >= 100 ? 0 : value >= 10 ? 1 : 2).format(value);
@@ -37,7 +37,7 @@ export function asMarkdown({ head, body }) {
 
 const widthsOf = (lines) => lines[0].map((_, i) => Math.max(3, ...lines.map((cells) => cells[i].length)));
 
-/** The first column is text, the others are numbers. */
+/** Pads a table cell: left-aligns the text in the first column, and right-aligns the numbers in the other columns. */
 const pad = (cell, width, column) => (column === 0 ? cell.padEnd(width) : cell.padStart(width));
 
 const HEADER =

@@ -2,7 +2,8 @@ import { number } from './report.mjs';
 import { median, percentile } from './statistics.mjs';
 
 /**
- * Measures the libraries in short alternating rounds, in reverse order every second round, so that other load affects all alike.
+ * Measures the libraries one after another, in short rounds. Reverses their order every second round, so that background load on the
+ * machine affects all libraries equally.
  * Each library has its own process, which is replaced `restarts` times, so that one slow process cannot decide the result.
  *
  * @returns the results of `measure` by library, in the order of the rounds

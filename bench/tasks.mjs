@@ -47,7 +47,8 @@ export async function contend(lock, { key, waiters, sectionMs, increments, until
       do await ask(waiter);
       while (now() < until);
     } catch (error) {
-      const waited = waiting.has(waiter) ? now() - waiting.get(waiter) : 0; // 0: acquired, but failed later
+      // A caller that is no longer in `waiting` failed after it had acquired the lock. Its wait is recorded as 0.
+      const waited = waiting.has(waiter) ? now() - waiting.get(waiter) : 0;
       waiting.delete(waiter);
       failures.push({ error: String(error), waited });
     }
@@ -86,7 +87,7 @@ export async function idle(_lock, { ms }) {
   return { failedWaiters, lost: held.filter((handle) => handle?.held === false).length };
 }
 
-/** Starts `calls` calls on one key at once, `bursts` times. `cpu` is the total CPU time, in µs. */
+/** Runs `bursts` batches of `calls` concurrent lock calls on one key. The returned `cpu` is the total CPU time, in µs. */
 export async function burst(lock, { key, calls, bursts, sectionMs, options }) {
   const section = sectionMs > 0 ? () => sleep(sectionMs) : tick;
   const before = process.cpuUsage();

@@ -72,7 +72,10 @@ async function cpuPerCall(store, params) {
   return { small: median(small), large: median(large), error };
 }
 
-/** Lets lock services with one caller each compete for one key, with critical sections of 1 ms. */
+/**
+ * Measures how the cost per lock grows with the number of `LockService` instances that compete for one key. Each instance has one
+ * caller, whose critical section takes 1 ms.
+ */
 async function instances(store, { title, library, sizes, cost }) {
   const { rounds, roundMs, warmUpMs } = store.plan.growth;
   const bench = { ...store, plan: { ...store.plan, roundMs, contestWarmUpMs: warmUpMs, patienceMs: 30_000 } };

@@ -29,7 +29,10 @@ export async function hotKey(bench, { title, processes, waiters, goal, waitGoal,
   };
 }
 
-/** Runs only the bursts with empty critical sections, for a store on which all workloads of `hotKey` would take too long. */
+/**
+ * Runs a reduced `hotKey`: each caller acquires the lock once per burst, with an empty critical section. Used for stores on which the
+ * full `hotKey` case would take too long.
+ */
 export async function hotKeyBursts(bench, { title, processes, waiters, goal }) {
   const { contenders, plan } = bench;
   const pools = poolsOf(bench, contenders, processes);

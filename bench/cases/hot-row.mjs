@@ -7,7 +7,8 @@ const contenders = ['nestlock transaction', 'pooled lock-row', 'pooled data-row'
 
 /**
  * Runs critical sections that read and write a row through the lock's transaction, from 4 processes with 25 callers each.
- * The goal refers to `lock-row`, which runs the same critical section. `data-row` locks and reads in one statement.
+ * The goal is the minimum ratio of nestlock's rate to the rate of the handwritten contender `lock-row`, which runs the same critical
+ * section. The contender `data-row` locks and reads the row in one statement, and is shown without a goal.
  */
 export async function hotRow(bench, { title, goal }) {
   const { rounds, roundMs } = bench.plan.hotRow;

@@ -16,7 +16,10 @@ const floor = { library: 'floor', name: 'floor' };
 const curator = { library: 'curator', name: 'Curator' };
 const bares = ['bare', 'bare (Java)'];
 
-/** The sections of results.md and their cases, under the names for `--only`. A case resolves to `{ rows, tables?, problems? }`. */
+/**
+ * The benchmark cases, grouped by their section in results.md. The keys are the names that the `--only` option accepts.
+ * Each case resolves to `{ rows, tables?, problems? }`.
+ */
 export const systems = {
   redis: {
     title: 'Redis and SQLite',

@@ -29,11 +29,12 @@ export async function contended(bench, { contenders, pools, rounds, ...shape }) 
 
 let keys = 0;
 
-/** Warms up the processes. Every library warms up fastest with short delays. */
+/** Warms up the worker processes, by letting their callers compete for one lock for `contestWarmUpMs`. */
 async function warmUp(bench, pool, { waiters, increments, retryDelay }) {
   const params = { key: `bench:warm-up:${keys++}`, sectionMs: 0, increments, retryDelay };
   await pool.start();
-  await acquireOnce(pool, params); // connects, which must not count as warm-up time
+  // Open the connections before the warm-up timer starts, so that connecting does not use up the warm-up time.
+  await acquireOnce(pool, params);
   const until = now() + bench.plan.contestWarmUpMs;
   await pool.call('contend', { ...params, waiters, until, giveUpAt: until + 60_000 });
 }
@@ -102,7 +103,8 @@ function figuresOf(rounds) {
     rate: median(each(({ rate }) => rate)),
     p50: median(each(({ waits }) => percentile(waits, 0.5))),
     p99: median(each(({ waits }) => percentile(waits, 0.99))),
-    second: median(each(({ waits }) => percentile(waits, 0.75))), // with two callers: the second one's median wait
+    // With two callers, half of the waits belong to the second caller, so the 75th percentile is that caller's median wait.
+    second: median(each(({ waits }) => percentile(waits, 0.75))),
     longest: Math.max(...each(({ waits }) => percentile(waits, 1))),
     perSection: median(each(({ perSection }) => perSection)),
     cpu: median(each(({ cpu }) => cpu)),

@@ -3,10 +3,10 @@ import { strategies } from '../contenders/sql.mjs';
 import { number } from '../report.mjs';
 import { sum } from '../statistics.mjs';
 
-/** How many more round trips a new key may take than a used key. */
+/** The maximum number of extra round trips for locking a new key, compared with a key that was locked before, by strategy. */
 const EXTRA = { transaction: 2, lease: 0, optimistic: 2 };
 
-/** Counts the round trips of an uncontended SQL lock, on new keys and on a used key. */
+/** Counts the round trips of an uncontended SQL lock, on new keys and on a key that was locked before. */
 export async function roundTrips(bench) {
   const rows = [];
   for (const strategy of strategies) {
@@ -14,7 +14,8 @@ export async function roundTrips(bench) {
     await pool.call('cycle', { keys: [], until: 0 }); // starts the application
     const count = async (newKeys) => {
       const cycle = () => pool.call('cycle', { keys: ['bench:used'], newKeys, until: now() + bench.plan.roundMs });
-      await cycle(); // connects, prepares the statements and inserts the used key
+      // An unmeasured first run connects, prepares the statements and inserts the row of the reused key.
+      await cycle();
       const [{ commands, cycles }] = await cycle();
       return Math.round((sum(Object.values(commands)) / cycles) * 10) / 10; // rounding hides rare background statements
     };

@@ -13,7 +13,7 @@ export const unlockedRoute = (bench, row) =>
 export const route = (bench, row) =>
   compare(bench, { ...row, libraries: ['nestlock', 'murlock', 'no-lock'], plan: bench.plan.route });
 
-/** Compares the first of the `libraries` with the others. The goal refers to the second. */
+/** Compares the request rate of the first of the `libraries` with the others. `goal` is the minimum ratio to the second library. */
 async function compare(bench, { title, goal, libraries, plan: { warmUpRequests, requests, ...repetitions } }) {
   const [own, base, ...others] = libraries;
   const rounds = await alternate(libraries, {
@@ -54,7 +54,10 @@ async function compare(bench, { title, goal, libraries, plan: { warmUpRequests, 
 
 let orders = 0;
 
-/** Sends a fixed number of requests: at the end of a fixed duration, autocannon would abort the pending ones. */
+/**
+ * Sends `amount` HTTP requests to the app. The load is limited by count, because autocannon aborts the pending requests at the end of a
+ * time limit.
+ */
 async function load(app, amount) {
   const { default: autocannon } = await import('autocannon');
   const [before] = await app.call('status');

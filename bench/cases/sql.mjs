@@ -7,7 +7,10 @@ import { uncontended } from './uncontended.mjs';
 const HOT_ROW = 'Hot key, 4 processes × 25, transaction with read and write';
 const LATENCY = '1 ms round trip';
 
-/** The minimum ratios to handwritten SQL, by case and strategy. README.md says which of them only guard against regressions. */
+/**
+ * The minimum ratios of nestlock's rate to the rate of handwritten SQL, by database, case and strategy.
+ * README.md says which of these goals only guard against regressions.
+ */
 const GOALS = {
   postgres: { cycle: { transaction: 0.7, lease: 0.65 }, keys: { lease: 2 } },
   mysql: { cycle: { transaction: 0.25, lease: 0.65 } },

@@ -25,7 +25,10 @@ export async function uncontended(bench, { title, keys, goal, own = 'nestlock', 
   };
 }
 
-/** Compares sequential uncontended locks, in three configurations, with the floor and the fastest rival. */
+/**
+ * Measures sequential uncontended locks in three nestlock configurations. Compares their rates with the fastest rival library and with
+ * the `floor` contender, which runs only minimal Redis scripts.
+ */
 export async function freeLock(bench, { title, rivals, goal, unconfirmedGoal, fileGoal }) {
   const own = ['nestlock', 'nestlock-unconfirmed', 'nestlock-sqlite'];
   const { pairs } = bench.plan;
@@ -59,8 +62,8 @@ export async function freeLock(bench, { title, rivals, goal, unconfirmedGoal, fi
 }
 
 /**
- * Runs sequential uncontended locks, and counts the requests. The goal refers to the first of the `rivals`; the others get a row
- * without a goal. All contenders alternate in the same rounds.
+ * Runs sequential uncontended locks, and counts the requests to the store. All contenders alternate in the same rounds.
+ * `goal` is the minimum ratio of nestlock's rate to the rate of the first rival. The other rivals are shown without a goal.
  */
 export async function countedCycle(bench, { title, rivals, goal, requestGoal }) {
   const [base] = rivals;
@@ -107,7 +110,10 @@ const figuresTable = (title, figures, base) => ({
   ]),
 });
 
-/** Pairs the rivals with the baseline first, and then nestlock: among many contenders, a process cools down between its rounds. */
+/**
+ * Measures two groups against the baseline: first the rivals, then the nestlock contenders. In one large group, each process would be
+ * idle for so long between its rounds that it would lose the effect of its warm-up.
+ */
 async function allInTurn(bench, { base, own, rivals, keys, rivalPairs, ownPairs }) {
   return {
     ...(rivals.length > 0 && (await inTurn(bench, { libraries: [base, ...rivals], ...rivalPairs, base, keys }))),

@@ -24,7 +24,8 @@ export async function startMariaDb() {
     ready: /ready for connections/,
     missing:
       'Found no mariadbd: please install mariadb-server-core and mariadb-client-core (as Debian and Ubuntu call them).',
-    unprivilegedUser: 'nobody', // as root, the installer would change the owners of the Debian package's files
+    // If run as root, MariaDB's setup program would change the owners of the Debian package's files.
+    unprivilegedUser: 'nobody',
   });
   return { url: `mysql://bench:bench@127.0.0.1:${port}/bench`, stop };
 }

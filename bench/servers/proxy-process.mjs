@@ -1,5 +1,5 @@
 // Forwards TCP connections to a local port, and delays the traffic to the server: `node proxy-process.mjs <port>`.
-// `setTimeout` has a resolution of 1 ms, so a second thread serves as the timer. It sleeps in `Atomics.wait`, and never spins.
+// A second thread times the delay by sleeping in `Atomics.wait`, because the 1 ms resolution of `setTimeout` is too coarse.
 import { connect, createServer } from 'node:net';
 import { isMainThread, parentPort, Worker } from 'node:worker_threads';
 import { now } from '../clock.mjs';
@@ -34,7 +34,8 @@ function serve(port) {
     client.on('close', () => delay(() => server.end()));
     server.on('data', (data) => client.write(data));
     server.on('close', () => client.end());
-    for (const socket of [client, server]) socket.on('error', () => undefined); // 'close' follows
+    // Ignore socket errors, because every error is followed by a 'close' event.
+    for (const socket of [client, server]) socket.on('error', () => undefined);
   });
 
   process.on('message', ({ params }) => {

@@ -26,7 +26,7 @@ export async function startServer({ command, ready, missing, unprivilegedUser, s
   let server;
   const stop = () => {
     server?.kill(stopSignal);
-    rmSync(folder, { recursive: true, force: true, maxRetries: 10 }); // the server may still be writing
+    rmSync(folder, { recursive: true, force: true, maxRetries: 10 }); // retries, because the server may still be writing files
   };
   process.once('exit', stop);
   const port = await freePort();
@@ -52,7 +52,7 @@ function userCalled(name, missing) {
   try {
     return { uid: id('-u'), gid: id('-g') };
   } catch {
-    throw new Error(missing); // the server's package creates the user
+    throw new Error(missing); // a missing user account means that the server's package is not installed
   }
 }
 

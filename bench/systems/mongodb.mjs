@@ -6,13 +6,14 @@ const TTL = 30_000;
 
 /** Starts a replica set of three members and a standalone server. Each case runs on one of the two. */
 export async function openMongo({ plan }) {
-  // The tests' module also installs mongod, for which Debian has no package.
+  // Reuse the server helpers of the tests. The helpers also install mongod, for which Debian has no package.
   const { startMongo, startReplicaSet } = require('../../test/support/servers/mongodb.ts', import.meta.url);
   const [set, server] = await Promise.all([startReplicaSet(), startMongo()]);
   const mongoPlan = { ...plan, ...plan.mongodb };
   return {
     replicaSet: deployment(set.url, mongoPlan, ['bare', 'bare retryWrites=false', 'mongo-locks']),
-    standalone: deployment(server.url, mongoPlan, ['bare', 'mongo-locks']), // has no retryable writes
+    // A standalone server has no retryable writes, so the rival 'bare retryWrites=false' is omitted.
+    standalone: deployment(server.url, mongoPlan, ['bare', 'mongo-locks']),
 
     async facts() {
       const { version } = await server.command({ buildInfo: 1 });
@@ -23,7 +24,11 @@ export async function openMongo({ plan }) {
   };
 }
 
-/** @param rivals - each is the name of a file in contenders/mongodb, and optionally an option of the URL */
+/**
+ * Returns the benchmark context for one MongoDB deployment.
+ *
+ * @param rivals - file names in contenders/mongodb, each optionally followed by a space and a connection string option
+ */
 function deployment(url, plan, rivals) {
   return {
     plan,

@@ -22,7 +22,8 @@ async function openSql({ system, start, plan, driver }) {
   let proxy;
 
   const benchAt = (address) => ({
-    plan: { ...plan, usedKeys: true }, // the row of a hot key exists before its round
+    // `usedKeys` locks the contended key once before each round, so that the key's row already exists during the measurement.
+    plan: { ...plan, usedKeys: true },
     contenders: allContenders(),
     workers(library, count = 1) {
       const [file, strategy] = library.split(' ');

@@ -4,7 +4,7 @@ import { curatorVersion, JavaWorker } from '../java.mjs';
 import { fourLetter, startZooKeeper } from '../servers/zookeeper.mjs';
 import { nodeWorker, Workers } from '../worker-pool.mjs';
 
-/** nestlock's default, in ms. */
+/** nestlock's default ZooKeeper session timeout, in ms. */
 const SESSION_TIMEOUT = 10_000;
 
 /** Starts ZooKeeper, and returns the context of its cases: the plan, the contenders and their Node.js or Java worker processes. */

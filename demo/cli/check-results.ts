@@ -15,7 +15,7 @@ export interface Verdict {
   readonly checks: readonly Check[];
 }
 
-/** The delay that a busy machine may add to a ttl, in ms. */
+/** The tolerance that the checks add to a lock's ttl to allow for a busy machine, in ms. */
 const SLACK = 10_000;
 
 /** Checks the guarantees of the locks. The phase without locks serves as a comparison. */
@@ -39,7 +39,10 @@ function checkOversold({ oversold, sold, seats }: Statistics): Check {
   return { ok: oversold === 0, text: `no seat was sold twice: ${sold} sold of ${seats}` };
 }
 
-/** Detects a lost update even if there were enough seats. */
+/**
+ * Checks that the recorded sales match the responses to the buyers and the remaining stock. A mismatch reveals a lost update even if
+ * the event was not oversold.
+ */
 function checkTotals({ sold, seats, seatsLeft }: Statistics, { answers }: PhaseResult): Check {
   const seatsOf = (wanted: Answer['outcome']) => seatsIn(answers.filter(({ outcome }) => outcome === wanted));
   const told = seatsOf('sold');
@@ -77,7 +80,7 @@ function checkReport(off: PhaseResult, on: PhaseResult): Check {
   };
 }
 
-/** Checks that the probe's write was rejected or rolled back. */
+/** Checks that the deliberately invalid write (the probe) was rejected or rolled back. */
 function checkProbe({ probe }: PhaseResult): Check {
   if (probe?.kind === 'failed') {
     const left = probe.undone ? 'nothing' : 'SOMETHING';

@@ -20,7 +20,7 @@ export class InventoryAuditor implements StockAuditor {
     return { seatsLeft, ledger: await this.client.get<Sale[]>(`${this.inventory}/sales`) };
   }
 
-  /** Writes the current value again with a stale fencing token. */
+  /** Attempts to rewrite the event with a stale fencing token, and reports whether the inventory rejected the write. */
   async probe(): Promise<Probe> {
     const { staleRefused } = await this.client.get<InventoryStats>(`${this.inventory}/stats`);
     const token = { 'x-fencing-token': '1' };

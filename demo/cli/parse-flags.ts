@@ -9,7 +9,7 @@ export interface Flags {
   /** Whether --backend was omitted. */
   readonly anyBackend: boolean;
   readonly url: string | undefined;
-  /** `undefined` for backends without strategies. */
+  /** The locking strategy of a SQL backend, or `undefined` for other backends. */
   readonly strategy: SqlStrategy | undefined;
   readonly processes: number;
   /** Whether the processes are replaced during the sale with locks, as in a deployment. */

@@ -23,7 +23,7 @@ const ROWS: readonly Row[] = [
   ['wait for an answer, longest', 'waitMax', millis],
 ];
 
-/** These rows are shown only for several processes. */
+/** The rows that the results table shows only if the demo runs more than one process. */
 const FLEET_ROWS: readonly Row[] = [
   ['cron ticks', 'ticks', count],
   ['cron runs in all processes', 'reportRuns', count],

@@ -32,11 +32,11 @@ export interface PhaseResult {
   readonly seatsLeft: number;
   /** The maximum number of invoices that were printed at once. */
   readonly printsPeak: number;
-  /** Absent in the phase without locks. */
+  /** The result of a deliberate write that must have no effect. `undefined` in the phase without locks. */
   readonly probe: Probe | undefined;
   /** The number of report runs for each cron tick. */
   readonly runsPerTick: readonly number[];
-  /** The details of the runs, and the names of the processes. */
+  /** The recorded runs of the report job. */
   readonly runs: readonly ReportRun[];
   readonly pods: readonly string[];
   readonly replaced: number;
@@ -80,7 +80,8 @@ export async function runPhase(phase: Phase): Promise<PhaseResult> {
     await createTables(dataSource, { [EVENT]: { name: 'The event', seats } });
     return await run(phase, dataSource);
   } finally {
-    await dropTables(dataSource).catch(() => {}); // a database outage has already been reported
+    // Ignore cleanup errors: if the database is unavailable, the outage has already been reported.
+    await dropTables(dataSource).catch(() => {});
     await dataSource.destroy();
   }
 }
@@ -126,7 +127,7 @@ async function run(phase: Phase, dataSource?: DataSource): Promise<PhaseResult> 
       ...disturbed,
     };
   } catch (error) {
-    // The reason for the abort is more useful than the error of the aborted request.
+    // If the demo was aborted, throw the abort reason, which is more informative than the error of the interrupted HTTP request.
     signal.throwIfAborted();
     throw error;
   } finally {

@@ -14,9 +14,9 @@ export interface Statistics {
   readonly failed: number;
   /** The number of buyers who received no response, because the process exited or the connection closed. */
   readonly unanswered: number;
-  /** In ms, as are the wait times. */
+  /** The duration of the sale, in ms. The wait times below are also in ms. */
   readonly duration: number;
-  /** Measured up to the last sale. */
+  /** The rate of sales, measured from the start until the last seat was sold. */
   readonly salesPerSecond: number;
   readonly waitP50: number;
   readonly waitP99: number;

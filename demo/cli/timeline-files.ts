@@ -14,9 +14,12 @@ export function writeTimelineFiles(path: string, off: PhaseResult, on: PhaseResu
   for (const [name, theme] of Object.entries(THEMES)) writeFileSync(`${path}-${name}.svg`, drawTimeline(panels, theme));
 }
 
-/** Builds a panel from the latest ticks. At the first tick, some processes may still have been starting. */
+/**
+ * Builds a chart from the last `PICTURE_TICKS` cron ticks. Earlier ticks are omitted, because some processes may still have been
+ * starting at the first tick.
+ */
 function panelOf(title: string, { runs, pods }: PhaseResult): Panel {
   const last = Math.max(...runs.map(({ tick }) => tick));
-  const from = last - (PICTURE_TICKS - 1) * REPORT_INTERVAL - 50; // a timer may fire slightly early
+  const from = last - (PICTURE_TICKS - 1) * REPORT_INTERVAL - 50; // 50 ms of margin, because a cron timer may fire slightly early
   return { title, pods, runs, from, to: from + PICTURE_TICKS * REPORT_INTERVAL };
 }

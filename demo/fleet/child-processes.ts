@@ -38,7 +38,8 @@ export class ChildProcesses {
     child.stdout?.on('data', keep);
     child.stderr?.on('data', (chunk: Buffer) => {
       keep(chunk);
-      if (!this.isStopping) process.stderr.write(chunk); // shows the causes of 500 responses
+      // Forward the child's error output, so that the user sees the causes of HTTP 500 responses.
+      if (!this.isStopping) process.stderr.write(chunk);
     });
     return new Promise<string>((resolve, reject) => {
       child.once('message', (message) => {

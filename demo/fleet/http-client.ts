@@ -13,7 +13,7 @@ export class HttpClient {
 
   /** @param signal - aborts pending requests, and rejects later requests */
   constructor(private readonly signal: AbortSignal) {
-    // Use one listener for all requests, because hundreds run concurrently.
+    // Register one abort listener that closes the whole client, instead of one listener for each of hundreds of concurrent requests.
     signal.addEventListener('abort', () => this.close(), { once: true });
   }
 

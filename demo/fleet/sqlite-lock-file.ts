@@ -34,7 +34,8 @@ export async function makeLockFile(): Promise<LockServer> {
     await backend.open?.();
     await backend.close?.();
   } catch (error) {
-    remove(); // a signal may terminate the process without an exit event
+    // Remove the folder now, because the exit listener does not run if a signal terminates the process.
+    remove();
     throw error;
   }
   return { url, stop: async () => remove() };

@@ -1,7 +1,7 @@
 import { HttpError } from './http-error';
 
 interface Document {
-  /** `undefined` until the first write. */
+  /** The content of the document, or `undefined` until the first write. */
   value: unknown;
   /** The highest fencing token of all reads and writes, or 0 if no request had a token. */
   fence: bigint;

@@ -22,7 +22,7 @@ export interface InventoryOptions {
   readonly accessTime?: number;
   /** How long it takes to print an invoice, in ms. Default: 25. */
   readonly printTime?: number;
-  /** Called with each new entry of the lists. */
+  /** Called whenever an entry is appended to one of the lists (`sales` or `runs`). */
   readonly onEntry?: (list: string, entry: unknown) => void;
 }
 

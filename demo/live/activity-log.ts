@@ -6,7 +6,7 @@ export const TICKS = 8;
 
 /** Records the sales and the report runs of a shop's instances. */
 export class ActivityLog {
-  /** The number of tickets sold for each seat, in the order of sale. */
+  /** How many tickets were sold for each seat, in the order in which the seats were sold. */
   tickets: number[] = [];
   /** The longest interval between two sales, in ms, and the buyer whose sale ended the interval. */
   longestPause = { time: 0, buyer: '' };
@@ -16,7 +16,7 @@ export class ActivityLog {
   #sales = 0;
   /** The callbacks that wait for a sale, by the sale's sequence number. */
   readonly #waiting = new Map<number, () => void>();
-  /** The names of the instances, by tick. */
+  /** The names of the instances that ran the report job, by cron tick. */
   readonly #reports = new Map<number, string[]>();
 
   /** Resets the ticket counts for a new event. */

@@ -12,7 +12,7 @@ export interface Failures {
   failed: number;
   /** Lost the connection, or received no response within `RESPONSE_TIMEOUT`. */
   unanswered: number;
-  /** Were never sent, because no healthy instance was left. */
+  /** The number of buyers whose order was never sent, because no healthy instance was left. */
   unsent: number;
 }
 

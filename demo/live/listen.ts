@@ -7,7 +7,8 @@ import type { Settings } from '../shop/settings';
 const WILDCARDS: Readonly<Record<string, string>> = { '0.0.0.0': '127.0.0.1', '::': '::1' };
 
 /**
- * Starts listening, and resolves with the bound address. `app.listen` is not used, because it logs its own error first.
+ * Starts listening, and resolves with the bound address. Calls the HTTP server directly, because Nest's `app.listen`
+ * would log a failure before the caller can report it.
  *
  * @throws Error if the port is in use, or if the host is not an address of this machine
  */

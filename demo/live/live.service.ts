@@ -14,7 +14,10 @@ const RETRY = 1_000;
 @Injectable()
 export class LiveService implements OnModuleDestroy {
   readonly #shops = new ShopComparison();
-  /** The replay also completes later streams, because browsers reconnect during the shutdown. */
+  /**
+   * Emits at shutdown, to complete the event streams. A `ReplaySubject` also completes the streams of browsers that reconnect during
+   * the shutdown.
+   */
   readonly #closing = new ReplaySubject<void>(1);
   #isClosing = false;
   #started: Promise<void> | undefined;
@@ -25,7 +28,8 @@ export class LiveService implements OnModuleDestroy {
    * connected.
    */
   readonly views: Observable<MessageEvent> = defer(() => {
-    this.#visited ??= this.#started?.then(() => this.rush()).catch(() => {}); // the page shows the error
+    // Start a sale for the first visitor, once the shops are running. A startup error is ignored here, because the page shows it.
+    this.#visited ??= this.#started?.then(() => this.rush()).catch(() => {});
     return timer(0, FRAME);
   }).pipe(
     map(() => JSON.stringify(this.#shops.view())),
@@ -50,7 +54,8 @@ export class LiveService implements OnModuleDestroy {
   rush({ crash = false } = {}): void {
     if (!this.#shops.open) throw new ConflictException('The instances are starting, or a sale is in progress.');
     const rush = crash ? this.#shops.rushWithCrash() : this.#shops.rush();
-    rush.catch((error: unknown) => this.#isClosing || console.error(error)); // a shutdown aborts the sale
+    // Log a failed sale, except during a shutdown, which is expected to abort the sale.
+    rush.catch((error: unknown) => this.#isClosing || console.error(error));
   }
 
   /** Completes the event streams, which would otherwise keep the server open, and stops the shops. */

@@ -14,7 +14,8 @@ async function main(): Promise<void> {
   ]);
   await app.init();
   console.log(startupMessage(await listen(app.getHttpServer() as Server, settings)));
-  await app.get(LiveService).start().catch(console.error); // the page shows the error, and the shop works without the instances
+  // If the page's shop instances fail to start, keep running: the page shows the error, and this app's own shop routes still work.
+  await app.get(LiveService).start().catch(console.error);
 }
 
 main().catch((error: Error) => {

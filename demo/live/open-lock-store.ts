@@ -9,7 +9,7 @@ export interface LockStore {
   stop(): Promise<void>;
 }
 
-/** The names of the stores on the page, by backend. The page never shows the URL, which can contain a password. */
+/** The display name of each backend's store. The page shows this name instead of the URL, which can contain a password. */
 export const STORE_NAMES: Readonly<Record<string, string>> = {
   sqlite: 'SQLite',
   redis: 'Redis',

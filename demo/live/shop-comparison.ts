@@ -20,7 +20,7 @@ const SEATS_BEFORE_CRASH = 30;
 /** The killed instance, the instance that continued the sale, and the pause between their sales in ms. */
 interface Crash {
   readonly killed: string;
-  /** Absent while the other instances are still waiting for the lock. */
+  /** The instance that continued the sale, and the pause in ms. Absent while the other instances are still waiting for the lock. */
   readonly next?: { readonly name: string; readonly pause: number };
 }
 
@@ -68,7 +68,7 @@ export class ShopComparison {
     const locks = {
       LOCK_BACKEND: store.backend,
       LOCK_URL: store.url,
-      LOCK_PREFIX: `page-${randomUUID()}:`, // other applications may use the same store
+      LOCK_PREFIX: `page-${randomUUID()}:`, // a unique prefix, because other applications may use the same store
       LOCK_TTL: TTL,
       LOCK_WAIT_TIMEOUT: `${WAIT_TIMEOUT}ms`,
     };
@@ -99,12 +99,15 @@ export class ShopComparison {
     await this.#with.activity.sale(SEATS_BEFORE_CRASH);
     const { running } = this.#with;
     const instance = running[this.#rushes % running.length]!;
-    // The instance may finish a slow sale before it is killed.
+    // Count only the pauses that end with a sale by another instance. A slow sale that the chosen instance completes before it is
+    // killed must not count as the pause after the crash.
     this.#with.activity.measurePauses((buyer) => this.#with.sellerOf(buyer) !== instance);
     await instance.killWithLock();
     this.#crash = { killed: instance.name };
     await this.#with.activity.sale(1);
-    const { time, buyer } = this.#with.activity.longestPause; // another instance may have continued before the exit was detected
+    // Use the longest pause instead of timing the next sale, because another instance may have resumed selling before this process
+    // detected the exit.
+    const { time, buyer } = this.#with.activity.longestPause;
     this.#crash = { killed: instance.name, next: { name: this.#with.sellerOf(buyer).name, pause: time } };
     await rush;
   }

@@ -12,7 +12,10 @@ const NAMES = ['1', '2', '3', '4'];
 /** The inventory's latency per access, in ms. The value is typical for a service in the same network. */
 const ACCESS_TIME = 8;
 
-/** An instance receives no more buyers after this many errors in a row. Otherwise, an outage would delay every buyer in turn. */
+/**
+ * The number of consecutive errors after which an instance receives no more buyers. Without this limit, every remaining buyer would
+ * have to wait for an error during an outage.
+ */
 const MAX_ERRORS = 3;
 
 /** Four instances of the same shop, and their inventory. */
@@ -32,7 +35,11 @@ export class ShopFleet {
     this.instances = NAMES.map((name) => new SupervisedInstance(name, children));
   }
 
-  /** @param env - the settings of the instances; the seats are always in the inventory */
+  /**
+   * Starts the inventory and all instances. The instances always store their seats in this inventory.
+   *
+   * @param env - the environment variables of the instances
+   */
   async start(env: NodeJS.ProcessEnv, signal: AbortSignal): Promise<void> {
     const onEntry = this.activity.write.bind(this.activity);
     const { url } = (this.#inventory = await startInventory({ events: {}, accessTime: ACCESS_TIME, onEntry }));

@@ -4,7 +4,7 @@ import type { ShopFleet } from './shop-fleet';
 import type { SupervisedInstance } from './supervised-instance';
 import { TICKS } from './activity-log';
 
-/** The delay before the page shows a tick, in ms. The delay allows for the duration of the report. */
+/** How long after a cron tick the page shows that tick, in ms. The delay gives the report job time to finish. */
 const SETTLED = 1_000;
 
 export interface ShopView {

@@ -23,7 +23,8 @@ export class SupervisedInstance {
       this.state = 'running';
       void this.children.ended(this.url).then(() => this.#restart(env, signal));
     } catch {
-      await this.#restart(env, signal); // the process has already printed the error
+      // Retry a failed start. The error is not logged here, because the child process has already printed it.
+      await this.#restart(env, signal);
     }
   }
 

@@ -12,16 +12,16 @@ import { DATABASE_URLS } from './database/urls';
 export interface BackendOptions {
   /** The store's URL, or the file path for sqlite. Default: the store's usual address on localhost. */
   readonly url?: string | undefined;
-  /** How long locks stay held after a crash. Used only by backends that take the ttl from a session. */
+  /** How long locks stay held after a crash. Used only by the ZooKeeper backend, as its session timeout. */
   readonly ttl?: string | undefined;
   /** Only for SQL databases. Default: `lease`. */
   readonly strategy?: SqlStrategy | undefined;
 }
 
-/** The timeout is long because one machine may run the store, the shop and all buyers. */
+/** The timeout for commands to the store. The value is high, because one machine may run the store, the shop and all buyers. */
 const commandTimeout = '10s';
 
-/** Shared by all shops of the process. */
+/** The in-memory backend, which all shops in this process share. */
 const memory = memoryBackend();
 
 /** The backend factories, by the value of LOCK_BACKEND. */
@@ -36,13 +36,13 @@ export const backends: Readonly<Record<string, (options: BackendOptions) => Lock
     postgresBackend({ url, strategy, commandTimeout, ...(strategy === 'optimistic' && HIGH_CONTENTION) }),
   mysql: ({ url = DATABASE_URLS.mysql, strategy }) =>
     mysqlBackend({ url, strategy, commandTimeout, ...(strategy === 'optimistic' && HIGH_CONTENTION) }),
-  // The default commandTimeout of this backend is already longer, so that callers can wait through an election.
+  // MongoDB keeps its default `commandTimeout`, which exceeds 10 s so that callers can wait through a replica set election.
   mongodb: ({ url = 'mongodb://localhost:27017/ticket_shop' }) => mongoBackend(url),
 };
 
 /**
- * The "optimistic" strategy suits critical sections that rarely conflict: of a hundred concurrent attempts on one event,
- * only one commits. These options limit the concurrent attempts and allow more retries.
+ * Options that adapt the "optimistic" strategy to high contention, by limiting the concurrent attempts and allowing more retries.
+ * The strategy is meant for rare conflicts: of a hundred concurrent attempts on one event, only one commits.
  */
 const HIGH_CONTENTION = { maxConnections: 2, attempts: 50 };
 

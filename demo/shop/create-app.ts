@@ -12,7 +12,7 @@ export async function createApp(
   return configure(await NestFactory.create({ ...app, imports: [...imports, ...more] }, options));
 }
 
-/** Applies the global configuration. The tests create the app differently, and also call this function. */
+/** Applies the global configuration to the app. Exported for the tests, which create their own app and need the same configuration. */
 export function configure(app: INestApplication): INestApplication {
   app.useGlobalPipes(new ValidationPipe({ whitelist: true }));
   // Without shutdown hooks, SIGTERM terminates the process with its locks held, and other processes wait until the locks expire.

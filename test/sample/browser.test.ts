@@ -141,7 +141,8 @@ describe('the page of npm start, in a browser', () => {
     const other = await browser.newPage();
     await other.goto(server.url);
     await other.locator('#without .twice').first().waitFor({ timeout });
-    expect(problems).toEqual([]); // after the shutdown, the browser logs connection errors
+    // Check for browser errors before the server shuts down, because the shutdown causes expected connection errors.
+    expect(problems).toEqual([]);
     await button(again).click();
     await isSelling();
     await server.end('SIGINT');

@@ -16,7 +16,7 @@ const LATE = /^\[Cron\] Missed execution deadline.*\n/gm;
 /** Matches the notice that the first run on a machine prints. */
 const INSTALLING = /^Installing .* …\n/gm;
 
-/** Node.js 22 warns that SQLite is experimental. */
+/** The flag that suppresses the warning of Node.js 22 that SQLite is experimental. */
 const QUIET = '--disable-warning=ExperimentalWarning';
 
 interface NodeOptions {
@@ -116,7 +116,7 @@ describe('the demo', () => {
   it('says what to do if neither mongod nor micromamba is installed', () => {
     const env = childEnv({ PATH: '', CI: undefined, NESTLOCK_TEST_PROGRAMS: undefined });
     const args = [join(demo, 'main.js'), '--backend', 'mongodb'];
-    // Outside the repository's root, the demo does not find a server that it has installed earlier.
+    // Run the demo outside the repository's root folder, so that it cannot find a mongod that an earlier run has installed.
     const { status, stderr } = spawnSync(process.execPath, args, { cwd: demo, env, encoding: 'utf8' });
     expect(status).toBe(1);
     expect(stderr).toMatch(/neither mongod nor micromamba is in PATH.*--url mongodb:/);
@@ -163,7 +163,7 @@ describe('the demo', () => {
     const { code, stdout, stderr } = await interrupt();
     expect({ code, stderr }).toEqual({ code: 130, stderr: '\nInterrupted.\n' });
     const pids = [...stdout.matchAll(/^child (\d+)$/gm)].map(([, pid]) => Number(pid));
-    expect(pids).toHaveLength(5); // includes Redis and its cleanup process
+    expect(pids).toHaveLength(5); // the five child processes include Redis and its cleanup process
     for (const pid of pids) expect(() => process.kill(pid, 0)).toThrow('ESRCH');
   });
 

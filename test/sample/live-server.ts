@@ -11,8 +11,8 @@ const root = join(__dirname, '../..');
 const main = join(root, 'dist-sample/demo/live/main.js');
 
 /**
- * The time allowed for a shutdown, in ms. A shutdown usually takes under 2 s, but can take longer on a busy machine. The
- * limit detects an open page that keeps the server alive.
+ * The time allowed for a shutdown, in ms. A shutdown usually takes under 2 s, but can take longer on a busy machine.
+ * The limit makes a test fail if an open browser page prevents the server from exiting.
  */
 const EXIT_TIMEOUT = 30_000;
 

@@ -18,7 +18,8 @@ import { ShopComparison } from '../../demo/live/shop-comparison';
 import { readSettings } from '../../demo/shop/settings';
 import { openShop } from './shop';
 
-// The stub instances always respond or disconnect, so a stalled test machine must not count as a missing response.
+// Raise the response timeout to an hour, so that a stalled test machine cannot cause a missing response. The tests do not need the
+// timeout, because the stub instances always respond or disconnect.
 jest.mock('../../demo/live/buyer-failures', () => ({
   ...jest.requireActual<object>('../../demo/live/buyer-failures'),
   RESPONSE_TIMEOUT: 3_600_000,
@@ -98,7 +99,7 @@ describe('the view of the shops', () => {
   let shops: ShopComparison;
   let lockedEnv: NodeJS.ProcessEnv;
 
-  /** A stub for all instances. The instances without locks always respond with "sold out". */
+  /** An HTTP server that stands in for all shop instances. For the instances without locks, it always responds with "sold out". */
   const stub = createServer((request, response) => {
     request.once('data', (body: Buffer) => {
       const { buyer } = JSON.parse(body.toString()) as { buyer: string };

@@ -146,7 +146,7 @@ describe('the ticket shop', () => {
   describe('the report job', () => {
     const runs = async () => (await shop.send('GET', '/reports')).body as unknown[];
 
-    /** Keeps all calls of a test within one tick. */
+    /** Freezes `Date.now()`, so that all runs of the job in a test belong to the same cron tick. */
     const stopClock = () => jest.spyOn(Date, 'now').mockReturnValue(Date.now());
     afterEach(() => jest.restoreAllMocks());
 

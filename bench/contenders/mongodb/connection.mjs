@@ -7,7 +7,8 @@ export const commands = { requests: 0 };
 const OP_MSG = 2013;
 const OPCODE_OFFSET = 12;
 
-// The driver writes each request in one call. Command monitoring would add overhead, and would miss nestlock's own client.
+// Count the MongoDB requests by patching `Socket.write`, which the driver calls once per request. The driver's command monitoring is
+// not used, because it would add overhead and would miss the client that nestlock creates.
 const { write } = Socket.prototype;
 
 Socket.prototype.write = function (data, ...rest) {
@@ -17,5 +18,5 @@ Socket.prototype.write = function (data, ...rest) {
 
 let client;
 
-/** Returns the one client of this process, so that all retry delays use the pool that the warm-up has filled. */
+/** Returns the shared `MongoClient` of this process, so that the measurements of all retry delays reuse the warmed-up connections. */
 export const connect = (url) => (client ??= new MongoClient(url));

@@ -1,7 +1,8 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 
 /**
- * Adds waiting to a lock that can only be tried. Each delay is random, between 0.5 and 1.5 times `retryDelay`.
+ * Retries `tryAcquire` until it succeeds, for locks that have no built-in waiting.
+ * Each delay is random, between 0.5 and 1.5 times `retryDelay`.
  *
  * @param tryAcquire - resolves to a function that releases the lock, or to nothing if the lock is held
  */

@@ -20,7 +20,7 @@ const EXPIRED = 'expires_at < UTC_TIMESTAMP(6)';
 /**
  * Creates the handwritten equivalent of a strategy, without waiting logic, renewal or checks.
  *
- * @param use - calls back with a connection
+ * @param use - a function that calls its callback with a database connection
  */
 export function byHand(use, { ttl, strategy }) {
   const inserted = new Set();

@@ -1,6 +1,6 @@
 import { byHand } from './handwritten-sql.mjs';
 
-/** Runs all handwritten statements on one connection. */
+/** Creates the handwritten SQL lock that runs all its statements on a single connection. */
 export async function create(pool, options) {
   const client = await pool.connect();
   return byHand((work) => work(client), options);

@@ -18,7 +18,7 @@ export const increment = async (client) => write(client, (await read(client)) + 
 /**
  * Creates the handwritten equivalent of a strategy, without waiting logic, renewal or checks.
  *
- * @param use - calls back with a connection
+ * @param use - a function that calls its callback with a database connection
  */
 export function byHand(use, { ttl, strategy }) {
   const inserted = new Set();

@@ -3,7 +3,7 @@ import { createHash, randomBytes } from 'node:crypto';
 const RELEASE = `if redis.call('get', KEYS[1]) == ARGV[1] then return redis.call('del', KEYS[1]) end return 0`;
 const RELEASE_SHA = createHash('sha1').update(RELEASE).digest('hex');
 
-/** Sends only the two commands that any Redis lock needs. No waiting, renewal or checks. */
+/** Creates a minimal Redis lock: one command to acquire and one to release, without waiting, renewal or checks. */
 export async function create(redis, { ttl }) {
   await redis.script('LOAD', RELEASE);
   const owner = randomBytes(16).toString('hex');

@@ -8,7 +8,10 @@ const RELEASE = `
   redis.call('del', KEYS[1])
   return 1 + redis.call('exists', KEYS[2])`;
 
-/** The smallest scripts that draw a fencing token and check for a queue of waiters. No waiting, renewal, timeouts or checks. */
+/**
+ * Creates a baseline lock from the smallest Lua scripts that also generate a fencing token and check for a queue of waiters.
+ * The lock has no waiting, renewal, timeouts or checks.
+ */
 export async function create(redis, { ttl }) {
   const [acquire, release] = await Promise.all([ACQUIRE, RELEASE].map((script) => redis.script('LOAD', script)));
   const owner = randomBytes(16).toString('hex');

@@ -1,5 +1,5 @@
-/** Empty, because the server counts the requests. */
+/** The client-side command counters. Always empty, because the benchmark reads the request count from the ZooKeeper server. */
 export const commands = {};
 
-/** Returns only the address, because each library opens its own session. */
+/** Returns the address without connecting, because each library opens its own ZooKeeper session. */
 export const connect = (address) => address;

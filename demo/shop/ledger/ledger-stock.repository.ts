@@ -8,7 +8,7 @@ import type { TicketEvent } from '../../../sample-app/src/events/ticket-event.in
 import { TicketEventEntity } from './ticket-event.entity';
 import type { StockRepository } from '../../../sample-app/src/storage/stock.repository';
 
-/** Stores the seats in the database. Under a lock of the instance "ledger", a sale is committed atomically. */
+/** Stores the seats in the database. Under a lock of the `LockModule` instance "ledger", all writes of a sale share one transaction. */
 @Injectable()
 export class LedgerStockRepository implements StockRepository {
   constructor(

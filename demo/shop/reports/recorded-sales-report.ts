@@ -11,7 +11,7 @@ export interface ReportRun {
   readonly tick: number;
   /** The name of the instance. */
   readonly pod: string;
-  /** A Unix timestamp in ms. */
+  /** The time at which the run began, as a Unix timestamp in ms. */
   readonly began: number;
   readonly ended: number;
   readonly seatsSold: number;
@@ -34,7 +34,7 @@ export class RecordedSalesReport implements Pick<SalesReportService, 'write'> {
 
   async write(): Promise<void> {
     const began = Date.now();
-    // Timers are usually late, but may be slightly early.
+    // Round down to the scheduled time of the tick. The added 50 ms allow for a cron timer that fires slightly early.
     const tick = Math.floor((began + 50) / REPORT_INTERVAL) * REPORT_INTERVAL;
     const [sales] = await Promise.all([this.stock.sales(), sleep(WRITE_TIME)]);
     const seatsSold = sales.reduce((sum, { seats }) => sum + seats, 0);

@@ -1,7 +1,10 @@
 import { Matches } from 'class-validator';
 
 export class VoucherParamsDto {
-  /** Only lower case is allowed: MySQL would match two spellings to one row, but their lock keys would differ. */
+  /**
+   * The voucher code. Upper case is rejected, because MySQL compares case-insensitively: "ABC" and "abc" would update the same row
+   * under different locks.
+   */
   @Matches(/^[a-z\d-]{1,64}$/)
   readonly code!: string;
 }
