@@ -130,7 +130,8 @@ whereMongoRuns(describe)("the application's connection", () => {
       let closing: Promise<void> | undefined;
       await locks.run(order, async () => {
         closing = app.close();
-        await injected.close(); // in one of the two orders, Nest does this first
+        // With one of the two import orders, Nest closes the Mongoose connection while the lock is still held.
+        await injected.close();
         expect(await documentsOf(server).findOne({ _id })).toMatchObject({ holder: expect.any(String) });
       });
       await closing;

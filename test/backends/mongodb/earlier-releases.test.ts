@@ -9,7 +9,7 @@ import { closeAll, join, type Member } from '../../compat/service';
 import { present, releases, type Version } from '../../compat/versions';
 
 const DAY = 86_400_000;
-/** Times are in µs. These two are in 2023 and 2096. */
+/** Timestamps in 2023 and 2096, in µs like the lease times in the documents. */
 const [PAST, FUTURE] = [1_700_000_000_000_000, 4_000_000_000_000_000];
 /** A fencing token that is far ahead of the server's clock. */
 const TOKEN = 3_999_999_999_999_000;
@@ -44,7 +44,7 @@ const FORMAT_1 = [
     _id: 'lease:nestlock:awaited',
     label: 'a',
     expiresAt: FUTURE,
-    // A waiter's mark has 0, the negated start of the wait, the label, and the end of the mark.
+    // A waiter's entry (its mark) is [0, negated time at which the wait began, label, expiry time of the entry].
     shared: { [HOLDER]: [FUTURE, 2_147_483_647, 'a'], [WAITER]: [0, -PAST, 'writer', FUTURE] },
     awaited: true,
   },
@@ -155,7 +155,7 @@ whereMongoRuns(describe)('MongoDB', () => {
   describe('writes format 1:', () => {
     const HELD = { expiresAt: microsIn(DAY), stamp: UUID, purgeAt: dateIn(2 * DAY) };
 
-    // An update pipeline takes a new key, and a compare-and-set takes an expired lease.
+    // Tests both write paths: the backend acquires a new key with an update pipeline, and an expired lease with a compare-and-set.
     describe.each(['a new key', 'an expired lease'])('for %s,', (before) => {
       const _id = 'lease:nestlock:K%C3%B6ln';
       const options = { label: 'web 1', ttl: DAY };
@@ -177,7 +177,7 @@ whereMongoRuns(describe)('MongoDB', () => {
         const kept = { ...HELD, _id, fence: held['fence'], shared: {} };
         expect(held).toEqual({ ...kept, holder: UUID, label: 'web%201' });
         expect(held['fence']).toEqual(microsIn(0));
-        // The holder reserves further tokens for its local waiters.
+        // The stored fence may exceed the lock's token, because the holder reserves further tokens for waiters in its own process.
         expect(BSON.EJSON.deserialize(held)['fence']).toBeGreaterThanOrEqual(lock.fencingToken);
         await lock.release();
         const released = await stored('K%C3%B6ln');

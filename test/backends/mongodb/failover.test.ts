@@ -8,7 +8,7 @@ import { closeLater, documentsOf, LONG, serviceOn } from './support';
 
 whereMongoRuns(describe)('a replica set of three members', () => {
   let set: ReplicaSet;
-  /** Has settings that would lose locks in a failover, if the backend used them. */
+  /** The replica set's URL, with settings that the backend must override because they would lose locks in a failover. */
   let url: string;
 
   beforeAll(async () => {
@@ -81,7 +81,7 @@ whereMongoRuns(describe)('a replica set of three members', () => {
         running--;
       });
     const first = enter(locks);
-    // On a busy machine, the primary may step down before it receives the write.
+    // Wait until the primary has the write or has stepped down. On a busy machine, it may step down before the write arrives.
     const hasWritten = () => documentsOf(primary).findOne({ _id: 'lease:rolled-back' });
     await until(
       'the write',
@@ -115,7 +115,7 @@ whereMongoRuns(test)(
         .catch(() => (performance.now() - start > 24_000 ? 'timed out' : 'failed early'));
       await sleep(13_000);
       await server.start();
-      expect(await call).toMatch(/ran|timed out/); // a busy machine may need longer for the restart
+      expect(await call).toMatch(/ran|timed out/); // on a busy machine, the call may time out before the server has restarted
     } finally {
       await server.stop();
     }

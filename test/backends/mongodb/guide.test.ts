@@ -15,7 +15,7 @@ interface Bookings {
   book(event: string, seats: number, customer: string): Promise<void>;
 }
 
-/** Returns a function that resolves once it has been called `count` times. */
+/** Returns a function whose promises all resolve once the function has been called `count` times. */
 function barrier(count: number): () => Promise<unknown> {
   let arrived = 0;
   return () => {
@@ -33,13 +33,13 @@ whereMongoRuns(describe)('the MongoDB page, on a replica set', () => {
   let otherLocks: LockService;
   let beforeTicketIsSaved: () => unknown;
 
-  /** Creates the page's `BookingService` after replacing parts of its source. */
+  /** Creates the `BookingService` from the MongoDB documentation page, after replacing parts of its source. */
   function editedService(replacements: Record<string, string>): Bookings {
     const edited = runFile(page, 'src/booking.service.ts', replacements);
     return new edited['BookingService'](locks, connection.model('Ticket'), connection.model('Invoice'));
   }
 
-  /** Starts an instance of the page's `AppModule`, with its `BookingService`. */
+  /** Starts an application with the `AppModule` and `BookingService` from the MongoDB documentation page. */
   async function boot(): Promise<INestApplicationContext> {
     const { AppModule } = runFile(page, 'src/app.module.ts', { 'mongodb://user:password@db1,db2,db3/app': set.url });
     const models = MongooseModule.forFeature([
@@ -139,7 +139,7 @@ whereMongoRuns(describe)('the MongoDB page, on a replica set', () => {
     await stored.insertOne({ _id: id, balance: 100 });
     const stale = await locks.acquire(id, { ttl: '1h' });
     expect(await readBalance(accounts, id, stale)).toBe(100);
-    await connection.collection('nestlock').deleteMany({}); // as an operator might
+    await connection.collection('nestlock').deleteMany({}); // simulates an operator who deletes all locks
     await otherLocks.run(id, async (lock) => {
       expect(stale.held).toBe(true);
       const balance = await readBalance(accounts, id, lock);

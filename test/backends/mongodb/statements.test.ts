@@ -42,7 +42,8 @@ whereMongoRuns(describe)('the statements of MongoDB', () => {
     await until('100 polls', async () => (await operations()).filter(isPoll).length >= 100);
     const all = await operations();
     const others = all.filter((each) => !isPoll(each) && !JSON.stringify(each.command).includes('"shared.'));
-    expect(others.length).toBeLessThan(all.length / 2); // a renewal of the mark reads the server's time
+    // Some other operations are expected: the waiter reads the server's time whenever it renews its entry in the lock's document.
+    expect(others.length).toBeLessThan(all.length / 2);
     expect(await errors()).toBe(before);
     await lock.release();
     expect(await waiting).toBe(true);

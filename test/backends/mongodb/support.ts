@@ -56,7 +56,7 @@ export async function profile(server: MongoServer, database: string): Promise<()
   return () => entries.find({ ns: `${database}.nestlock` }).toArray();
 }
 
-/** Returns whether the operation reads one lock's document. A change stream is an aggregation too. */
+/** Returns whether the operation polls a lock's document. Looks for `$facet` to tell polls from change streams, which also aggregate. */
 export function isPoll({ command }: ProfileEntry): boolean {
   return JSON.stringify(command['pipeline'] ?? []).includes('$facet');
 }

@@ -116,7 +116,8 @@ describe('a client that was passed in', () => {
     const held = await other.acquire('busy');
     await client.ping();
     const listeners = listenersOf(client);
-    await Promise.all([locks.inspect('a'), locks.inspect('b')]); // the first batch waits for replies about the server's topology
+    // Send a first batch now: it needs replies about the server's topology, and the proxy is about to hold back all replies.
+    await Promise.all([locks.inspect('a'), locks.inspect('b')]);
     proxy.hold('replies');
     const tries = [locks.tryAcquire('busy'), locks.tryAcquire('free')].map((attempt) => attempt.catch(() => undefined));
     await until('the try', () => server.command('exists', '{nestlock:free}'));

@@ -12,7 +12,7 @@ function claimOf(key: string, wait: boolean, signal = new AbortController().sign
   return { key, holder: randomUUID(), mode: 'exclusive', permits: 1, ttl: 60_000, fences: 1, wait, signal, contended };
 }
 
-/** Returns a backend that has already granted a lock. It uses its own connection, or a passed-in client with a delay of 100 ms. */
+/** Returns a backend that has already granted a lock. With 'passed in', the backend connects through a proxy that adds 100 ms. */
 async function backendOf(client: 'ours' | 'passed in'): Promise<LockBackend> {
   const { server } = redis;
   const proxy = client === 'ours' ? undefined : await proxyOf(server);

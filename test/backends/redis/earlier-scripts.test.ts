@@ -73,7 +73,8 @@ describe.each(Object.entries(releases))('processes of an older release, with %s'
       return before > 0 && left > before;
     });
     expect(await older.isFree(server, 5)).toBe(false);
-    expect(await locks.tryAcquire('k', { permits: 5 })).toBeNull(); // even if the older release's check has removed entries
+    // The limit of 2 permits must still apply, even if `older.isFree()` has removed entries from the stored limits.
+    expect(await locks.tryAcquire('k', { permits: 5 })).toBeNull();
     await other.release();
     expect(await older.isFree(server, 5)).toBe(true);
     await one.release();

@@ -76,7 +76,7 @@ it('ioredis 5 finds a server again that has hung', async () => {
   const locks = await serviceOn({ client, grace, commandTimeout: '1s' }, { ttl: grace });
   server.pause();
   await expect(locks.run('k', () => undefined)).rejects.toThrow(LockUnavailableError);
-  await sleep(2_000); // long enough for a new connection to get no reply either
+  await sleep(2_000); // keeps the server paused until the client's next connection has also got no reply
   server.resume();
   await until('a lock', () => locks.run('k', () => true).catch(() => false));
 });
@@ -174,7 +174,7 @@ it.each([
       await expect(locks.tryAcquire('k')).rejects.toThrow(LockUnavailableError);
     },
   ],
-  // The second request proves that the process has handled the first error.
+  // Waits for two refused requests, because the second one proves that the process has handled the error reply to the first.
   ['by its heartbeats', (_: LockService, proxy: { refusals: number }) => until('a retry', () => proxy.refusals >= 2)],
 ])(
   'a proxy that reports an outage may lead to another server: a process that learns of it %s joins that first',

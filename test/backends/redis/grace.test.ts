@@ -42,7 +42,7 @@ async function expectCompatible(lock: Lock, other: LockService, reconnect: () =>
   await other.run('k', ({ fencingToken }) => expect(fencingToken).toBeGreaterThan(lock.fencingToken));
 }
 
-/** Kills the server and starts it again, with the data that it had before the action. */
+/** Runs the action, then kills the server and restarts it with the data from before the action. */
 async function withLostWrites<T>(server: RedisServer, action: () => Promise<T>): Promise<T> {
   await server.command('save');
   const result = await action();
@@ -108,7 +108,7 @@ describe('a server that has lost its latest writes', () => {
     const lock = await holder.acquire('k');
     proxy.cut();
     await server.command('del', '{nestlock:k}');
-    await other.run('k', () => undefined); // without `grace`, it does not wait for the holder
+    await other.run('k', () => undefined); // `other` has no `grace` option, so it does not wait for the holder
     await proxy.restore();
     await until('the loss', () => !lock.held);
     expect(lock.signal.reason).toMatchObject({ reason: 'stolen' });
@@ -202,7 +202,7 @@ it('a server whose data is old, or whose clock is ahead, waits for all members t
 it('an empty server gives no held lock to the first process that comes back', async () => {
   const { server } = redis;
   const proxy = await proxyOf(server);
-  const grace = 20_000; // an empty server waits for the whole grace period
+  const grace = 20_000; // after a restart without data, new locks are refused for the whole grace period
   const [holder, other] = [await serviceWithGrace(proxy.url, grace), await serviceWithGrace(server.url, grace)];
   const lock = await holder.acquire('k');
   proxy.cut();
@@ -220,7 +220,7 @@ it('a primary that was replaced, and replaces its successor, gives no held lock 
     const lock = await holder.acquire('k');
     proxy.cut();
     await follow(a, b);
-    await a.command('client', 'kill', 'type', 'normal'); // as Sentinel does
+    await a.command('client', 'kill', 'type', 'normal'); // disconnects all clients, as Sentinel does in a failover
     await a.command('replicaof', 'no', 'one');
     expect(await a.command('exists', '{nestlock:k}')).toBe(0);
     await expectCompatible(lock, other, () => proxy.restore());

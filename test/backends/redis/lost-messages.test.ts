@@ -19,7 +19,7 @@ import {
 
 const redis = useRedis();
 
-/** Waits until `count` wake-up channels have a subscriber, and the waiter for "k" has verified its channel and added it to its claim. */
+/** Waits until `count` wake-up channels have a subscriber, and the server can notify the waiter for "k" through its channel. */
 async function listening(server: RedisServer, count = 1): Promise<void> {
   await until(`${count} subscriptions`, async () => {
     return ((await server.command('pubsub', 'channels', 'nestlock:wake:*')) as string[]).length === count;
@@ -91,7 +91,8 @@ describe('when requests or replies are lost', () => {
     await listening(server);
     proxy.cut(others);
     await until('the loss of the connection', () => client.status === 'reconnecting');
-    proxy.cut(); // cuts the subscriber too, so the waiter will resend its claim once it has a connection
+    // Cut the subscriber's connection too. Losing that connection makes the waiter resend its claim after reconnecting.
+    proxy.cut();
     leaving.abort();
     await expect(waiting).rejects.toBe(leaving.signal.reason);
     await proxy.restore();
@@ -128,7 +129,8 @@ describe('when notifications are lost', () => {
     const waiting = waiter.acquire('k');
     await listening(server);
     const dead = new Set<Connection>();
-    proxy.cut((each) => subscribers(each) && !dead.add(each)); // only collects the connections, cuts none
+    // Collect the subscriber connections in `dead`. The predicate always returns false, so no connection is cut.
+    proxy.cut((each) => subscribers(each) && !dead.add(each));
     proxy.drop('both', (each) => dead.has(each));
     const [channel] = (await server.command('pubsub', 'channels', 'nestlock:wake:*')) as string[];
     await until('a subscription besides the dead one', async () => {
@@ -145,7 +147,8 @@ describe('when notifications are lost', () => {
     const proxy = await proxyOf(server);
     const [holder, waiter] = [
       await serviceOn(server.url, { ttl: '60s' }),
-      await serviceOn({ url: proxy.url, commandTimeout: '30s' }, { ttl: '60s' }), // delays the detection of the silence
+      // The long `commandTimeout` keeps the waiter from detecting the silent connection early.
+      await serviceOn({ url: proxy.url, commandTimeout: '30s' }, { ttl: '60s' }),
     ];
     let lock = await holder.acquire('k');
     let waiting = waiter.acquire('k');
@@ -243,7 +246,8 @@ describe('when notifications are lost', () => {
     const duplicate = jest.spyOn(client, 'duplicate');
     const [holder, waiter] = [
       await serviceOn(server.url, { ttl: '60s' }),
-      await serviceOn({ client, commandTimeout: '1s' }, { ttl: SHORT }), // the waiter cannot withdraw its claim, so the claim must expire
+      // The ttl is short because the disconnected waiter cannot withdraw its claim, which stays in the queue until it expires.
+      await serviceOn({ client, commandTimeout: '1s' }, { ttl: SHORT }),
     ];
     const lock = await holder.acquire('k');
     const waiting = waiter.acquire('k');
@@ -253,7 +257,8 @@ describe('when notifications are lost', () => {
     own.options.retryStrategy = () => 60_000;
     proxy.cut(others);
     await until('the loss of the connection', () => own.status === 'reconnecting');
-    proxy.cut(subscribers); // the subscriber reconnects, and verifying it would need the other connection
+    // Make the subscriber reconnect. Verifying the new subscription would need the connection for locks, which is still down.
+    proxy.cut(subscribers);
     await expect(waiting).rejects.toThrow(LockUnavailableError);
     const { offlineQueue } = own as unknown as { offlineQueue: { length: number } };
     expect(offlineQueue.length).toBe(0);

@@ -69,7 +69,7 @@ describe('an outage of Redis', () => {
   it('is the cause of LockLostError if it ends a lock', async () => {
     const proxy = await proxyOf(redis.server);
     const locks = await serviceOn({ url: proxy.url, commandTimeout: '300ms' }, { ttl: 6_000 });
-    const lock = await until('a lock', () => locks.acquire('k')); // a busy machine can exceed the short timeout
+    const lock = await until('a lock', () => locks.acquire('k')); // retries, since a busy machine can exceed the 300 ms timeout
     proxy.cut();
     await until('the loss', () => lock.signal.aborted);
     expect(lock.signal.reason).toMatchObject({ name: 'LockLostError', reason: 'expired' });

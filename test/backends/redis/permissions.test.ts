@@ -26,7 +26,7 @@ describe('a user who may not', () => {
     const waiting: Promise<unknown>[] = [];
     for (let i = 0; i < 6; i++) {
       waiting.push(services[i % 2]!.run('k', () => served.push(i)));
-      await queued(server, 'k', Math.min(i + 1, 2)); // one claim for all waiters of a service
+      await queued(server, 'k', Math.min(i + 1, 2)); // all waiters of one service share one claim in the queue
     }
     await until('the warnings', () => warned().length === 2);
     await until('further tries', async () => {
@@ -53,11 +53,12 @@ it('processes with and without notifications take turns in one queue', async () 
     await serviceOn({ url: server.url, notifications: false }, { ttl, warn }),
     await serviceOn(server.url, { ttl, warn }),
     await serviceOn({ url: urlOf(server, 'mute') }, { ttl, warn }),
-    await serviceOn(server.url, { ttl, warn }), // the previous holder cannot notify this service
+    await serviceOn(server.url, { ttl, warn }), // not notified, because the "mute" service before it may not publish
     await serviceOn({ url: urlOf(server, 'deaf') }, { ttl, warn }),
     await serviceOn({ url: server.url, notifications: false }, { ttl, warn }),
   ];
-  let hasStalled = false; // after a stall, the waiter that was not notified may miss its turn
+  // If this process stalls, the waiter that gets no notification may miss its turn. The order is then not checked.
+  let hasStalled = false;
   const stopLooking = onStall(({ from, to }) => (hasStalled ||= to - from > 1_000));
   const lock = await services[0]!.acquire('k', { ttl: 60_000 });
   const served: number[] = [];

@@ -60,7 +60,8 @@ describe('a process that is stopped', () => {
     const behind = next.acquire('k');
     await queued(server, 'k', 2);
     stopped.signal('SIGSTOP');
-    await new Promise((resolve) => setTimeout(resolve, 1_200)); // after 1 s, the waiter counts as possibly dead
+    // Wait until the stopped waiter has been silent for over 1 s, after which the Lua script treats it as possibly dead.
+    await new Promise((resolve) => setTimeout(resolve, 1_200));
     const took = await timed(async () => {
       await lock.release();
       await (await behind).release();

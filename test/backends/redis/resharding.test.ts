@@ -14,7 +14,7 @@ it('locks are kept while their slot moves to another node, and are free soon aft
   const [from, to] = [0, 1].map((i) => cluster.nodes[(Math.floor((slot * 3) / 16_384) + i) % 3]!) as [Node, Node];
   const [fromId, toId] = (await Promise.all([from, to].map((node) => node.command('cluster', 'myid')))) as string[];
   const { host, port } = from;
-  // ioredis follows a release's redirections for about a second before it gives up and reports the cause.
+  // The timeout is long because ioredis follows Cluster redirections for about a second before it reports why a release failed.
   const backend = redisBackend({ cluster: [{ host, port }], commandTimeout: '8s' });
   const modes = [{ mode: 'exclusive' }, { mode: 'shared', permits: Infinity }, { mode: 'shared', permits: 2 }] as const;
   const claims = modes.map((mode, i) => claimOf({ key: `a}${i}`, ...mode })); // all in one slot
@@ -35,6 +35,6 @@ it('locks are kept while their slot moves to another node, and are free soon aft
   const took = await timed(async () => {
     for (const { key } of claims) await (await backend.acquire(claimOf({ key })))!.release({ ok: true });
   });
-  expect(took).toBeLessThan(30_000); // the ttl is 60 s
+  expect(took).toBeLessThan(30_000); // the locks were released, since their expiry would take 60 s
   await backend.close!();
 });

@@ -93,7 +93,8 @@ describe.each(Object.entries(ways))('sentinels that are parted from each other: 
     await sentinelOf(before, 5);
     await sentinelOf(after, 6);
     await sentinelOf(after, 6);
-    sentinels[isNodeRedis ? 2 : 0]!.pause(); // node-redis must first find some primary on its own
+    // With node-redis, pause the last sentinel instead of the first, because that driver must first find a primary on its own.
+    sentinels[isNodeRedis ? 2 : 0]!.pause();
     const took = await timed(async () => {
       const locks = await serviceOn({ ...target(), commandTimeout: '20s' });
       expect(await hasLocksOn(after, locks)).toBe(true);
@@ -123,7 +124,7 @@ describe.each(Object.entries(ways))('sentinels that are parted from each other: 
   if (isNodeRedis) return; // node-redis needs subcommands that the sentinels refuse in the next test
 
   it('if they do not tell how new it is, the one that most of them name counts', async () => {
-    // Redis 6.2 cannot forbid a single subcommand.
+    // Forbid SENTINEL as a whole and allow two of its subcommands, because Redis 6.2 cannot forbid a single subcommand.
     const conf = ['user default on nopass ~* &* +@all -sentinel +sentinel|get-master-addr-by-name +sentinel|sentinels'];
     await sentinelOf(before, 7, conf);
     await sentinelOf(after, 6, conf);
@@ -174,12 +175,12 @@ it('sentinels have their own credentials, and a wrong password fails the boot wi
 it.each(['options', 'a client of node-redis'])(
   'a primary without replicas is left if it was replaced: %s',
   async (way) => {
-    // Redis 6.2 lets scripts write despite "min-replicas-to-write", so the client gets no NOREPLICAS error.
+    // Skip Redis 6.2: it lets scripts write despite "min-replicas-to-write", so the client gets no NOREPLICAS error.
     if (/^redis_version:6\./m.test(String(await before.command('info', 'server')))) return;
     const sentinel = await sentinelOf(before, 1);
     const locks = await serviceOn({ ...ways[way]!(), grace: '5s' }, { ttl: 5_000 });
     expect(await hasLocksOn(before, locks)).toBe(true);
-    // The sentinel does not announce either of these commands to its subscribers as a failover.
+    // Point the sentinel at the new primary with REMOVE and MONITOR, so that it announces no failover to its subscribers.
     await sentinel.command('sentinel', 'remove', NAME);
     await sentinel.command('sentinel', 'monitor', NAME, after.host, after.port, 1);
     try {

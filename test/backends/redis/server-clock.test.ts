@@ -67,7 +67,8 @@ it('a grant right after the clock was set forward does not seem to last longer t
   const lock = await holder.acquire('k');
   const waiting = waiter.acquire('k');
   await untilNotifiable(server, 'k');
-  server.setClock(850); // under 1 s: after a longer silence, the waiter would get only a short trial grant
+  // Keep the clock jump under 1 s. After a longer jump, the waiter would seem possibly dead, and get the lock for only 2 s.
+  server.setClock(850);
   await lock.release();
   const next = await waiting;
   const left = (await server.command('pttl', '{nestlock:k}')) as number;

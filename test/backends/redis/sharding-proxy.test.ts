@@ -1,4 +1,4 @@
-// A sharding proxy routes a script by its first key and never replies CROSSSLOT.
+// Tests the backend behind a sharding proxy, which routes each script by its first key and never replies with a CROSSSLOT error.
 import { createHash } from 'node:crypto';
 import { once } from 'node:events';
 import { type AddressInfo, createServer, type Server, type Socket } from 'node:net';
@@ -19,7 +19,7 @@ let url: string;
 const sockets = new Set<Socket>();
 /** How the proxy behaves. Without `forwardsInfo`, it rejects all commands except scripts. */
 let mode: { shards: number; forwardsInfo: boolean; isLoading?: boolean };
-/** The most locks that one script has acquired. */
+/** The largest number of locks acquired in a single script call so far. */
 let largestBatch: number;
 
 function encode(value: unknown): string {
@@ -84,7 +84,7 @@ afterAll(async () => {
   await Promise.all(servers.map((server) => server.stop()));
 });
 
-/** Acquires all keys at once, and returns how many of them a second instance gets too. */
+/** Acquires all `KEYS` concurrently in one service, and returns how many of these locks a second service can acquire as well. */
 async function heldTwice(target: () => RedisBackendOptions, before?: (burst: () => Promise<unknown>) => Promise<void>) {
   const [first, second] = [await serviceOn(target()), await serviceOn(target())];
   try {

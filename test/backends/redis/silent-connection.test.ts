@@ -85,7 +85,7 @@ it('on a Cluster, only the silent connection is replaced', async () => {
   const cluster = await startCluster();
   try {
     const { proxies, options } = await proxiesOf(cluster);
-    // With a short timeout, a slow reply on a busy machine would also replace a healthy connection.
+    // Use a long timeout. Otherwise a slow reply on a busy machine would make the backend replace a healthy connection too.
     const locks = await serviceOn({ ...options, commandTimeout: '6s' });
     const keys = Array.from({ length: 12 }, (_, i) => `k${i}`); // some on each node
     for (const key of keys) await locks.run(key, () => undefined);

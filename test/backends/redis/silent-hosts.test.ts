@@ -31,7 +31,7 @@ const lazyConnect = true;
 
 const createOwn = (options: RedisBackendOptions): Redis => createOwnClient(resolveRedisOptions(options)) as Redis;
 
-/** Connections to servers use TLS, because a plain connection counts as established as soon as it is accepted. */
+/** Backend options per setup. Servers are reached over TLS, so that connecting hangs: plain TCP is connected once it is accepted. */
 const ways: Record<string, (host: string, port: number) => RedisBackendOptions> = {
   'a server': (host, port) => ({ url: `rediss://${host}:${port}` }),
   'a server, by a client of ioredis': (host, port) => ({ client: new Redis({ host, port, tls, lazyConnect }) }),
@@ -57,7 +57,7 @@ it.concurrent.each(Object.entries(ways))('is tried again after commandTimeout: %
   const locks = new LockService({ backend, warn: ignore });
   try {
     await locks.open();
-    // The default connect timeout is 5 s in node-redis and 10 s in ioredis.
+    // A retry within 4 s proves that `commandTimeout` applied: the default connect timeout is 5 s in node-redis and 10 s in ioredis.
     await until('two tries in 4 s', () => times.some((time, i) => i > 0 && time - times[i - 1]! < 4_000));
   } finally {
     await locks.close();

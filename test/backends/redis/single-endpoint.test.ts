@@ -56,7 +56,7 @@ it.each<[string, () => RedisBackendOptions]>([
   const listed = [];
   for await (const { key } of locks.list()) listed.push(key);
   expect(listed.sort()).toEqual(KEYS);
-  expect(sent).toMatch(/^scan\r$/m); // a script would scan only one shard
+  expect(sent).toMatch(/^scan\r$/m); // list() must send SCAN directly, since a script would scan only one shard
 
   const other = await serviceOn(target(), { warn });
   const waiting = Promise.all(KEYS.map((key) => other.run(key, () => key)));
@@ -135,7 +135,7 @@ it("a late grant's deadline does not depend on the clock of another lock's shard
     const [first, second] = [await holder.acquire('a'), await holder.acquire('b')];
     const waiting = locks.acquire('a');
     await untilNotifiable(server, 'a');
-    await locks.inspect('a'); // the reply to the claim has arrived
+    await locks.inspect('a'); // once this round trip ends, the reply to the earlier acquire('a') has arrived too
     lag = 500_000;
     const next = locks.run('b', () => undefined);
     await untilNotifiable(server, 'b');
@@ -147,7 +147,8 @@ it("a late grant's deadline does not depend on the clock of another lock's shard
     await shards.restore();
     const lock = await waiting;
     const left = Number(await server.command('pttl', '{nestlock:a}'));
-    expect(lock.remainingTime()).toBeLessThan(left - 500); // the margin for clock drift is 1 % of the ttl
+    // The backend subtracts 1 % of the ttl for clock drift. The other shard's lag of 500 ms must not reduce that margin.
+    expect(lock.remainingTime()).toBeLessThan(left - 500);
     await Promise.all([lock.release(), second.release(), next]);
   } finally {
     await Promise.all([holder.close(), locks.close()]);

@@ -26,7 +26,7 @@ const toClose: (() => Promise<void>)[] = [];
 
 let holders = 0;
 
-/** Creates a claim as the core does. By default it is exclusive, has a ttl of 60 s, and waits. */
+/** Creates a claim (a request for a lock) as the core does. By default it is exclusive, has a ttl of 60 s, and waits for the lock. */
 export function claimOf(details: Partial<Claim> = {}): Claim {
   const holder = `holder-${holders++}`;
   const { signal } = new AbortController();
@@ -99,7 +99,7 @@ export function silence(proxy: TcpProxy, which: Which = () => true, andNext = 0)
   proxy.cut((each) => {
     if (which(each)) dead.add(each);
     seen.add(each);
-    return false; // only collects the connections, cuts none
+    return false; // cuts no connection: `cut()` is called only to iterate over the open connections
   });
   proxy.drop('both', isDead);
 }
@@ -169,6 +169,6 @@ export async function connectionsTo(server: RedisServer): Promise<string[]> {
   for (const type of ['normal', 'pubsub']) {
     lines.push(...((await server.command('client', 'list', 'type', type)) as string).split('\n'));
   }
-  // Redis 6.2 omits the subcommand, so the asking client is the one whose command still has arguments in memory.
+  // Recognize the connection that runs this CLIENT LIST by its non-zero `argv-mem`, because Redis 6.2 does not report subcommands.
   return lines.filter((line) => line !== '' && !/ argv-mem=[1-9].* cmd=client\b/.test(line));
 }

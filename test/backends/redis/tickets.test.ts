@@ -4,7 +4,7 @@ import { proxyOf, serviceOn, useRedis } from './support';
 
 const redis = useRedis();
 
-/** In ms. Much longer than any test waits. */
+/** The ttl of detached locks, in ms. Much longer than any test waits. */
 const ticketTtl = 600_000;
 
 it('a lock that was resumed and released stays free if the server has lost both', async () => {
@@ -40,7 +40,8 @@ it('a request to resume that is late does not take the lock from the next try', 
   await expect(slow.resume(ticket)).rejects.toThrow(LockUnavailableError);
   const lock = await worker.resume(ticket);
   await proxy.restore();
-  await slow.run('after', () => undefined, { waitTimeout: '60s' }); // uses the same connection, so the late request has arrived
+  // This call uses the same connection as the delayed resume(), so the server has received that request when the call ends.
+  await slow.run('after', () => undefined, { waitTimeout: '60s' });
   await lock.release();
   await (await worker.acquire('export')).release();
 });
@@ -72,7 +73,7 @@ it('with grace, a reader whose lock an operator has ended does not record it aga
   const { server } = redis;
   const proxy = await proxyOf(server);
   const [reader, operator] = [
-    await serviceOn({ url: proxy.url, grace: '60s' }, { ttl: 60_000 }), // the next renewal is not due soon
+    await serviceOn({ url: proxy.url, grace: '60s' }, { ttl: 60_000 }), // the long ttl keeps renewals out of this test
     await serviceOn({ url: server.url, grace: '60s' }),
   ];
   for (const options of [{ mode: 'shared' }, { permits: 3 }] as const) {

@@ -70,7 +70,8 @@ it('a waiter that listens on a replica by mistake still gets a valid grant', asy
       const waiting = misled.acquire(claim);
       const hasChannel = async (): Promise<boolean> =>
         String(await server.command('hvals', keysOf('k')[3]!)).includes('nestlock:wake');
-      await until('a waiter that believes to be told', hasChannel, 1_000).catch(() => undefined); // ideally, this never happens
+      // Give the waiter 1 s to add its wake-up channel to its claim. Ideally it never does, so the timeout is ignored.
+      await until('a waiter that believes to be told', hasChannel, 1_000).catch(() => undefined);
       await held.release({ ok: true });
       const grant = (await waiting)!;
       expect(await server.command('get', keysOf('k')[0]!)).toBe(claim.holder);

@@ -39,7 +39,7 @@ it.each([false, true])('a silent server is skipped; in the given order: %s', asy
   const { port } = silent.address() as AddressInfo;
   const connect = `127.0.0.1:${port},${zookeeper.server.connectString}`;
   const options = { host_order_deterministic: isOrdered };
-  // On its own, the driver would wait for the silent server for two thirds of the session timeout.
+  // The backend must skip the silent server within `commandTimeout`. The driver alone would wait two thirds of the session timeout.
   const service = await serviceOn({ connect, sessionTimeout: 20_000, commandTimeout: '10s', options });
   expect(await service.run('k', () => 'done')).toBe('done');
   silent.close();

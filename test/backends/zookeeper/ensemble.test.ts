@@ -39,7 +39,7 @@ describe('when one of three servers is killed', () => {
       waiting.push(second.acquire('k'));
       await untilQueued(await ensemble.leader(), 'k', 3);
       const before = await nodesOn(await ensemble.leader());
-      // Wait until any session that none of the three clients uses has expired.
+      // Wait until unused sessions have expired, and only the sessions of the three clients remain.
       const sessions = await until('three sessions', async () => {
         const all = await sessionsOn(await ensemble.leader());
         return all.length === 3 && all;

@@ -28,7 +28,7 @@ const CLOSE_SESSION = `
 `;
 
 /**
- * Resumes the newest client's session in a child process, and closes the session there. Blocks this process meanwhile: if the owner
+ * Ends the newest client's session by resuming and closing it in a child process. Blocks this process meanwhile: if the original client
  * reconnected during the close, it would take the session back, or get a connection whose requests the server silently drops.
  */
 function endSession(): void {

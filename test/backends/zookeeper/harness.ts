@@ -23,7 +23,7 @@ export const SESSIONS: readonly LockBackendCapability[] = [
 ];
 
 const ROOT = '/nestlock';
-/** The session timeout, in ms. Long enough for a busy machine, since much of it passes without a heartbeat. */
+/** The session timeout, in ms. It is long because much of it passes between two heartbeats, and a busy machine adds further delays. */
 const SESSION = 15_000;
 
 /** The servers of a ZooKeeper deployment, and a plain client (`inspector`) with which tests inspect their nodes. */
@@ -71,7 +71,8 @@ export async function runCaseOn(
       return { backend: backendAt(proxies, PARTITION_TIMEOUT), cut: () => proxies.forEach((proxy) => proxy.cut()) };
     },
     async unreachable() {
-      const rejecting = createServer((socket) => socket.destroy()); // occupies the port: another process could take a free one
+      // Simulates an unreachable server by closing every connection. An unused port would not do, since another process could take it.
+      const rejecting = createServer((socket) => socket.destroy());
       await once(rejecting.listen(0, HOST), 'listening');
       closers.push(() => rejecting.close());
       return backendAt([{ host: HOST, port: (rejecting.address() as AddressInfo).port }], UNREACHABLE_TIMEOUT);

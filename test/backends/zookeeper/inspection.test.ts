@@ -29,7 +29,8 @@ describe('when an operator', () => {
         const [node] = await untilQueued(server, 'k', 1);
         await operator.delete_(node!, ANY);
         const took = await timed(() => until('the news', () => lock.signal.aborted));
-        expect(took).toBeLessThan(SESSION); // at the next renewal, or at once if the lock was already renewed
+        // The holder notices the deletion at its first renewal. After that renewal, it watches its node and notices a deletion at once.
+        expect(took).toBeLessThan(SESSION);
         return lock.fencingToken;
       },
       { mode },
@@ -99,7 +100,7 @@ describe('when an operator', () => {
       await untilQueued(server, 'k', i + 1);
     }
     await operator.delete_((await untilQueued(server, 'k', 3))[1]!, ANY);
-    await sleep(300); // the last waiter has reread the queue, and still waits for the holder
+    await sleep(300); // lets the last waiter reread the queue; it must keep waiting for the holder
     expect(served).toEqual([]);
     await lock.release();
     await Promise.all(waiting);
@@ -142,7 +143,8 @@ describe('when an operator', () => {
     for (let i = 0; i < 3; i++) {
       const [proof] = await until('a proof', async () => (await proofs()).length === 1 && proofs());
       const both = [`/nestlock/%sessions/${proof}`, ...(i === 1 ? ['/nestlock/%sessions'] : [])];
-      await Promise.all(both.map((path) => operator.delete_(path, ANY))); // together, before a new node is created
+      // Send the deletions together, so that the parent is deleted before the backend creates a new session node in it.
+      await Promise.all(both.map((path) => operator.delete_(path, ANY)));
     }
     await until('a proof', async () => (await proofs()).length === 1);
     await sleep(SESSION);

@@ -5,12 +5,13 @@ import type { LockService } from '../../../lib/core/lock-service';
 import { until } from '../../support/servers/until';
 import { untilQueued, serviceOn, useEnsemble } from './support';
 
-// A follower reports its active sessions to the leader every half tick, so the leader may never learn of the latest heartbeat.
+// A follower reports its active sessions to the leader only every half tick. With long ticks, a follower that is cut off is therefore
+// likely to have acknowledged a heartbeat that the leader never learns of.
 const zookeeper = useEnsemble({ tickTime: 2_000, syncLimit: 10 });
 const KEYS = Array.from({ length: 40 }, (_, i) => `k${i}`);
 const commandTimeout = '20s';
 
-/** Returns the latest deadline that each lock has reported through `remainingTime()`. Updates the array until all locks are lost. */
+/** Returns an array with each lock's furthest deadline according to `remainingTime()`. Updates the array until no lock is held. */
 function trackDeadlines(locks: readonly Lock[]): number[] {
   const deadlines = locks.map(() => 0);
   const timer = setInterval(() => {
@@ -27,7 +28,7 @@ async function holdAll(holders: readonly LockService[], next: LockService, ms: n
   const locks: Lock[] = [];
   for (const [i, holder] of holders.entries()) {
     locks.push(await holder.acquire(KEYS[i]!));
-    await sleep(15); // so that they are renewed at different times
+    await sleep(15); // staggers the renewals of the locks
   }
   const deadlines = trackDeadlines(locks);
   const waiting = KEYS.map(async (key, i) => {
@@ -56,7 +57,7 @@ it('holders whose server is cut off while ticks are long lose their locks before
   const next = await serviceOn({ connect: others.join(), commandTimeout });
   let all = await holdAll(holders, next, 4_300);
   while (all.locks.filter(({ held }) => held).length <= KEYS.length / 2) {
-    await releaseAll(all); // on a busy machine, most holders failed to renew: try again
+    await releaseAll(all); // start over if at least half of the locks were lost, as can happen on a busy machine
     all = await holdAll(holders, next, 4_300);
   }
 

@@ -35,7 +35,8 @@ it('a silent connection is replaced in time to keep the lock', async () => {
   const lock = await locks.acquire('k');
   const sessions = await sessionsOn(server);
   const dead = new Set<Connection>();
-  proxy.cut((each) => !dead.add(each)); // only collects the connections, cuts none
+  // Collect the open connections in `dead`. The predicate always returns false, so no connection is cut.
+  proxy.cut((each) => !dead.add(each));
   proxy.drop('both', (each) => dead.has(each));
   await locks.run('j', () => undefined);
   expect(await sessionsOn(server)).toEqual(sessions);

@@ -24,13 +24,14 @@ describe('a holder whose server is cut off from the others', () => {
     const observed = holder.ask('observed', 'k');
     const waiting = next.ask('acquire', 'k', {});
     await untilQueued(await ensemble.leader(), 'k', 2);
-    await sleep(sessionTimeout); // by now, the lock depends on renewals
+    await sleep(sessionTimeout); // after this time, the lock is only still held if it was renewed
     expect(await holder.ask('find', 'k')).toMatchObject({ held: true });
 
     ensemble.isolate(follower);
     const nextToken = BigInt(await waiting);
     expect(nextToken).toBeGreaterThan(token);
-    expect(await follower.serves()).toBe(true); // so the holder did not learn of the loss from a closed connection
+    // The follower still serves clients, which shows that the holder detected the loss without its connection being closed.
+    expect(await follower.serves()).toBe(true);
     const lost = await observed;
     void next.ask('release', 'k');
     expectNoOverlap(lost, (await next.ask('observed', 'k')).since);

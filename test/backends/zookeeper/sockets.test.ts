@@ -1,7 +1,8 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { proxyOf, SESSION, useZooKeeper, workerOn } from './support';
 
-// The native client closes sockets that are still polled, and new sockets may reuse their file descriptors.
+// Tests the workaround for a bug in the native client: it keeps polling the file descriptor of a closed socket, which a new socket
+// may reuse.
 // See lib/backends/zookeeper/connection.ts.
 const zookeeper = useZooKeeper();
 const MS = 12_000;

@@ -42,7 +42,7 @@ export function useZooKeeper(options: ZooKeeperOptions = {}): { readonly server:
   };
 }
 
-/** Like `useZooKeeper`, but starts an ensemble of three servers. Reconnects and restarts them as needed after each test. */
+/** Starts an ensemble of three servers, like `useZooKeeper`. After each test, reconnects isolated servers and restarts stopped ones. */
 export function useEnsemble(options: EnsembleOptions = {}): { readonly ensemble: ZooKeeperEnsemble } {
   let ensemble: ZooKeeperEnsemble;
   beforeAll(async () => {

@@ -26,7 +26,7 @@ function heldBy(...claims: RowClaim[]): LeaseRow {
   return claims.reduce((row, claim) => acquiredBy(claim, row, 0)!, free);
 }
 
-/** Adds the mark of a claim that has waited for `waited` ms. */
+/** Returns the row with a waiter's mark: an entry that records that the claim has been waiting for `waited` ms. */
 function awaitedBy(claim: RowClaim, row: LeaseRow, waited: number): LeaseRow {
   const mark = [0, waited * 1_000 - row.now, claim.label, row.now + 5 * SECOND] as const;
   return { ...row, shared: { ...row.shared, [markIdOf(claim)]: mark } };
@@ -67,7 +67,7 @@ test('a reader waits behind a writer that came earlier, not behind one that came
   const row = awaitedBy(claimOf('writer'), heldBy(claimOf('a', 'shared')), 2_000);
   expect(acquiredBy(claimOf('late', 'shared'), row, 1_000)).toBeUndefined();
   expect(acquiredBy(claimOf('early', 'shared'), row, 3_000)).toBeDefined();
-  expect(acquiredBy(claimOf('late', 'shared'), later(row, 6), 7_000)).toBeDefined(); // nobody has renewed the mark
+  expect(acquiredBy(claimOf('late', 'shared'), later(row, 6), 7_000)).toBeDefined(); // the writer's mark expired after 5 s
   expect(stateOf(row)).toMatchObject({ holders: [{ label: 'label of a' }], waiters: 1 });
 });
 

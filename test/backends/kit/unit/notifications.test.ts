@@ -8,7 +8,7 @@ let emitWarning: jest.SpiedFunction<typeof process.emitWarning>;
 beforeEach(() => (emitWarning = jest.spyOn(process, 'emitWarning').mockReturnValue()));
 afterEach(() => emitWarning.mockRestore());
 
-/** Starts with one waiter, and with the first test notification sent but not delivered. Call `deliver` to deliver it. */
+/** Starts `Notifications` on a stub transport that has waiters. The first test notification arrives only when `deliver` is called. */
 async function started() {
   const clock = new FakeClock();
   const scene = { hasWaiters: true, sent: [] as string[], changes: [] as boolean[] };

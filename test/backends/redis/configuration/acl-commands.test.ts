@@ -29,7 +29,7 @@ describe('a user with the rights of the first release', () => {
   });
 
   beforeAll(async () => {
-    // `~*` because the cases use other key prefixes, and `+scan` because one case calls `list()`.
+    // The user also gets `~*`, because the conformance cases use other key prefixes, and `+scan`, because one case calls `list()`.
     server = await startRedis({ conf: [`user locks on >pw ~* &nestlock:wake:* ${RIGHTS} +scan`] });
   });
   afterAll(() => server?.stop());

@@ -1,4 +1,4 @@
-/** The ACL commands that the first release required. An upgrade must not require more, since existing Redis users have no others. */
+/** The Redis commands that nestlock's first release required. Later releases must not need more, or existing ACL users would break. */
 export const RIGHTS =
   '+evalsha +eval +info +publish +subscribe +pubsub +wait +time +exists +get +set +del +pexpire +pexpireat +pttl ' +
   '+hget +hset +hdel +zadd +zrem +zcard +zscore +zrange +zrangebyscore';

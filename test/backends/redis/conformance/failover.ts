@@ -7,7 +7,7 @@ import { LockService } from '../../../../lib/core/lock-service';
 import { until } from '../../../support/servers/until';
 import type { RedisDeployment } from './harness';
 
-/** In ms. Longer than a failover takes. */
+/** The ttl of the locks, in ms. Longer than a failover takes. */
 const TTL = 6_000;
 
 /**

@@ -105,7 +105,8 @@ export async function runCaseOn(place: RedisDeployment, run: LockBackendCase['ru
       };
     },
     async unreachable() {
-      const rejecting = createServer((socket) => socket.destroy()); // occupies the port: another process could take a free one
+      // Simulates an unreachable server by closing every connection. An unused port would not do, since another process could take it.
+      const rejecting = createServer((socket) => socket.destroy());
       await once(rejecting.listen(0, HOST), 'listening');
       closers.push(() => rejecting.close());
       const { port } = rejecting.address() as AddressInfo;
@@ -143,7 +144,7 @@ export async function keysIn(node: RedisServer): Promise<string[]> {
 /** Lists the client connections, except for those of other servers and the one that sends this query. */
 export async function connectionsTo(node: RedisServer): Promise<string[]> {
   const lines = ((await node.command('client', 'list')) as string).split('\n');
-  // Redis 6.2 omits the subcommand, so the asking client is the one whose command still has arguments in memory.
+  // Recognize the connection that runs this CLIENT LIST by its non-zero `argv-mem`, because Redis 6.2 does not report subcommands.
   return lines.filter(
     (line) => line !== '' && !/ argv-mem=[1-9].* cmd=client\b| name=sentinel-| flags=[MS] /.test(line),
   );

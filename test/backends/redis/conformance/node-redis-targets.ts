@@ -18,7 +18,7 @@ interface NodeRedis {
   }): NodeRedisClient;
 }
 
-/** Shares one client among all backends with the same options: they only duplicate it, and node-redis is slow to create one. */
+/** Caches one client per set of options, because node-redis creates clients slowly. Sharing is safe: backends only duplicate a client. */
 function sharing<O>(create: (options: O) => NodeRedisClient): (options: O) => RedisBackendOptions {
   const clients = new Map<string, NodeRedisClient>();
   return (options) => {

@@ -5,8 +5,8 @@ import { type SentinelGroup, startSentinel } from '../../../support/servers/sent
 import { expectSafeFailover } from './failover';
 import { expectNothingLeft, onCluster, onOneServer, onSentinel, runCaseOn, type RedisDeployment } from './harness';
 
-// The suites that run with each version of ioredis. The test file selects the version, since only a test file can mock the module.
-// Pass `on` to reach the servers with a driver other than ioredis.
+// Conformance suites that run with each version of ioredis. Each calling test file selects its version by mocking the module.
+// To use a driver other than ioredis, pass the `on` argument to a suite.
 
 type Cases = readonly LockBackendCase[];
 

@@ -5,7 +5,7 @@ import { FakeClock } from '../../../../lib/testing';
 
 const TTL = 30_000;
 
-/** Starts the release of a claim whose last request has ended. */
+/** Creates `BackgroundReleases` and adds one claim with no request in flight. The claim's release is sent through `request`. */
 function releaseWith(request: () => Promise<never>, clock: FakeClock): BackgroundReleases {
   const releases = new BackgroundReleases({ request } as Partial<Batcher> as Batcher, clock);
   releases.add({ key: 'k', id: 'h', ttl: TTL }, Promise.resolve());

@@ -1,7 +1,7 @@
 import { ClockBound } from '../../../../lib/backends/redis/clock-bound';
 import { FakeClock } from '../../../../lib/testing';
 
-/** The local clock minus the server's clock, in ms. The bound must never exceed this offset. */
+/** The true offset of the clocks (local time minus server time), in ms. The estimated lower bound must never exceed it. */
 const AHEAD = -1_000_000;
 
 function start() {
@@ -39,7 +39,7 @@ test('the bound stays correct while the clocks drift apart by less than 1 %', as
   bound.update(clock.now(), server());
   for (let i = 0; i < 100; i++) {
     await clock.advance(100);
-    const truth = AHEAD - (clock.now() - learnt) * 0.009; // the server's clock is the faster one
+    const truth = AHEAD - (clock.now() - learnt) * 0.009; // the server's clock runs 0.9 % faster than the local clock
     expect(bound.value!).toBeLessThan(truth);
   }
 });

@@ -25,7 +25,7 @@ it('if no sentinel has an answer, the error of the last one counts', async () =>
   await expect(newestOf(asked)).rejects.toThrow('WRONGPASS');
 });
 
-/** Simulates one sentinel whose `master` reply names port 1, and whose current primary is on port 2. */
+/** Simulates a sentinel during a failover: `SENTINEL master` still reports port 1, while the new primary is on port 2. */
 function simulated() {
   const listeners: ((text: string) => void)[] = [];
   const onSwitch = jest.fn();
@@ -69,7 +69,7 @@ it('reopens a lost subscription within a second, and backs off while the sentine
       return { ask: () => Promise.resolve(['redis', '2']), subscribe, close: () => undefined };
     },
   });
-  /** Fires the last timer, and returns its delay. */
+  /** Triggers a reconnection by firing the most recently set timer, and returns that timer's delay. */
   async function reconnect(): Promise<number> {
     const [callback, delay] = timers.mock.lastCall!;
     callback();

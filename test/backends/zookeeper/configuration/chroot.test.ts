@@ -17,7 +17,8 @@ afterAll(async () => {
 
 describe('a path (chroot) behind the addresses', () => {
   test('that does not exist fails the boot, makes locks unavailable, and both errors say why', async () => {
-    const target = { connect: `${server.connectString}/missing`, commandTimeout: '1m' }; // the errors must not wait for it
+    // The errors must be reported without waiting for this long `commandTimeout`.
+    const target = { connect: `${server.connectString}/missing`, commandTimeout: '1m' };
     const boot = bootWith(target);
     await expect(boot).rejects.toThrow(
       /^ZooKeeper cannot be used: .* Check that the path \(chroot\) at the end of "connect" exists/,

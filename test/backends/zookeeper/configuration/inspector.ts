@@ -14,7 +14,7 @@ export class Inspector {
     const inspector = new Inspector(client);
     const connected = new Promise((resolve) => client.once('connect', resolve));
     client.init({});
-    if (auth !== undefined) client.add_auth('digest', auth, () => undefined); // is sent before all later requests
+    if (auth !== undefined) client.add_auth('digest', auth, () => undefined); // not awaited: the client sends it before later requests
     await inspector.after(connected);
     return inspector;
   }
@@ -51,7 +51,10 @@ export class Inspector {
     this.client.close();
   }
 
-  /** Awaits a reply and then the next event loop turn: the native client calls back mid-operation, when other clients must not be used. */
+  /**
+   * Awaits a reply, and then the next turn of the event loop. The native client invokes callbacks in the middle of its own work,
+   * and no other client may be used until that work is done.
+   */
   private async after<T>(answer: Promise<T>): Promise<T> {
     try {
       return await answer;

@@ -16,7 +16,7 @@ export async function javaWithCurator(): Promise<{ compiler: string; jar: string
   return { compiler, jar, logger };
 }
 
-/** Compiles the worker and returns its cached folder. Compiling at each start would take longer than everything else. */
+/** Compiles CuratorWorker.java, and returns the output folder. The folder is cached, because compiling is the slowest part of a start. */
 async function compiledWorker(compiler: string, jar: string): Promise<string> {
   const source = join(__dirname, 'CuratorWorker.java');
   const digest = createHash('sha1')

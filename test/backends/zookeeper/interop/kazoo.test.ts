@@ -69,7 +69,7 @@ test('a plain Lock of kazoo ignores nestlock; with extra_lock_patterns it waits,
   const path = newPath();
   const lock = await nestlock.acquire('mutex', path);
   const theirs = await plain.acquire('mutex', path, 5_000);
-  expect(theirs).toBeDefined(); // both hold the lock, which is why the documentation warns
+  expect(theirs).toBeDefined(); // kazoo and nestlock now both hold the lock, as the documentation warns
   await plain.release(theirs!);
   expect(await heeding.acquire('mutex', path, 300)).toBeUndefined();
   const next = heeding.acquire('mutex', path);

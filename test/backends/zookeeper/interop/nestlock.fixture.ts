@@ -11,7 +11,7 @@ const locks = new Map<string, Promise<Lock>>();
 const services: LockService[] = [];
 const say = (...words: readonly string[]): void => console.log(words.join('\t'));
 
-/** Creates a service. Each acquisition gets its own, so that all of them wait in ZooKeeper and not in a local queue. */
+/** Creates a service for one acquisition. With separate services, all acquisitions wait in ZooKeeper and not in a local queue. */
 function service(): LockService {
   const made = new LockService({ backend, prefix: '', maxLocalHandoffs: 0, shutdownTimeout: 0 });
   services.push(made);
