@@ -3,31 +3,31 @@ import type { Hold } from '../../lib/core/holding/hold';
 import type { CallSpec } from './program';
 import type { Instance, System } from './system';
 
-/** The error of a critical section that fails, and the reason of an abort. */
+/** The error that simulated application code throws from a critical section, and uses as its abort reason. */
 export const OWN_ERROR = new Error('the error of the application');
 
 export interface Call {
   readonly spec: CallSpec;
   readonly owner: Instance;
   readonly name: string;
-  /** The call in whose critical section or request this call is made. */
+  /** The enclosing call, if this call is made inside another call's critical section or by an interceptor of a simulated request. */
   readonly parent?: Call | undefined;
-  /** The calls that use one detached lock share this object. */
+  /** The state that all calls on the same detached lock share. */
   ticket?: { active: number; hasOverlap: boolean } | undefined;
   readonly number: number;
   since: number;
-  /** Since when other calls of the process have continuously waited for one of the keys, or used it. Infinity if there were none. */
+  /** The time since which other calls of this process have continuously awaited or used one of this call's keys. Infinity if none did. */
   queuedSince: number;
   hasLock?: true;
   /** The `reason` or `code` of the error with which the call has failed. */
   error?: string;
 }
 
-/** One key of a call that has its lock. */
+/** The use of one key by a call that has acquired its lock. */
 export interface Use {
   readonly call: Call;
   readonly hold: Hold;
-  /** Since when the store has no record of the hold, although `held` is true. */
+  /** The time since which the store has had no record of the lock, although `held` is still true. */
   missingSince?: number | undefined;
 }
 
@@ -36,11 +36,11 @@ export class Calls {
   readonly waiting = new Set<Call>();
   /** The keys that application code is using. */
   readonly uses = new Set<Use>();
-  /** The calls that keep their locks after their critical section: requests, `once`, and inner calls. */
+  /** The calls whose locks stay held after their critical section has ended: `request` calls, `once` calls and nested calls. */
   readonly keeping = new Set<Call>();
-  /** For each key, until when the application has used the lock, or may have left it in the store. */
+  /** For each key, the time until which the application has used the lock, or may have left the lock in the store. */
   readonly #usedUntil = new Map<string, number>();
-  /** For each key, the last time at which a call has stopped waiting, and at which the store had a holder or waiter. */
+  /** For each key, when a call last stopped waiting (`#awaitedAt`), and when the store last had a holder or waiter (`storedAt`). */
   readonly #awaitedAt = new Map<string, number>();
   readonly storedAt = new Map<string, number>();
 
@@ -50,12 +50,12 @@ export class Calls {
     this.#usedUntil.set(key, Math.max(this.#usedUntil.get(key) ?? 0, this.system.world.now + ms));
   }
 
-  /** Reports a violation, except in the previous release: that release has known faults, and must only exclude the others. */
+  /** Reports a violation, unless the call runs on the previous release, which has known bugs and must only keep mutual exclusion. */
   fail({ owner, name }: Call, invariant: string, details = ''): void {
     if (!owner.options.isOld) this.system.world.fail(invariant, `${name} ${details}`);
   }
 
-  /** Makes a call of the service, and checks its error. Resolves with `undefined` if the call fails. */
+  /** Runs `work`, which calls the lock service, and checks that any error is an expected one. Resolves with `undefined` after an error. */
   async track<T>(call: Call, work: () => Promise<T>): Promise<T | undefined> {
     const { world, isCalm } = this.system;
     const { spec, owner } = call;
@@ -99,9 +99,10 @@ export class Calls {
     if (!this.waiting.delete(call)) return;
     const { keys, op, options } = call.spec;
     for (const key of keys) this.#awaitedAt.set(key, world.now);
-    // Each request may take `commandTimeout`. In a database or with `grace`, a retry just before that time may take as long again.
+    // Each store request may take `commandTimeout`. With a database or `grace`, allow twice that, because a retry may start just before the
+    // timeout.
     const timeout = store.commandTimeout * (/^redis(-polling)?$/.test(system.program.store) ? 1 : 2);
-    // `detach` first awaits a renewal, and an interceptor may await a release.
+    // Count the store requests that the call may wait for. `detach` also awaits a pending renewal, and an interceptor may await a release.
     const requests =
       keys.length + ({ once: 2, tick: 3, free: 1 }[op as string] ?? (call.ticket || call.parent ? 1 : 0));
     const pauses = system.durationOf('pause', 'suspend', 'freeze');
@@ -125,9 +126,9 @@ export class Calls {
       if (world.now - other.since > (options.waitTimeout ?? 0) * 0.99 - 2) continue;
       const isOverdue =
         other.queuedSince === Infinity &&
-        world.now - other.since < 2_500 && // later, a waiter for a lease may remove its mark
+        world.now - other.since < 2_500 && // after 2.5 s, a waiter may have removed the mark that reserves its turn in the store
         !program.isMixed &&
-        !isShared(other) && // a reader adds its mark only when it is next woken
+        !isShared(other) && // a waiter for a shared lock reserves its turn in the store only when it is next woken
         claim.wait &&
         this.system.claimedAt(claim.holder) > other.since + 500 + slack;
       if (other.owner === call.owner || isOverdue) this.fail(call, 'order', `has overtaken ${other.name}`);
@@ -141,9 +142,9 @@ export class Calls {
     for (const { spec, parent } of [...this.keeping, ...[...this.uses].map(({ call }) => call)])
       for (const key of [...spec.keys, ...(parent?.spec.keys ?? [])]) this.markUsed(key);
     if (!isCalm || program.isMixed) return;
-    // A call with several keys holds some of them while it waits.
+    // Count the keys of a waiting multi-key call as used, because the call may already hold some of them.
     for (const { spec } of this.waiting) if (spec.keys.length > 1) for (const key of spec.keys) this.markUsed(key);
-    // A shutdown, a ticket or a tick can shorten a lease. PostgreSQL and MongoDB do not notify the waiters, which retry within 2 s.
+    // A shutdown, a ticket or a tick can shorten a lease. PostgreSQL and MongoDB do not announce this, so waiters may notice it 2 s late.
     const mayShorten = program.faults.length > 0 || this.system.uses('ticket', 'tick');
     const limit = slack + (mayShorten && /^(postgres|mongodb)$/.test(program.store) ? 2_000 : 0);
     for (const call of this.waiting) {
@@ -157,8 +158,10 @@ export class Calls {
   #checkBusy(call: Call): void {
     const { world, isCalm, slack, program } = this.system;
     if (world.now - call.since < (call.spec.options.waitTimeout ?? 0) * 0.99 - 2) this.fail(call, 'early timeout');
-    if (!isCalm && (program.store === 'memory' || this.system.has('split'))) return; // `storedAt` is incomplete
-    // During an outage, other waiters prove nothing, but a call may rely on an earlier reply to its process.
+    // Skip the check, because `storedAt` is incomplete in these cases.
+    if (!isCalm && (program.store === 'memory' || this.system.has('split'))) return;
+    // During an outage, a lock may be reported as busy because of a reply to an earlier call of the same process, so look back to
+    // `queuedSince`. Other waiters are then no evidence that the lock was busy.
     const since = (isCalm ? call.since : Math.min(call.since, call.queuedSince)) - slack;
     const records = [this.#usedUntil, isCalm ? this.#awaitedAt : this.storedAt];
     if (program.isMixed) records.push(this.storedAt);

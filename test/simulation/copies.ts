@@ -16,7 +16,7 @@ type Exports = Record<string, any>;
 type Evaluate = (exports: Exports, require: (name: string) => unknown, process: object) => void;
 
 const evaluators = new Map<string, Evaluate>();
-/** Copies are reused by later runs, because loading and optimising them takes longer than a run. */
+/** The loaded copies of nestlock. Later runs reuse them, because loading and optimising a copy takes longer than a run. */
 const copies = new Map<string, Copy>();
 let sources: { readonly release: string; readonly mutant: Mutant | undefined };
 

@@ -4,7 +4,7 @@ import type { Lock } from '../../lib/core/lock';
 import type { Call, Calls, Use } from './calls';
 import type { Instance, System } from './system';
 
-/** A promise that no other caller gets the key before `until`. */
+/** A guarantee that no other caller gets the key before the time `until`. */
 interface Reservation extends Use {
   readonly invariant: string;
   readonly until: number;
@@ -16,7 +16,9 @@ export const holdsOf = (lock: Lock): readonly Hold[] => (lock as { holds?: reado
 export class Holders {
   /** The number of critical sections that have started. */
   sections = 0;
-  /** The longest time for which two holders have overlapped after a fault that allows that, in ms, not counting pauses. */
+  /**
+   * The longest permitted overlap of two holders, in ms. Only some faults permit an overlap. Time in which a holder is paused is excluded.
+   */
   overlap = 0;
   readonly #reservations: Reservation[] = [];
   /** The limits of the call that has acquired each hold. */
@@ -73,7 +75,7 @@ export class Holders {
     const { world, losesData } = system;
     const locks = system.store.locks();
     for (const key of locks?.keys() ?? []) this.calls.storedAt.set(key, world.now);
-    // `resume` takes the lock from an earlier attempt, which notices that only at its next renewal.
+    // Ignore tickets with overlapping attempts: `resume` takes over the lock, and the earlier attempt notices only at its next renewal.
     const held = [...this.calls.uses].filter(
       ({ call: { owner, ticket }, hold }) => !owner.isDead && !ticket?.hasOverlap && this.#isHeld(hold),
     );
@@ -111,7 +113,7 @@ export class Holders {
     const { world, program, isCalm, slack, longest } = this.system;
     const [took, timeout = 10_000] = [world.now - instance.closingSince, program.settings.shutdownTimeout];
     if (isCalm && took > timeout * 1.01 + 1_010 + slack) world.fail('slow shutdown', instance.name);
-    // The locks that a shutdown abandons stay in the store until they expire.
+    // If the shutdown has timed out, count all keys as used, because abandoned locks stay in the store until they expire.
     if (took > timeout * 0.99)
       for (const key of program.calls.flatMap(({ keys }) => keys).concat('c')) this.calls.markUsed(key, longest * 1.01);
     for (const { call } of this.calls.uses)
@@ -125,7 +127,7 @@ export class Holders {
     const { key, fencingToken, mode } = hold;
     const last = this.#lastTokens.get(key);
     const isSameTicket = (other: Use): boolean => call.ticket !== undefined && other.call.ticket === call.ticket;
-    // The exceptions of docs/safety.md. Racing attempts to resume can also start in any order.
+    // A fencing token may decrease in the cases that docs/safety.md lists, and between concurrent attempts to resume the same ticket.
     const isAhead = system.has('clock-back') || (last?.call.ticket && last.call.spec.keys.length > 1);
     const mayDecrease = this.#isUnprotected(hold) || (system.losesData && isAhead) || (last && isSameTicket(last));
     if (last && fencingToken <= last.hold.fencingToken) {
@@ -141,11 +143,11 @@ export class Holders {
     const { minHold = 0, maxHold } = call.spec.options;
     this.calls.markUsed(key, (call.spec.op === 'tick' ? 2_500 : minHold) * 1.01);
     if (mode !== 'exclusive' || call.owner.options.isOld) return;
-    // `minHold` counts from the acquisition. A crash may shorten it by the age of the lease.
+    // Expect the key to stay locked for `minHold` after the acquisition. A crash may shorten that time by the age of the lease.
     const [elapsed, left] = [hold.context.clock.now() - hold.since, hold.remainingTime()];
     const mayBeLost = () => hold.isLost || (call.ticket !== undefined && system.program.faults.length > 0);
     this.reserve(use, 'minHold', minHold - Math.max(elapsed, isCalm ? 0 : hold.ttl - left), mayBeLost);
-    // After `maxHold`, a critical section has the rest of its lease to end.
+    // Expect the key to stay locked after `maxHold` elapses, because the critical section may use the rest of its lease to finish.
     if (maxHold && isCalm && !call.ticket) this.reserve(use, 'maxHold', hold.ttl / 2 - elapsed, () => hold.hasEnded);
   }
 
@@ -167,7 +169,7 @@ export class Holders {
   #detectionTime({ ttl }: Hold): number {
     const { system } = this;
     const isResponsive = system.program.faults.every(({ kind }) => /close|clock/.test(kind));
-    // An old primary confirms renewals for up to 8 s: see docs/decisions/0019-redis-failovers.md.
+    // After a partition, a replaced Redis primary may confirm renewals for up to 8 s: see docs/decisions/0019-redis-failovers.md.
     const delays = system.durationOf('freeze') + (system.has('split') ? 8_000 : 0);
     return system.slack + (isResponsive ? ttl * 0.34 : ttl * 1.01 + delays);
   }
@@ -176,7 +178,9 @@ export class Holders {
     return this.system.isUnprotected(hold.lease.claim.holder);
   }
 
-  /** Computes `held` without its side effect: the getter reports a loss, and would hide a late timer. */
+  /**
+   * Computes `hold.held` without calling the getter. The getter itself reports a lost lock, which would hide an expiry timer that is late.
+   */
   #isHeld(hold: Hold): boolean {
     const { hasEnded, lease, context } = hold;
     return !hasEnded && !lease.isGivenUp && lease.isValid() && context.clock.now() < this.#limits.get(hold)!.endsAt;

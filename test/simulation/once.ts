@@ -7,10 +7,10 @@ import { START, type System } from './system';
 import { EPOCH } from './world';
 
 export class Once {
-  /** The ticks (0 for `once`) whose work has started, and whose work was reported as done. */
+  /** The times of the ticks whose work has started (`#started`) or was reported as done (`#done`). A plain `once` call uses the time 0. */
   readonly #started = new Set<number>();
   readonly #done = new Set<number>();
-  /** When the last work for each key has ended under its lock. */
+  /** For each key, the last time at which work ended while its lock was still held. */
   readonly #endedAt = new Map<string, number>();
 
   constructor(
@@ -32,7 +32,7 @@ export class Once {
       program.faults.length === 0 && !program.calls.some(({ op, options }) => op === 'free' || options.maxHold);
     const work = async (lock: Lock): Promise<void> => {
       const hold = holdsOf(lock)[0]!;
-      // With `takeover`, a tick that falls during a successful run is skipped too.
+      // With `takeover`, a tick that fires during a successful run must be skipped, so running it counts as repeated work.
       const hasJustEnded = takeover && (this.#endedAt.get(key) ?? 0) > (tick ? call.since + slack : 0);
       const isRepeated = (takeover ? this.#done : this.#started).has(time) || (isFlawless && hasJustEnded);
       if (isRepeated && !losesData && !system.isUnprotected(hold.lease.claim.holder)) calls.fail(call, 'repeated work');
@@ -49,9 +49,9 @@ export class Once {
       call.owner.locks.once(key, Object.assign(work, { tick }), { ...options, remember: '1d' }),
     );
     world.log?.(`${call.name} returns ${JSON.stringify(result)}`);
-    calls.markUsed(key, call.spec.options.minHold); // a call that is skipped under the lock also keeps the lock
+    calls.markUsed(key, call.spec.options.minHold); // `minHold` also applies to a call that acquires the lock and then skips its work
     if (result?.ran) this.#done.add(time);
-    // Without `takeover`, a fault just after the record can prevent the run.
+    // A skipped call needs an earlier run. Without `takeover`, a fault also explains it: a run can be recorded and then never start.
     const isExplained = takeover ? this.#endedAt.has(key) : this.#started.size > 0 || program.faults.length > 0;
     if (result?.ran === false && !isExplained) calls.fail(call, 'skipped work');
   }

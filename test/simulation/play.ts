@@ -12,7 +12,11 @@ export interface Result {
   readonly overlap: number;
 }
 
-/** Plays a program. Call `prepareCopies` and `prepareLua` first. @param trace - receives one line for each call, request and fault */
+/**
+ * Runs a program in the simulation. Requires `prepareCopies` and `prepareLua` to have been called.
+ *
+ * @param trace - receives one line for each lock call, store request and fault
+ */
 export async function play(program: Program, trace?: string[]): Promise<Result> {
   const world = new World(trace);
   const system = new System(world, program);

@@ -28,11 +28,14 @@ export class Process {
   readonly clock: Clock;
   isDead = false;
   pausedUntil = 0;
-  /** The ends of network faults: all packets are held back, replies are held back, packets are slow, connections are refused. */
+  /**
+   * The time at which each network fault ends. `cut` holds back all packets, `mute` holds back replies, `slow` delays packets, and `refuse`
+   * refuses connections.
+   */
   readonly until = { cut: 0, mute: 0, slow: 0, refuse: 0 };
   /** For each open connection, a function that closes it. */
   readonly connections = new Set<() => void>();
-  /** For how long each clock has stood still, in ms, including the rest of the current stop. */
+  /** The total time for which each clock has been stopped, in ms, including the whole current stop, which ends at `until`. */
   readonly #stopped = { monotonic: 0, wall: 0, until: 0 };
 
   constructor(
@@ -87,7 +90,7 @@ export class Process {
     this.world.cancel(event);
   }
 
-  /** Returns the time at which a packet arrives that is sent now. */
+  /** Returns the arrival time of a packet that is sent now. */
   arrival(direction: 'request' | 'reply'): number {
     const [{ now }, { cut, mute, slow }] = [this.world, this.until];
     const sent = Math.max(now, cut, direction === 'reply' ? mute : 0);

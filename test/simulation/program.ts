@@ -6,9 +6,9 @@ import { STORE_NAMES, type StoreName } from './stores';
 export interface CallSpec {
   id?: number;
   op: 'run' | 'tryRun' | 'acquire' | 'tryAcquire' | 'once' | 'tick' | 'ticket' | 'resume' | 'lead' | 'request' | 'free';
-  /** The start time. For `resume` and the inner calls of a request, the delay after the previous step. */
+  /** The start time. For `resume` and for the inner calls of a `request` operation, the delay after the previous step. */
   at: number;
-  /** The index of the process. */
+  /** The index of the process that makes the call. */
   by: number;
   keys: string[];
   /** The duration of the critical section. */
@@ -18,16 +18,22 @@ export interface CallSpec {
   heeds?: true;
   fails?: true;
   times?: number;
-  /** The delay before the caller aborts. A negative value counts microtasks. */
+  /** The delay before the caller aborts. A negative value -n means a delay of n microtasks. */
   abortAfter?: number;
-  /** `run`: re-entrant calls. `request`: the calls of interceptors. `ticket`: the attempts to resume. */
+  /** The nested calls: re-entrant calls for `run`, calls by interceptors for `request`, and attempts to resume for `ticket`. */
   inner?: CallSpec[];
   awaitsInner?: true;
-  /** `ticket`: the ttl for `detach`. `resume`: set to detach again. `lead`: the time until `stop`. `request`: its timeout. */
+  /**
+   * A duration whose meaning depends on `op`:
+   * - `ticket`: the ttl that is passed to `detach`
+   * - `resume`: any positive value makes the call detach the lock again
+   * - `lead`: the time until `stop` is called
+   * - `request`: the timeout of the simulated request
+   */
   keeps?: number;
 }
 
-/** The faults after which the documentation still guarantees mutual exclusion. `failover` does so only with `grace`. */
+/** The faults under which nestlock still guarantees mutual exclusion. `failover` is not listed, because it is safe only with `grace`. */
 const SAFE = [
   'pause',
   'suspend',
@@ -48,7 +54,7 @@ export type Step = 'calls' | 'begins' | 'ends';
 /** A fault of the process `by`, or of the store. See system.ts. */
 export interface Fault {
   kind: (typeof SAFE)[number] | (typeof UNSAFE)[number] | 'split';
-  /** If set, the fault hits the process of that call, `at` ms after that step of the call. */
+  /** A call ID and a step, such as `3 begins`. If set, the fault hits the process of that call `at` ms after the call reaches the step. */
   after?: `${number} ${Step}`;
   at: number;
   by: number;
@@ -76,7 +82,8 @@ export function generate(seed: number): Program {
     Array.from({ length: random.between(from, to) }, make);
   const features = new Map<string, number>();
   const maybe = (feature: string, percent = 35): boolean => {
-    if (!features.has(feature)) features.set(feature, pick(0, 0, 0, 0, 0, 1, 1, 3)); // absent, normal or dominant
+    // The feature's weight for this seed: absent (0), normal (1) or dominant (3).
+    if (!features.has(feature)) features.set(feature, pick(0, 0, 0, 0, 0, 1, 1, 3));
     return random.chance(percent * features.get(feature)!);
   };
   const flag = <K extends string>(name: K, percent: number) =>
@@ -86,7 +93,8 @@ export function generate(seed: number): Program {
   const [ttl, span] = [pick(1_000, 3_000, 3_000, 10_000, 30_000), pick(20, 300, 3_000, 10_000)];
   const by = (): number => random.between(0, processes - 1);
   const hasGrace = store === 'redis-grace' || store === 'redis-sentinel';
-  const longest = hasGrace ? 2 * ttl + 15_900 : ttl * 1.5; // outlasts the wait for a missing process
+  // With `grace`, the longest duration exceeds the time for which Redis waits for a missing process after losing data.
+  const longest = hasGrace ? 2 * ttl + 15_900 : ttl * 1.5;
   const lasts = (): number => pick(0, 0, 1, 5, 30, 200, 200, ttl * 0.31, ttl * 1.2, maybe('long') ? longest : 0);
   const all: CallSpec[] = [];
   const base = (op: CallSpec['op'], at: number, keys: string[]): CallSpec => {
@@ -128,7 +136,8 @@ export function generate(seed: number): Program {
     return { ...spec, inner: list(1, 2, inner), ...flag('awaitsInner', 70) };
   };
   const calls = list(2, pick(5, 13, 30), call);
-  // Bursts on several keys, which share their statements in PostgreSQL. Other stores skip this, so that it does not displace other faults.
+  // Add bursts of simultaneous calls on different keys, which the PostgreSQL backend batches into one statement. Other stores get no
+  // bursts, because the extra calls would draw faults away from the remaining calls.
   for (let burst = store === 'postgres' ? pick(0, 0, 1, 3) : 0; burst > 0; burst--) {
     const together = { at: random.between(0, span), by: by(), lasts: lasts() };
     for (const key of 'abcde') {
@@ -162,7 +171,7 @@ export function generate(seed: number): Program {
     const what = { kind: random.pick(kinds), by: by(), ms: pick(20, 300, 1_200, 2_500, ttl * 0.8, longest) };
     if (previous && random.chance(40)) return { ...previous, ...what, at: previous.at + latency * pick(0, 1, 3, 100) };
     if (random.chance(30)) return { ...what, at: random.between(0, span + ttl) };
-    // Most faults happen while a request is in flight, preferably one of the rarer operations.
+    // Time most faults to hit while a store request is in flight. Prefer calls other than `run`, because those calls are rarer.
     const [one, other] = [random.pick(all), random.pick(all)];
     const at = pick(0, 0, 0, ttl / 3) + (latency * random.between(0, pick(20, 60))) / 10;
     return { ...what, at, after: `${(one.op === 'run' ? other : one).id!} ${pick('calls', 'begins', 'ends')}` };
@@ -174,7 +183,7 @@ export function generate(seed: number): Program {
   };
 }
 
-/** Yields programs that are slightly simpler. */
+/** Yields slightly simpler variants of the program, for shrinking a failing program. */
 export function* simplifications(program: Program): Generator<Program> {
   const changed = (change: (copy: Program) => unknown): Program => {
     const copy = JSON.parse(JSON.stringify(program)) as Program;

@@ -1,7 +1,7 @@
 import { spawnSync } from 'node:child_process';
 import { join } from 'node:path';
 
-/** Runs `npm run simulate`. Only a separate process can observe unhandled rejections. */
+/** Runs `npm run simulate` in a child process, because unhandled rejections cannot be observed inside Jest. */
 export function simulate(...args: string[]): string {
   const program = ['--require', join(__dirname, '../../scripts/typescript.cjs'), join(__dirname, 'main.ts')];
   const { status, stdout, stderr } = spawnSync(process.execPath, [...program, ...args], { encoding: 'utf8' });

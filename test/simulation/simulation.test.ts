@@ -9,9 +9,12 @@ beforeAll(() => Promise.all([prepareCopies(), prepareLua()]));
 
 test('the first 200 seeds violate no invariant', () => expectSeedsToPass(1, 200));
 
-// The cells of the table in docs/safety.md. The invariants also check that tokens increase, and that the first holder detects its loss.
+// Tests the faults that the table in docs/safety.md lists for each store. `play` also checks that fencing tokens increase, and that the
+// first holder detects the loss of its lock.
 describe.each(STORE_NAMES.filter((name) => /^(redis|postgres|mysql|mongodb)$/.test(name)))('%s', (store) => {
-  /** Process 0 holds the lock for 20 s. Process 1 waits for the lock, and starts to wait again after the faults. */
+  /**
+   * Returns a program with these faults, in which process 0 holds the lock for 20 s and process 1 requests it just after the faults begin.
+   */
   const programWith = (...kinds: Fault['kind'][]): Program => ({
     ...{ seed: 1, store, processes: 2, latency: 1, settings: { ttl: 9_000 } },
     calls: [0, 1].map((by) => ({

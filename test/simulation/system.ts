@@ -29,15 +29,15 @@ export class System {
   /** Whether the only faults are outages that are too brief to fail a call or a release. */
   readonly isBrief: boolean;
   readonly losesData: boolean;
-  /** A few round trips and a poll, in ms. */
+  /** The tolerance of timing checks, in ms: enough for several round trips and one polling interval. */
   readonly slack: number;
   /** The longest ttl, `minHold` or ticket ttl, in ms. */
   readonly longest: number;
   /** Called when an instance has closed. */
   onClosed = (_: Instance): void => undefined;
-  /** When each claim was made, by the part of its holder ID that tickets share. */
+  /** The time of each claim's first `acquire`, keyed by the prefix of the holder ID, which stays the same when a ticket is resumed. */
   readonly #claimedAt = new Map<string, number>();
-  /** Claims up to this time have met a fault that allows two holders: see the table in docs/safety.md. */
+  /** Claims made up to this time may overlap with another holder, because of a force-release or a fault listed in docs/safety.md. */
   #unsafeUntil = -Infinity;
   /** The number of calls of `free` in progress. */
   freeing = 0;
@@ -102,7 +102,7 @@ export class System {
   /** Whether all tasks of live instances have ended. */
   readonly isIdle = (): boolean => ![...this.#tasks].some(({ owner }) => !owner?.isDead);
 
-  /** Runs a task at the given time, in the instance that `choose` then returns. */
+  /** Schedules `run` for the given time. `choose` is called at that time, and returns the instance in which `run` executes. */
   schedule(time: number, choose: () => Instance, run: (owner: Instance) => Promise<unknown>): void {
     const task: { owner?: Instance } = {};
     this.#tasks.add(task);
@@ -110,7 +110,7 @@ export class System {
     this.world.at(time, undefined, () => (task.owner = choose()).after(0, start));
   }
 
-  /** Keeps the run going until the work has ended. */
+  /** Keeps the simulation running until `work` has settled, and reports a rejection as a violation. */
   async track(owner: Instance, work: Promise<unknown>): Promise<void> {
     const task = { owner };
     this.#tasks.add(task);
@@ -142,7 +142,8 @@ export class System {
     switch (kind) {
       case 'kill':
       case 'close':
-        // A new process cannot tell a wiped server from a new installation: see docs/decisions/0019-redis-failovers.md.
+        // Skip the fault if no replacement process can be started: at the process limit, or with `grace` and a wipe. A new process cannot
+        // tell a wiped server from a new installation: see docs/decisions/0019-redis-failovers.md.
         if (instances.length === MAX_PROCESSES || (hasGrace && this.has('wipe'))) return;
         if (kind === 'close') this.close(instance);
         else Object.assign(instance, { isDead: true }).disconnect();
@@ -152,8 +153,8 @@ export class System {
         for (const each of store instanceof MemoryStore ? [store.host, ...instances] : [instance])
           each.pausedUntil = Math.max(each.pausedUntil, world.now + ms);
         return;
-      case 'suspend': // of a machine whose wall clock jumps forward on waking
-      case 'freeze': // of a virtual machine that resumes with its old time
+      case 'suspend': // pauses a machine whose wall clock jumps forward on waking
+      case 'freeze': // pauses a virtual machine that resumes with its old time
         if (kind === 'freeze') this.allowTwoHolders(ms);
         return instance.suspend(ms, kind === 'suspend');
       case 'clock-forward':

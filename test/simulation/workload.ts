@@ -15,7 +15,7 @@ interface Ticket {
   readonly ttl: number;
   /** The number of attempts to resume. */
   round: number;
-  /** Until when the ticket must be valid, and when it must have expired. */
+  /** The ticket must stay valid until the time `until`, and must have expired by the time `expiry`. */
   until: number;
   expiry?: number;
   state?: 'releasing' | 'released';
@@ -33,7 +33,9 @@ export class Workload {
     this.#once = new Once(system, calls, holders, (call, lock) => this.#section(call, lock));
   }
 
-  /** Schedules a call. The previous release gets only the calls that it supports without known faults. */
+  /**
+   * Schedules a call. If the call's process runs the previous release, and that release cannot handle the call, process 0 makes it instead.
+   */
   schedule(spec: CallSpec, time: number, perform = (owner: Instance) => this.#repeat(spec, owner)): void {
     const { current } = this.system;
     const isNew = spec.inner || spec.op === 'tick' || (spec.op === 'resume' && spec.keeps);
@@ -113,7 +115,7 @@ export class Workload {
     return used;
   }
 
-  /** A request whose handler keeps its locks while interceptors run. With a timeout, the request may end before the handler. */
+  /** Simulates an incoming request whose handler's locks stay held while interceptors run. A timeout may end it before the handler ends. */
   async #request(call: Call, options: object): Promise<void> {
     const { spec, owner } = call;
     const Retained = owner.copy.get<typeof RetainedLocks>('core/sections/retained-locks', 'RetainedLocks');
@@ -186,7 +188,9 @@ export class Workload {
     else ticket.active--;
   }
 
-  /** Uses the lock, and then detaches or releases it. If `detach` fails, uses the lock for another ttl. Resolves with the ticket. */
+  /**
+   * Uses the lock, and then detaches or releases it. If `detach` fails, uses the lock for another ttl. Resolves with the ticket, if any.
+   */
   async #useTicket(call: Call, lock: Lock, ticket: Ticket): Promise<string | undefined> {
     const { world, isCalm, losesData, program, longest } = this.system;
     const { spec, owner } = Object.assign(call, { ticket });

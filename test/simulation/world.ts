@@ -9,7 +9,7 @@ export interface Event {
   /** The process that runs the action. Events of a paused process are deferred, and those of a killed process are dropped. */
   readonly owner: Process | undefined;
   readonly action: () => unknown;
-  /** Set only for timers of `lib/`. */
+  /** Whether the timer keeps its process alive. Undefined unless the event is a timer that nestlock has set. */
   hasRef?: boolean;
 }
 
@@ -19,12 +19,12 @@ const drain = (): Promise<void> => new Promise(setImmediate);
 /** The scheduler. Virtual time, in ms, jumps from one event to the next. */
 export class World {
   now = 0;
-  /** The pending events, latest first. */
+  /** The pending events, sorted by descending time, so the next event is the last element. */
   readonly events: Event[] = [];
   /** The first violation of each invariant. */
   readonly violations = new Map<string, string>();
   afterStep = (): void => undefined;
-  /** Set only if a trace is recorded. */
+  /** Appends a line to the trace. Undefined if no trace is recorded. */
   readonly log: ((text: string) => void) | undefined;
   #steps = 0;
 

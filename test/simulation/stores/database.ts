@@ -27,7 +27,7 @@ export abstract class Database<R extends Partial<Row>> extends Store {
     this.rows = this.rows.asOf(this.world.now - ms);
   }
 
-  /** Sends a request. If its connection is closed, the reply is lost, and in half of the cases the request too. */
+  /** Sends a request. If the connection closes first, the reply is lost, and in half of these cases the request is not executed either. */
   protected request<T>(owner: Process, words: readonly unknown[], run: (now: number) => T | Error): Promise<T> {
     const { world } = this;
     const receive = (action: () => unknown) => world.at(owner.arrival('reply'), owner, action);

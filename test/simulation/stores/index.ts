@@ -7,7 +7,7 @@ import { RedisStore } from './redis';
 import { SqlStore } from './sql';
 import { Store } from './store';
 
-/** The real memory backend. Its services share one process, whose timers belong to `host`. */
+/** The real memory backend. All simulated instances share one backend, whose timers run in the process `host`. */
 export class MemoryStore extends Store {
   readonly host = new Process(this.world, 15, { seed: 0, latency: 0, hasOwnClock: false });
   readonly #backend = this.host.copy.get<typeof memoryBackend>('backends/memory/memory.backend', 'memoryBackend')();
@@ -16,7 +16,7 @@ export class MemoryStore extends Store {
   readonly lose = (): undefined => undefined;
 }
 
-/** Creates each store. `grace` is the longest ttl of the run, in ms. */
+/** A factory for each simulated store. The parameter `grace` receives the longest ttl of the run, in ms. */
 export const STORES = {
   memory: (world) => new MemoryStore(world),
   redis: (world) => new RedisStore(world),

@@ -13,7 +13,7 @@ end`;
 
 const BUFFER_SIZE = 1 << 16;
 
-/** The C API of Lua. The package's wrappers around it are several times slower. */
+/** The raw C API of Lua. It is used directly, because the wrappers of wasmoon-lua5.1 are several times slower. */
 let lua: any;
 let buffer: number;
 let state: number;

@@ -14,7 +14,7 @@ import { backendOf } from './store';
 
 type Document = Partial<Row> & Record<string, any>;
 
-/** The operators that the backend uses. With all operators, each request would be several times slower. */
+/** Registers only the operators that the backend uses, because registering all of mingo's operators makes requests several times slower. */
 const context = Context.init({
   accumulator: { $max },
   expression: { $add, $arrayToObject, $literal, $multiply, $toDouble },
@@ -24,7 +24,7 @@ const context = Context.init({
 const aggregate = (documents: Iterable<Document>, pipeline: any[]) =>
   new Aggregator(pipeline, { context }).run<Document>([...documents]);
 
-/** Copies a value like BSON, but turns dates and `$$NOW` into ms. */
+/** Deep-copies a value, as sending it to the server would, and converts dates and `$$NOW` to numbers of ms. */
 function plain<T>(value: T, now: number): T {
   const json = JSON.stringify(value).replaceAll('"$$NOW"', String(Math.floor(now / 1_000)));
   return JSON.parse(json.replace(/"\d{4}-\d\d-\d\dT[^"]+"/g, (date) => String(Date.parse(date.slice(1, -1))))) as T;
@@ -63,7 +63,8 @@ export class MongoStore extends Database<Document> {
     const db = { collection: () => collection, command: () => send('hello', [], hello) };
     const succeed = async () => undefined;
     const client = { connect: succeed, close: succeed, on: succeed, options: { hosts: [] } };
-    const target = Object.assign([client, db], { client, db: () => db }); // the previous release expects the array
+    // The previous release expects `target` to be the array `[client, db]`, and `lib/` expects an object.
+    const target = Object.assign([client, db], { client, db: () => db });
     const settings = { target, collection: 'nestlock', commandTimeout: this.commandTimeout };
     const open = () => owner.copy.get('backends/mongodb/store', 'mongoStore')(settings);
     return Object.assign(backendOf(owner, 'mongodb', open), { renewsAfter: 0.1 });
@@ -75,7 +76,8 @@ export class MongoStore extends Database<Document> {
     const isMatch = before !== undefined && aggregate([before], [{ $match: filter }]).length > 0;
     if (!isMatch && !upsert) return { matchedCount: 0, upsertedCount: 0 };
     if (!isMatch && before) return Object.assign(new Error('duplicate key'), { code: 11_000 });
-    let value: Document = plain(before ?? { _id, purgeAt: 0 }, 0); // mingo's `$max` does not ignore a missing field
+    // A new document starts with `purgeAt: 0`, because mingo's `$max` does not ignore a missing field.
+    let value: Document = plain(before ?? { _id, purgeAt: 0 }, 0);
     if (Array.isArray(changes)) value = aggregate([value], changes)[0]!;
     else update(value, changes);
     this.rows.put(_id, value);
@@ -83,7 +85,7 @@ export class MongoStore extends Database<Document> {
     return { matchedCount: Number(isMatch), upsertedCount: Number(!isMatch), value };
   }
 
-  /** A change stream of the releases of awaited locks. */
+  /** Simulates a change stream that reports each release of a lock that has waiters. */
   #watch(owner: Process): object {
     const changes: object[] = [];
     let [stop, wake] = [undefined as (() => void) | undefined, (): void => undefined];

@@ -138,7 +138,8 @@ export class RedisClient extends EventEmitter {
       if (socket.isClosed) return;
       const reply = command.run(socket);
       const server = `Redis ${socket.server.generation}`;
-      const isSample = typeof reply === 'string' && reply.startsWith('run_id'); // one of the 32 requests of `topologyOf`
+      // Keep the 32 identical requests with which `topologyOf` samples the server's `run_id` out of the trace.
+      const isSample = typeof reply === 'string' && reply.startsWith('run_id');
       if (!isSample)
         world.log?.(`  ${this.owner.name} to ${server}: ${command.describe()} -> ${JSON.stringify(reply)}`);
       this.#reply(socket, () => this.#unanswered.delete(command) && command.resolve(reply));
@@ -164,7 +165,10 @@ export class RedisClient extends EventEmitter {
     this.owner.connections.delete(socket.close);
   }
 
-  /** With `grace`, the backend sets `maxRetriesPerRequest` to 0. Otherwise, ioredis resends unanswered commands after a reconnection. */
+  /**
+   * Handles a closed connection. Unanswered commands are resent after reconnecting, as in ioredis. With `grace` they are rejected instead,
+   * because the backend then sets `maxRetriesPerRequest` to 0.
+   */
   #onClosed(reconnects: boolean): void {
     [this.#socket, this.status] = [undefined, reconnects ? 'reconnecting' : 'end'];
     if (!reconnects || this.store.settings.grace !== undefined) {

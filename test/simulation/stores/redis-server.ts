@@ -16,7 +16,9 @@ export class RedisServer {
   /** The last time at which WAIT has confirmed that a replica has all writes. */
   confirmedAt = -Infinity;
 
-  /** @param generation - the number of earlier primaries. Two machines alternate, so `run_id` repeats */
+  /**
+   * @param generation - the number of earlier primaries. Two machines take turns as primary, so every second primary has the same `run_id`
+   */
   constructor(
     private readonly store: Store & { readonly hasReplicas: boolean },
     readonly data: VersionedMap<Entry>,
@@ -122,7 +124,7 @@ export class RedisServer {
     }
   }
 
-  /** Replication offsets are virtual times in µs. Replicas report their offsets with a delay of one second. */
+  /** Returns the reply to `INFO`. Replication offsets are virtual times in µs, and the replicas' offsets lag by one second. */
   #info(): string {
     const { now } = this.store.world;
     const applied = Math.floor(Math.max(0, Math.min(now - 1_000, this.abandonedAt)) * 1_000);

@@ -8,7 +8,7 @@ import { backendOf, Store, VersionedMap } from './store';
 /** The real Redis backend on simulated servers. */
 export class RedisStore extends Store {
   #primary: RedisServer;
-  /** The processes that a partition keeps on a replaced primary. */
+  /** The processes that are still connected to a replaced primary because of a network partition, each with that primary. */
   readonly #isolated = new Map<Process, RedisServer>();
 
   /** @param hasReplicas - whether the primary has two replicas and `min-replicas-to-write`, as with Sentinel */
@@ -42,7 +42,10 @@ export class RedisStore extends Store {
     this.#primary = new RedisServer(this, old.data.asOf(time), old.generation + 1);
   }
 
-  /** Fails over while the old primary keeps serving the `isolated` processes for `ms`. The other replica follows it for up to 2 s. */
+  /**
+   * Simulates a failover during a partition: the old primary keeps serving the `isolated` processes for `ms`. The replica that is not
+   * promoted keeps replicating from the old primary for up to 2 s.
+   */
   split(isolated: readonly Process[], ms: number): void {
     const old = this.#primary;
     old.abandonedAt = this.world.now + (ms % 2_000);

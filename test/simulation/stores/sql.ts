@@ -17,7 +17,7 @@ type Statements = Partial<Record<keyof LeaseStatements, (now: number, ...args: a
 
 const EMPTY: Row = { holder: null, label: null, fence: 0, expiresAt: 0, shared: {}, awaited: false };
 
-/** Returns the unexpired marks of other claims, oldest first. */
+/** Returns the unexpired marks (the entries with which waiters reserve their turn) of all claims except `holder`, oldest first. */
 function marksIn({ shared }: Row, holder: string, now: number): [string, Entry][] {
   const isLive = ([ends, position, , markEnds = 0]: Entry) => position < 0 && Math.max(ends, markEnds) > now;
   return Object.entries(shared)
@@ -65,7 +65,7 @@ export class SqlStore extends Database<Row> {
     const Strategy = kit('lease/lease.strategy', 'LeaseStrategy');
     const leases: LeaseStrategy = new Strategy({ ...context, statements, wakeups, heldRows });
     const methods = ['acquire', 'renew', 'inspect', 'list', 'free', 'resume'] as const;
-    /** A record of `once` is a row whose `fence` is the start of the run. */
+    /** Returns the start time of the run that `once` has recorded for the key. The record is a row that stores this time in `fence`. */
     const began = (key: string) => this.rows.get(rowName('done', key))?.fence;
     return {
       ...Object.fromEntries(methods.map((name) => [name, leases[name].bind(leases)])),
@@ -86,7 +86,7 @@ export class SqlStore extends Database<Row> {
     };
   }
 
-  /** The part of `Database` that `PostgresListener` uses. */
+  /** Simulates the part of `Database` that `PostgresListener` uses. */
   #notifier(owner: Process, send: (words: unknown[], run: () => void) => Promise<void>): object {
     const connect = async () => {
       await send(['connect'], () => undefined);
@@ -110,7 +110,7 @@ export class SqlStore extends Database<Row> {
     return { ...row, name, now, stamp, awaited: !this.isPostgres || row.awaited, isMissing: !this.rows.has(name) };
   }
 
-  /** @param isOld - whether to use the statements of the previous release, in which only PostgreSQL has marks */
+  /** @param isOld - whether to use the statements of the previous release, which records waiters (marks) only in PostgreSQL */
   #statements(isOld = false): Statements {
     const { isPostgres } = this;
     const update = (name: string, changes: Partial<Row>) =>

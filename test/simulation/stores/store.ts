@@ -29,7 +29,7 @@ export abstract class Store {
   abstract connect(owner: Process): LockBackend;
   /** Returns the locks that have holders or waiters, by key, or `undefined` if the store does not expose them. */
   abstract locks(): ReadonlyMap<string, StoredLock> | undefined;
-  /** Loses the writes of the last `ms`. */
+  /** Discards the writes of the last `ms` milliseconds, to simulate data loss. */
   abstract lose(ms: number): void;
 
   refuses(owner: Process): boolean {

@@ -11,7 +11,7 @@ async function reportOn(mistake: Parameters<typeof brokenDeployment>[0], seed = 
 }
 
 test.concurrent('the check detects a backend that releases locks without checking their holder', async () => {
-  // Detection needs three callers: one releases too late, while a second holds the lock and a third waits.
+  // Try several seeds, because the bug shows only if one caller releases too late while a second holds the lock and a third waits.
   for (let seed = 1; seed <= 8; seed++) {
     const { violations } = await reportOn('releases-unchecked', seed);
     if (violations.some((violation) => violation.includes('held it at once'))) return;

@@ -11,7 +11,7 @@ const RENEW = `if redis.call('get', KEYS[1]) == ARGV[1] then return redis.call('
 export function brokenBackend([mistake, { url }]: BrokenChoice): LockBackend {
   const redis = new Redis(url);
   redis.on('error', () => undefined);
-  let tokens = 0n; // counts only within this process
+  let tokens = 0n; // the counter for the `restarts-tokens` bug: it starts at 0 in each process
   const isHolder = async (script: string, { key, holder }: Claim, ...args: number[]): Promise<boolean> =>
     (await redis.eval(script, 1, key, holder, ...args)) === 1;
   const claims = new Map<Grant, Claim>();

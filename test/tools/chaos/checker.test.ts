@@ -20,7 +20,7 @@ interface Story {
   readonly outcome?: 'unknown';
   readonly shared?: boolean;
   readonly deadline?: number;
-  /** Default: 2. */
+  /** The maximum number of simultaneous shared holders. Default: 2. */
   readonly permits?: number | undefined;
   readonly maxHold?: number;
 }

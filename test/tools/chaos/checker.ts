@@ -16,7 +16,7 @@ import {
 
 /** The guarantees of a deployment, which the checker verifies. */
 export interface Promises {
-  /** In ms: how long a lock outlives its holder. */
+  /** How long a lock stays in the store after its holder has died, in ms. */
   readonly ttl: number;
   /** When the store frees the locks of a dead process. Default: `'in time'`. */
   readonly frees?: Frees;
@@ -38,7 +38,7 @@ export interface Verdict {
   readonly overlaps: number;
   /** How many overlaps resulted from a known limitation of the store. */
   readonly knownOverlaps: number;
-  /** In ms. */
+  /** The duration of the longest overlap that resulted from a known limitation of the store, in ms. */
   readonly longestKnownOverlap: number;
   /** How many fencing tokens were out of order because of a known limitation of the store. */
   readonly knownRegressions: number;
@@ -49,7 +49,7 @@ export interface Verdict {
   readonly longestPause: number;
   /** The longest delay of a call's result after its deadline, in ms. */
   readonly latest: number;
-  /** How often one process overtook a waiter at most. `waits` is the number of waits that could be checked. */
+  /** The highest number of times that a single process overtook one waiter. `waits` is the number of waits that could be checked. */
   readonly mostPasses: number;
   readonly waits: number;
   readonly violations: readonly string[];
@@ -70,13 +70,16 @@ const EXPECTED_ERRORS = [
 const GRACE = 6_000;
 /** The tolerance that time limits allow for a busy machine, in ms. */
 const SLACK = 5_000;
-/** How long a lock may stay free while a caller waits, in ms. One ttl is added, for a grant that never reached its caller. */
+/**
+ * How long a lock may stay free while a caller waits, in ms. The check adds one ttl, because a grant whose reply was lost must expire
+ * first.
+ */
 const MAX_IDLE = 3_000;
-/** How long after the next process gets the lock the previous holder may still be unaware of its lost connection, in ms. */
+/** How long a holder that has lost its connection may take to notice the loss, in ms, counted from when the next holder gets the lock. */
 const DETECTION_DELAY = 1_000;
 /** A member counts as starved if it makes this many calls outside faults and never gets a lock. */
 const STARVATION_CALLS = 20;
-/** How often a process may overtake a waiter. A process may already have a request in the queue when it takes its turn. */
+/** How often one process may overtake a waiter. More than once, because a process that takes its turn may already be queued for another. */
 const MAX_PASSES = 2;
 
 export function check(sections: readonly Section[], disturbances: readonly Disturbance[], promises: Promises): Verdict {
@@ -92,7 +95,8 @@ export function check(sections: readonly Section[], disturbances: readonly Distu
   let knownRegressions = 0;
   for (const [key, list] of claims) {
     for (const claim of excludes ? regressionsAmong(list) : []) {
-      // If two servers both grant locks, their replies, and so their tokens, may arrive out of order.
+      // After data loss, a token that is out of order is no violation: two servers may grant locks, and their replies may arrive in any
+      // order.
       if (mayHaveLostData(claim.from, claim.from, disturbances, promises)) knownRegressions++;
       else
         violations.push(`${key}: ${claim.section.asked.id} got the token ${claim.token}, not greater than all before`);
@@ -153,7 +157,7 @@ export function check(sections: readonly Section[], disturbances: readonly Distu
  */
 function mayOverlap({ first, second }: Overlap, disturbances: readonly Disturbance[], promises: Promises): boolean {
   const { asked, over, answered } = first.section;
-  // An unsuccessful section may have detected the loss through a statement or the COMMIT, just before the lock itself did.
+  // Treat a failed critical section as having lost its lock: a statement or the COMMIT may fail just before the lock reports the loss.
   const isDone = over?.lost === undefined && (answered === undefined || answered.outcome === 'done');
   if (promises.frees === 'at once' && !isDone) {
     const { member } = asked;

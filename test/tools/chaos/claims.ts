@@ -5,7 +5,7 @@ import type { Interval } from './intervals';
 export interface Claim extends Interval {
   readonly key: string;
   readonly section: Section;
-  /** `undefined` if the backend has no tokens. */
+  /** The fencing token, or `undefined` if the backend has no tokens. */
   readonly token: bigint | undefined;
 }
 

@@ -24,7 +24,7 @@ export interface Deployment {
   readonly commandTimeout: number;
   /** The longest duration of a server fault, as a multiple of the ttl. Default: 1.5. */
   readonly longestFault?: number;
-  /** The shortest and longest fault of the servers in ms, if a failover takes a fixed time. Overrides `longestFault`. */
+  /** The minimum and maximum duration of a server fault in ms, for servers whose failover takes a fixed time. Overrides `longestFault`. */
   readonly faultDuration?: readonly [number, number];
   /** Whether the backend supports shared locks. Default: true. */
   readonly hasShared?: boolean;
@@ -32,7 +32,7 @@ export interface Deployment {
   readonly hasHandles?: boolean;
   readonly faults: Readonly<Record<string, ServerFault>>;
   link(): Promise<Link>;
-  /** Resolves when the servers have replied. A slow reply, for example on a busy machine, excuses the loss of a lock. */
+  /** Probes the servers, and resolves when they reply. If the reply is slow, a lock that expires at that time is not a violation. */
   ask(): Promise<unknown>;
   /** The table that critical sections write to through the transaction of their lock. */
   readonly table?: SharedTable;

@@ -4,7 +4,7 @@ import type { Claim } from './claims';
 export interface Overlap {
   readonly first: Claim;
   readonly second: Claim;
-  /** In ms. */
+  /** The duration of the overlap, in ms. */
   readonly lasted: number;
 }
 

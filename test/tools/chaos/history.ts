@@ -1,4 +1,4 @@
-/** All times are in ms on the clock that the processes of a machine share (CLOCK_MONOTONIC). */
+/** An entry in the history of a member (a process under test). All times are in ms on the machine-wide clock CLOCK_MONOTONIC. */
 export type Entry = Asked | Held | Over | Answered | Stood;
 
 /** A member requested locks. */
@@ -58,7 +58,7 @@ export interface Stood {
   readonly to: number;
 }
 
-/** `unknown`: the transaction may have been committed. */
+/** The outcome of a call. `unknown` means that the transaction may or may not have been committed. */
 export type Outcome = 'done' | 'failed' | 'unknown';
 
 /** The interval of a fault or a stall. */
@@ -67,7 +67,7 @@ export interface Disturbance {
   /** The affected member. Absent if the servers are affected. */
   readonly member?: string | undefined;
   readonly from: number;
-  /** `Infinity` for a killed member, because its replacement has another name. */
+  /** The end time. `Infinity` for a killed member, which never recovers: its replacement has another name. */
   readonly to: number;
 }
 

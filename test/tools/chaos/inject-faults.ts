@@ -8,7 +8,7 @@ export interface FaultTargets {
   readonly deployment: Deployment;
   readonly members: readonly { injectFaults(fault: Fault): Promise<void> }[];
   readonly seed: number;
-  /** In ms. */
+  /** The duration of the run, in ms. */
   readonly duration: number;
   /** Receives a record of each server fault. */
   readonly disturbances: Disturbance[];

@@ -11,7 +11,7 @@ import type { Fault, MemberFault } from './schedule';
 
 /** How far the `clock` fault shifts a member's clock, in ms. */
 const CLOCK_SHIFT = 3_600_000;
-/** How long an order may take to reach a member, in ms. */
+/** How long an IPC message (an `Order`) may take to reach a member process, in ms. */
 const ORDER_DELAY = 500;
 
 /** Runs one member process at a time and injects its faults. A killed member's replacement uses the same proxies. */
@@ -49,7 +49,7 @@ export class MemberSupervisor {
   async start(): Promise<void> {
     const member = `${this.name}${++this.count}`;
     const history = join(this.folder, `${member}.jsonl`);
-    writeFileSync(history, ''); // the member may be killed before its first write
+    writeFileSync(history, ''); // create the file now, because the member may be killed before its first write
     this.histories.push(history);
     const seed = this.plan.seed + this.count;
     const plan = { ...this.plan, member, seed, history, backend: this.link.backend };

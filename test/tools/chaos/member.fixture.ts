@@ -64,10 +64,10 @@ class HeldInterval {
     private readonly ms: number,
   ) {}
 
-  /** Returns whether the lock is still held, and records it if so. Fencing tokens protect against holders that continue after a loss. */
+  /** Returns whether the lock is still held. If it is, records a `held` entry with the lock's deadline and fencing tokens. */
   checkHeld(): boolean {
     const at = now();
-    const until = at + this.lock.remainingTime(); // conservative, because `at` was read first
+    const until = at + this.lock.remainingTime(); // `at` was read first, so `until` is never later than the real deadline
     if (!this.lock.held) return false;
     write({ what: 'held', id: this.id, at, until, tokens: tokensOf(this.lock) });
     return true;
@@ -109,7 +109,7 @@ class HeldInterval {
     if (fenced !== undefined) await access({ register: 'fenced', key, token, value: fenced + 1 });
   }
 
-  /** Increments a table row through the lock's transaction, which makes further checks unnecessary. */
+  /** Increments a table row in the lock's transaction. Does not check `held` before writing, because the transaction protects the write. */
   private async write(name: string): Promise<void> {
     const key = `'${this.lock.keys[0]!}'`;
     try {
@@ -163,7 +163,7 @@ async function section(): Promise<void> {
     write({ what: 'answered', id, at: now(), outcome: 'done' });
   } catch (thrown) {
     const { name, message, outcome } = thrown as Error & { outcome?: string };
-    const error = name === 'TimeoutError' ? 'AbortError' : name; // thrown by AbortSignal.timeout()
+    const error = name === 'TimeoutError' ? 'AbortError' : name; // AbortSignal.timeout() aborts with a TimeoutError
     write({ what: 'answered', id, at: now(), outcome: outcomeOf(outcome), error, message });
   }
 }

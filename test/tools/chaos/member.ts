@@ -65,7 +65,8 @@ export class Member {
   }
 
   private send(message: Order | { nr: number; value: number | undefined }): void {
-    if (this.child.connected) this.child.send(message, () => undefined); // the member may be killed at any moment
+    // Ignore send errors, because the member may be killed at any moment.
+    if (this.child.connected) this.child.send(message, () => undefined);
   }
 
   private checkStderr(output: string): void {

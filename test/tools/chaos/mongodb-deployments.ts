@@ -9,7 +9,7 @@ import type { Deployment } from './deployment';
 import { pause, restart } from './server-faults';
 
 const TTL = 2_000;
-/** Unacknowledged writes and stale reads, which the backend must override. */
+/** URL options that request unacknowledged writes and stale reads. The backend must override these options. */
 const UNSAFE = 'w=0&readPreference=secondary';
 /** The duration of a fault of the replica set, in ms. Most faults outlast the default election timeout of 10 s. */
 const FAULT_DURATION = [8_000, 24_000] as const;
@@ -89,7 +89,7 @@ function backendFor(url: string, ttl: number): BackendChoice {
   return ['mongodb', { url: `${url}&${UNSAFE}`, commandTimeout: commandTimeoutFor(ttl) }];
 }
 
-/** Scales with the `ttl`, so that callers wait through an election with `--ttl 30`. */
+/** Returns a `commandTimeout` of two thirds of the ttl, so that with `--ttl 30` a command can outlast the election of a new primary. */
 function commandTimeoutFor(ttl: number): number {
   return Math.round((ttl * 2) / 3);
 }

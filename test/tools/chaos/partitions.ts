@@ -36,7 +36,7 @@ export class Hosts {
   /** Adds a host for a member. */
   async link(backend: Link['backend']): Promise<Link> {
     const host = await this.network.addHost();
-    // A paused member would not notice that this process has exited, and would keep its host alive.
+    // Have the kernel kill the member when this process exits. A paused member cannot notice the exit, and would keep its host alive.
     const commandPrefix = [...host.enter(), 'setpriv', '--pdeathsig', 'KILL'];
     return { backend, wires: [new HostWire(this.network, host, this.servers)], commandPrefix };
   }

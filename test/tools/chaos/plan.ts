@@ -11,7 +11,7 @@ export interface Plan {
   readonly keys: readonly string[];
   /** The keys that are locked in both shared and exclusive mode. */
   readonly sharedKeys: readonly string[];
-  /** In ms: how long a lock outlives its holder, and how long a command may take. */
+  /** How long a lock outlives a dead holder (`ttl`), and how long a store command may take (`commandTimeout`), in ms. */
   readonly ttl: number;
   readonly commandTimeout: number;
   /** Whether `acquire` and multi-key locks are available. False if critical sections write through the transaction of their lock. */

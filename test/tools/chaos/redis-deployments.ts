@@ -85,7 +85,8 @@ export async function sentinelDeployment(ttl = TTL, isProtected = true, hosts?: 
       'a primary that grants locks',
       async () => {
         const primary = await group.primary();
-        await primary!.command('pexpire', 'nothing', 1); // rejected like any other write if there is no replica
+        // A dummy write, which throws while the primary has no replica.
+        await primary!.command('pexpire', 'nothing', 1);
         return ((await primary!.command('pttl', '{nestlock:}:missing')) as number) <= 0;
       },
       300_000,
@@ -109,7 +110,8 @@ function linkOn(hosts: Hosts, { name, sentinels }: SentinelGroup, grace: number)
   const addresses = sentinels.map(addressOf((server) => server));
   return () => {
     const backend = { name, sentinels: [...addresses], grace, commandTimeout: COMMAND_TIMEOUT };
-    addresses.push(addresses.shift()!); // the next member asks another Sentinel first, which may be on its side of a partition
+    // Rotate the list, so that members ask different Sentinels first. A member's first Sentinel may then be on its side of a partition.
+    addresses.push(addresses.shift()!);
     return hosts.link(['redis', backend]);
   };
 }

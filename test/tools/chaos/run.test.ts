@@ -10,7 +10,8 @@ import { MemberSupervisor } from './member-supervisor';
 
 jest.mock('./member-supervisor');
 jest.mock('./history', () => ({ ...jest.requireActual<object>('./history'), now: jest.fn() }));
-// The event loop monitor would report each jump of the simulated clock, and so excuse every lost lock.
+// Disable the event loop monitor. It would report each jump of the simulated clock as a stall, and the checker accepts any expiry during a
+// stall.
 jest.mock('./stalls', () => ({ ...jest.requireActual<object>('./stalls'), onStall: () => () => {} }));
 
 /** The server's response times, in ms. */
@@ -18,14 +19,22 @@ const [FAST, SLOW] = [50, 3_000];
 const TTL = 2_000;
 const UNEXPLAINED_LOSS = 'A1.1 was told that it has lost its lock (expired), for no reason';
 
-/** Returns the violations of a run whose only lock expires. The arguments are response times a minute before and during the hold. */
+/**
+ * Returns the violations of a run whose only lock expires.
+ *
+ * @param before - the server's response time one minute before the lock is held, in ms
+ * @param during - the server's response time while the lock is held, in ms
+ */
 async function violationsOf(before: number, during: number): Promise<readonly string[]> {
   let time = 0;
   let responseTime = FAST;
   let probes = 0;
   jest.mocked(now).mockImplementation(() => time);
 
-  /** Lets the server answer two probes. The limit counts timers instead of ms, because a busy machine delays the probes equally. */
+  /**
+   * Lets the server answer two probes with a response time of `ms`. Gives up after 30 sleeps rather than at a fixed time, because a busy
+   * machine delays the sleeps as much as the probes.
+   */
   async function respondIn(ms: number): Promise<void> {
     responseTime = ms;
     const target = probes + 2;

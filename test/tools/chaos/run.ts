@@ -16,7 +16,7 @@ import { injectFaults } from './inject-faults';
 export interface RunOptions {
   readonly deployment: Deployment;
   readonly seed: number;
-  /** In ms. */
+  /** The duration of the run, in ms. */
   readonly duration: number;
   /** The number of member processes. Default: 4. */
   readonly members?: number;
@@ -31,7 +31,7 @@ export interface Report extends Verdict {
   readonly faults: Readonly<Record<string, number>>;
   /** How often the register that checks tokens refused a stale holder. */
   readonly refused: number;
-  /** How many updates were lost where tokens are checked. */
+  /** How many updates were lost in the register that checks fencing tokens. */
   readonly lostFenced: number;
   /** How many updates were lost without fencing tokens, although holders check `held` right before they write. */
   readonly lostOpen: number;
@@ -40,9 +40,9 @@ export interface Report extends Verdict {
 const CALLERS = 6;
 const KEYS = ['a', 'b', 'c', 'd', 'e', 'f'];
 const SHARED_KEYS = ['s', 't'];
-/** How soon the store must be empty after all members have exited, in ms. The last fault ended more than a ttl earlier. */
+/** How soon the store must be empty after all members have exited, in ms. Short, because locks left by faults have expired by then. */
 const CLEANUP_TIMEOUT = 1_000;
-/** The cleanup timeout after a recent stall of the machine or the servers, in ms. Locks that could not be released must expire. */
+/** Replaces `CLEANUP_TIMEOUT` after a recent stall of the machine or the servers, in ms. Allows locks whose release failed to expire. */
 const CLEANUP_TIMEOUT_AFTER_STALL = 10_000;
 
 /** Lets members acquire locks while faults are injected, and checks the recorded histories. */
@@ -51,7 +51,7 @@ export async function run({ deployment, seed, duration, members = 4, membersOnly
   const registers = new Registers();
   const disturbances: Disturbance[] = [];
   const supervisors: MemberSupervisor[] = [];
-  // A busy machine may stall this process. It runs the proxies, so its stalls delay all messages.
+  // Record the stalls of this process as disturbances: it runs the proxies, so each stall delays the network traffic of all members.
   const stalls: Disturbance[] = [];
   const note = (interval: Interval): void => void stalls.push({ kind: STALL, ...interval });
   const stopMonitoring = onStall(note);

@@ -9,14 +9,14 @@ export interface Fault {
 
 export interface ScheduleOptions {
   readonly seed: number;
-  /** In ms. */
+  /** The duration of the run, in ms. */
   readonly duration: number;
   readonly ttl: number;
   readonly members: number;
   readonly serverFaults: readonly string[];
-  /** As a multiple of the ttl. Default: 1.5. */
+  /** The longest duration of a server fault, as a multiple of the ttl. Default: 1.5. */
   readonly longestServerFault?: number | undefined;
-  /** The shortest and longest fault of the servers, in ms. Overrides `longestServerFault`. */
+  /** The minimum and maximum duration of a server fault, in ms. Overrides `longestServerFault`. */
   readonly serverFaultDuration?: readonly [number, number] | undefined;
   /** Returns the possible faults of a member. Default: the faults of a process that uses the library directly. */
   readonly kindsOf?: (index: number) => readonly Kind[];

@@ -30,13 +30,13 @@ async function keepsItsPromises(backend: string): Promise<void> {
   expect(/^faults +(.+)$/m.exec(output)![1]!.split(',').length).toBeGreaterThan(2);
 }
 
-// Covers each store and each pessimistic SQL strategy once. Deployments with network partitions also get the other faults.
+// These lists cover each store and each pessimistic SQL strategy once. The `PARTITIONED` deployments get partitions on top of other faults.
 const UNPARTITIONED = ['sqlite', 'mysql-transaction'];
 const PARTITIONED = ['redis-sentinel-parted', 'zookeeper-parted', 'postgres-lease-parted'];
 const NAME = '%s keeps its promises under random faults';
 test.concurrent.each(UNPARTITIONED)(NAME, keepsItsPromises);
 whereNetworksWork(test.concurrent).each(PARTITIONED)(NAME, keepsItsPromises);
-// The election of a replica set takes longer than these runs.
+// Test only a standalone MongoDB server, because a replica set takes longer to elect a primary than these runs last.
 whereMongoRuns(test.concurrent).each(['mongodb'])(NAME, keepsItsPromises);
 
 test.concurrent('"nestlock run" keeps its promises under random faults', async () => {

@@ -104,7 +104,8 @@ function deploymentOn(
       return { backend: reach(proxy.url), wires: [proxy] };
     },
     ...(strategy !== 'lease' && { table: tableOn(server) }),
-    ask: () => (server as Queryable).query('SELECT 1').catch(() => undefined), // the server is only down during an injected fault
+    // Ignore errors of the probe, because the server is only down during an injected fault.
+    ask: () => (server as Queryable).query('SELECT 1').catch(() => undefined),
     leftovers: left,
     stop: () => server.stop(),
   };

@@ -92,7 +92,7 @@ export function longestIdle(
   return Math.max(0, ...idle);
 }
 
-/** The number of waits that could be checked, and how often one process overtook a waiter at most. */
+/** The number of waits that could be checked, and the highest number of times that a single process overtook one waiter. */
 export interface Turns {
   readonly waits: number;
   readonly mostPasses: number;
@@ -116,12 +116,12 @@ export function turnsOf(
   return { waits: counts.length, mostPasses: Math.max(0, ...counts) };
 }
 
-/** How long a request may take to reach the queue, in ms. */
+/** How long a lock request may take to reach the store's queue of waiters, in ms. */
 const ENQUEUE_DELAY = 250;
 
 function passes({ asked }: Section, { from, to }: Interval, claims: readonly Claim[]): number {
   const before = claims.filter((claim) => claim.from > from + ENQUEUE_DELAY && claim.from < to);
-  // Earlier callers of the waiter's own process may have taken their turn first.
+  // Count only the turns after the last turn of the waiter's own process, because the waiter may have been queued behind local callers.
   const own = before.filter(({ section }) => section.asked.member === asked.member).at(-1);
   const turns = before.filter((claim) => !own || claim.from > own.to + ENQUEUE_DELAY);
   const counts = new Map<string, number>();

@@ -4,7 +4,7 @@ import { promisify } from 'node:util';
 /** Terminates the child processes when the run is interrupted. */
 export const interruption = new AbortController();
 
-/** Runs a command and returns its output. @throws Error with the end of the command's error output, and `code` */
+/** Runs a command and returns its output. @throws Error with the last lines of stderr as its message, and the original error's `code` */
 export async function outputOf(
   command: string,
   args: readonly string[],

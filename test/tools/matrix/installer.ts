@@ -16,7 +16,7 @@ export class MicromambaMissing extends Error {}
 
 const CHANNEL = ['--override-channels', '--channel', 'conda-forge'];
 
-/** A cached list of versions could hide a release. */
+/** The options of all npm commands. `--prefer-online` revalidates npm's cached version lists, which could lack a new release. */
 const NPM_OPTIONS = ['--prefer-online', '--no-audit', '--no-fund', '--no-update-notifier', '--loglevel=error'];
 
 /** Installs each version once, into a folder that the servers' users can read. Resolves `latest` by asking the registry. */
@@ -31,7 +31,7 @@ export class Installer {
   async server(server: Server, wanted: string): Promise<Installed> {
     const name = SERVERS[server];
     const version = wanted === 'latest' ? latestOf(await this.#micromamba('search', '--json', name), name) : wanted;
-    // MongoDB's server and driver have the same package name.
+    // The prefix `conda-` keeps the folders of MongoDB's server and driver apart, because both packages have the same name.
     const prefix = await this.#once(`conda-${name}-${version}`, (folder) =>
       this.#micromamba('create', '--yes', '--quiet', '--prefix', folder, `${name}==${version}`),
     );
@@ -90,9 +90,9 @@ export function envWith(node: Installed): NodeJS.ProcessEnv {
 function compilerEnv(node: Installed): NodeJS.ProcessEnv {
   return {
     ...envWith(node),
-    npm_config_nodedir: dirname(dirname(node.path)), // contains the headers
+    npm_config_nodedir: dirname(dirname(node.path)), // the folder that contains the Node.js headers
     npm_config_build_from_source: 'true',
-    ...{ CFLAGS: '-O0', CXXFLAGS: '-O0', JOBS: 'max' }, // optimisation would take minutes
+    ...{ CFLAGS: '-O0', CXXFLAGS: '-O0', JOBS: 'max' }, // compile without optimisation, which would take minutes
   };
 }
 

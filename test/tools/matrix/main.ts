@@ -14,7 +14,8 @@ import { runRow } from './run-row';
 /** Creates the folder for everything that the run installs, and removes the folder on exit. */
 function temporaryFolder(): string {
   const folder = realpathSync(mkdtempSync(join(tmpdir(), 'nestlock-matrix-')));
-  chmodSync(folder, 0o755); // under root, the database servers run as other users
+  // Let other users read the folder: when the tests run as root, the database servers run as other users.
+  chmodSync(folder, 0o755);
   process.on('exit', () => rmSync(folder, { recursive: true, force: true, maxRetries: 5 }));
   for (const signal of ['SIGHUP', 'SIGINT', 'SIGTERM']) {
     process.on(signal, () => {

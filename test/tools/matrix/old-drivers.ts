@@ -1,4 +1,4 @@
 import ioredis from 'ioredis';
 
-// The tests import `Redis` by name, which the first releases of ioredis 5 do not export. Child processes get the unchanged package.
+// Add the named export `Redis`, which the tests import and early releases of ioredis 5 lack. This patch does not reach child processes.
 if (!('Redis' in ioredis)) Object.assign(ioredis, { Redis: ioredis });

@@ -39,7 +39,7 @@ export function splitSuites(
   return { runnable, leftOut: suites.filter((suite) => !runnable.includes(suite)).flatMap(({ files }) => files) };
 }
 
-/** Returns a message for each of the components that reports another version than the installed one. */
+/** Returns a message for each component whose reported version differs from the installed version. */
 export function versionMismatches(components: readonly Component[], installed: Versions, reported: Versions): string[] {
   return components.flatMap((component) => {
     const [expected, found] = [installed[component], reported[component]];

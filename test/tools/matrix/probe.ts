@@ -41,7 +41,7 @@ async function probe(component: Component): Promise<Versions> {
     case 'Valkey':
       return ask(startRedis(), async (server) => {
         const info = (await server.command('info', 'server')) as string;
-        const valkey = /^valkey_version:(\S+)/m.exec(info); // Valkey also reports a redis_version
+        const valkey = /^valkey_version:(\S+)/m.exec(info); // check for Valkey first, because it also reports a redis_version
         return valkey ? { Valkey: valkey[1]! } : { Redis: /^redis_version:(\S+)/m.exec(info)![1]! };
       });
     case 'PostgreSQL':
@@ -66,7 +66,7 @@ async function probe(component: Component): Promise<Versions> {
         'Node.js for Windows': numberIn(await wine.output(['node', '--version'])),
       }));
     case 'Node.js for Windows':
-      return {}; // reported with Wine
+      return {}; // the `Wine` case reports this version
     case 'ZooKeeper':
       return ask(startZooKeeper(), async (server) => ({ ZooKeeper: numberIn(await server.fourLetter('srvr')) }));
   }

@@ -30,11 +30,12 @@ export class Project {
   static async copyInto(folder: string): Promise<Project> {
     await copyWorkingTree(folder);
     mkdirSync(join(folder, 'node_modules'));
-    mkdirSync(join(folder, 'test/node_modules')); // for Prisma's generated clients; Jest ignores the folder if it appears later
+    // Create the folder for Prisma's generated clients now, because Jest ignores the folder if it is created later.
+    mkdirSync(join(folder, 'test/node_modules'));
     return new Project(folder);
   }
 
-  /** Links the locked packages, except those for which `replacements` has a folder. */
+  /** Links the packages of test/node_modules into the copy. A package that `replacements` names is linked to the given folder instead. */
   link(replacements: Readonly<Record<string, string>>): void {
     const locked = join(root, 'test/node_modules');
     for (const name of readdirSync(locked).filter((each) => each === '.bin' || !each.startsWith('.'))) {

@@ -8,7 +8,7 @@ export interface Suite {
 
 export interface Row {
   readonly name: string;
-  /** Exact versions, or `latest`. Without an entry, the row uses the running Node.js and the locked drivers. */
+  /** Exact versions, or `latest`. Without an entry, the row uses the running Node.js and the driver versions of the lockfile. */
   readonly versions: Partial<Record<Installable, string>>;
   readonly suites: readonly Suite[];
 }
@@ -26,7 +26,7 @@ const redis = (server: 'Redis' | 'Valkey'): Suite => ({
   ],
 });
 
-/** These tests copy an application's client. Rows with the locked driver versions omit them, because `test:all` runs them. */
+/** The tests in which nestlock duplicates an application's Redis client. Rows with the lockfile's drivers leave them to `test:all`. */
 const redisClients = (server: 'Redis' | 'Valkey'): Suite => ({
   uses: [server, 'ioredis', 'node-redis', 'node-redis 5', 'iovalkey'],
   files: [
@@ -57,7 +57,7 @@ const MONGODB: Suite = {
     ...['access', 'change-stream', 'statements'].map((name) => `backends/mongodb/${name}`),
   ],
 };
-/** Uses Mongoose, whose own driver needs MongoDB 4.4. */
+/** These tests need MongoDB 4.4 or later, because they use Mongoose, whose own driver requires that version. */
 const MONGODB_CLIENTS: Suite = { uses: MONGODB.uses, files: ['backends/mongodb/connections'] };
 const MONGODB_FAILOVER: Suite = { uses: MONGODB.uses, files: ['backends/mongodb/failover'] };
 
@@ -66,7 +66,7 @@ const ZOOKEEPER: Suite = {
   files: ['backends/zookeeper/conformance', 'backends/zookeeper/faults'],
 };
 
-/** nestlock loads better-sqlite3 only if Node.js has no `node:sqlite`. */
+/** Returns the SQLite suite. The row's Node.js determines the driver: nestlock loads better-sqlite3 only if `node:sqlite` is missing. */
 const sqlite = (driver: 'better-sqlite3' | 'node:sqlite'): Suite => ({
   uses: [driver],
   files: ['backends/sqlite/conformance', 'backends/sqlite/faults'],
@@ -74,7 +74,10 @@ const sqlite = (driver: 'better-sqlite3' | 'node:sqlite'): Suite => ({
 
 const LATEST_REDIS_DRIVERS = { ioredis: 'latest', 'node-redis': 'latest', iovalkey: 'latest' };
 
-/** Each row combines many components, because a cross product would take hours. docs/compatibility.md lists the exact versions. */
+/**
+ * The version combinations to test, listed in docs/compatibility.md. Each row covers many components, because testing every combination
+ * would take hours.
+ */
 export const ROWS: readonly Row[] = [
   {
     name: 'ci',
@@ -88,7 +91,7 @@ export const ROWS: readonly Row[] = [
       Redis: '6.2.5',
       PostgreSQL: '10.6',
       MySQL: '8.0.19',
-      MongoDB: '4.2.10', // the first with the command `hello`
+      MongoDB: '4.2.10', // the first version that supports the `hello` command
       ioredis: '5.0.0',
       'node-redis 5': '5.1.1', // nestlock cannot copy a Cluster client of an earlier version
       iovalkey: '0.1.0',
@@ -111,12 +114,13 @@ export const ROWS: readonly Row[] = [
   },
   {
     name: 'oldest-valkey',
-    versions: { 'Node.js': '22.13.0', Valkey: '9.0.3' }, // also the first Node.js with `node:sqlite`
+    versions: { 'Node.js': '22.13.0', Valkey: '9.0.3' }, // 22.13.0 is the first Node.js that has `node:sqlite` without a flag
     suites: [redis('Valkey'), sqlite('node:sqlite')],
   },
   {
     name: 'mongodb-5',
-    versions: { MongoDB: '5.0.3', mongodb: '5.7.0' }, // the `Db` of driver 5.5 does not expose its client
+    // Passing a `Db` is supported from driver 5.7: in 5.5, a `Db` does not expose its client.
+    versions: { MongoDB: '5.0.3', mongodb: '5.7.0' },
     suites: [MONGODB_CLIENTS],
   },
   {
@@ -163,7 +167,7 @@ export const ROWS: readonly Row[] = [
   },
   {
     name: 'latest-valkey',
-    // ZooKeeper is in this row because zookeeper 7.3 does not compile for Node.js 26.
+    // The ZooKeeper tests run in this row, on Node.js 24, because the zookeeper 7.3 driver does not compile for Node.js 26.
     versions: {
       'Node.js': '24.24.0',
       Valkey: 'latest',

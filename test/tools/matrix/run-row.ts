@@ -82,7 +82,7 @@ async function install(row: Row, installer: Pick<Installer, 'node' | 'server' | 
 function runtimeOf(installed: Installation['installed']): Runtime {
   const node = installed.get('Node.js') ?? THIS_NODE;
   const programs = [...installed].filter(([component]) => isServer(component)).map(([, { path }]) => path);
-  // These variables would direct tests to other servers than the row's.
+  // Remove the URL variables, which would make the tests use external servers instead of the servers that the row has installed.
   const { REDIS_URL: _r, POSTGRES_URL: _p, MYSQL_URL: _m, ZOOKEEPER_URL: _z, ...env } = envWith(node);
   return { node: node.path, env: { ...env, NESTLOCK_TEST_PROGRAMS: programs.join(delimiter) } };
 }

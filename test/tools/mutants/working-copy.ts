@@ -18,7 +18,7 @@ const TIMEOUT = 130_000;
 const BUILT = /^package\/|\/packed\.test|^sample\/(demo|browser|copy|loading)\./;
 
 export interface Failure {
-  /** Relative to `test/`. */
+  /** The path of the test file, relative to `test/`. */
   readonly file: string;
   /** The test's full name. Empty if the whole file failed. */
   readonly test: string;
@@ -75,7 +75,7 @@ export class WorkingCopy {
     jest.stderr!.on('data', (data: Buffer) => (stderr = (stderr + data.toString()).slice(-2_000)));
     jest.on('message', ({ path, test }: { path: string; test: string }) => {
       failures.push({ file: this.#nameOf(path), test });
-      if (first) jest.kill('SIGKILL'); // Jest's workers and servers exit with it
+      if (first) jest.kill('SIGKILL'); // Jest's workers and the test servers exit when Jest is killed
     });
     const [[code, signal]] = await Promise.all([once(jest, 'exit'), once(jest, 'disconnect')]);
     if (code === 0 || failures.length > 0) return failures;

@@ -12,7 +12,7 @@ const TESTS = [
   'test/backends/sql/transactions/failures.test',
 ];
 
-/** One test loads ZooKeeper's native driver, which is compiled for the Node.js that installed it. */
+/** Skips the one test that loads ZooKeeper's native driver, because the driver is compiled only for the Node.js that installed it. */
 const WITHOUT_NATIVE_DRIVER = '--testNamePattern=^(?!.*where the locks are kept in ZooKeeper)';
 
 void nodeOf('24').then((node) => {

@@ -25,7 +25,7 @@ interface Overlap {
 
 /** A program that writes nothing for longer than this counts as paused, in ms. */
 const BREAK = 300;
-/** The delay that a busy machine may cause, in ms. It excuses only overlaps after `free`. */
+/** The delay that a busy machine may cause, in ms. This tolerance permits two runs to overlap only after a force-release. */
 const LATE = 2_000;
 /** How long a command may continue after an operator has force-released its lock, in ms. */
 const AFTER_FREE = 10_000 + LATE;

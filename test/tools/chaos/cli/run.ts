@@ -20,7 +20,7 @@ const PROGRAM = `${NODE} ${__dirname}/work.fixture.ts`;
 const NESTLOCK = `#!/bin/sh\necho $$ > "$1"; shift; exec ${NODE} ${ROOT}/lib/cli/main.ts "$@"\n`;
 /** The environment variable that marks all processes of this test. */
 const MARK = 'NESTLOCK_CHAOS';
-/** Keeps shells and npm quiet. On SIGUSR1, Node.js opens a debugger port: 0 selects a free one. */
+/** Environment variables that keep shells and npm quiet. `--inspect-port=0` selects a free port for the debugger that SIGUSR1 starts. */
 const QUIET = {
   TERM: 'dumb',
   HISTFILE: '',

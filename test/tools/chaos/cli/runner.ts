@@ -101,7 +101,7 @@ export class Runner {
 
   private async expectEnd(when: string): Promise<void> {
     const { id, pid } = await this.run!;
-    // On a slow machine, the run may be suspended only after "fg" was typed. Type it again, as a user would.
+    // Type "fg" again whenever the run is found suspended: on a slow machine, the suspension may take effect only after the first "fg".
     const look = setInterval(() => this.terminal && !isGone(pid) && hasStopped(pid) && this.type('fg\n'), 2_000);
     try {
       await until('its end', () => isGone(pid), LIMIT);
@@ -150,7 +150,8 @@ export class Runner {
       send('SIGSTOP', [pid]);
       await sleep(ms);
       send('SIGCONT', [pid]);
-      if (this.setting.hasTerminal) this.type('fg\n'); // the shell has noticed the suspension, and is now in the foreground
+      // Bring the run back to the foreground, because the shell took over the terminal when the run was suspended.
+      if (this.setting.hasTerminal) this.type('fg\n');
     },
     free: (_, { id, key }) => {
       const { folder, env } = this.setting;
