@@ -49,7 +49,7 @@ describe('run', () => {
 
   test('with --skip and --wait, does not run the command if the lock is held', async () => {
     const lock = await locks.acquire('busy', { label: 'web-1' });
-    // The CLI names the holder only if the store replies immediately.
+    // Repeats the command until its output names the lock holder, because the CLI omits the holder if the store replies slowly.
     const naming = (...flags: string[]): Promise<CliResult> =>
       until('the name of the holder', async () => {
         const ended = await command('run', 'busy', ...flags, ...node('console.log(1)'));
@@ -342,7 +342,7 @@ test('with ZooKeeper, connects again while the command runs', async () => {
     await proxy.restore();
     await operator.free('k');
     await running.ended;
-    expect(running.stderr).toContain('has no record of it'); // long before the ZooKeeper session would expire
+    expect(running.stderr).toContain('has no record of it'); // the CLI noticed the force-release, not a session expiry
   } finally {
     await operator.close();
     await proxy.close();

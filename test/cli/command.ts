@@ -8,7 +8,7 @@ export const ROOT = join(__dirname, '../..');
 /** The Node.js arguments that run the CLI from its source. */
 export const MAIN = ['--require', './scripts/typescript.cjs', 'lib/cli/main.ts'];
 
-/** The exit code of the CLI, its stdout (`stdout`) and its stderr (`stderr`). */
+/** The exit code and the output of a CLI process. */
 export interface CliResult {
   readonly code: number | null;
   readonly stdout: string;

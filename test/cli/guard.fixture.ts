@@ -13,11 +13,12 @@ async function main(how: string): Promise<void> {
   const guard = new Guard('');
   const pid = processTree(process.pid)[1]!;
   blockUntil(() => readFileSync(`/proc/${pid}/comm`, 'utf8') === 'lock-guard\n');
-  blockUntil(() => true); // the guard sends its ready message right after it sets its process name
+  // Blocks for another 300 ms, so that the guard can send its ready message, which follows the change of its process name.
+  blockUntil(() => true);
   const ending = how === 'is ended' ? guard.end() : void process.kill(pid, 'SIGKILL');
   blockUntil(() => isGone(pid));
   if (ending) return ending;
-  await guard.allEnded(() => undefined); // only a replacement guard can report this
+  await guard.allEnded(() => undefined); // resolves when a new guard process has replaced the killed one and reported
   const [, next] = processTree(process.pid);
   if (next === undefined || next === pid) throw new Error('Expected the report of another guard, got none');
   await guard.end();

@@ -19,7 +19,8 @@ test('a guard that reports to a nestlock that has died unnoticed still ends the 
     freeze(guard);
     child.kill('SIGKILL');
     await once(child, 'exit');
-    await sleep(250); // the guard's next report is then due, and its timer fires before the IPC "disconnect" event
+    // Waits until the paused guard's next report is due. On resuming, the guard then reports before it sees that its parent has died.
+    await sleep(250);
     send('SIGCONT', [guard]);
     await until('the end of the guard', () => isGone(guard));
     expect(isGone(command)).toBe(true);

@@ -1,4 +1,4 @@
-// Run by guard.test.ts: makes a guard process report repeatedly on a command, and sends the pids of both to the test.
+// Run by guard.test.ts: starts a command and a guard process that periodically reports on the command. Sends both pids to the test.
 import { spawn } from 'node:child_process';
 import { Guard } from '../../lib/cli/guard';
 import { processTree } from '../support/servers/process-tree';

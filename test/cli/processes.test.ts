@@ -139,7 +139,8 @@ test('with --once, a waiter does not repeat work that another process did while 
   const proxy = await startProxy(redis);
   try {
     const once = ['run', 'once', '--once', '1s', '-c'];
-    // The second command starts before the first one, so that it is within the --once period however slowly processes start.
+    // Starts the waiter (`second`) before the command that does the work (`first`). The waiter's call then counts as within the --once
+    // period, however slowly processes start.
     const lock = await locks.acquire('once');
     const second = new Command([...once, 'echo again'], { NESTLOCK_URL: proxy.url });
     await second.waitForOutput('waiting for the lock');
@@ -148,7 +149,8 @@ test('with --once, a waiter does not repeat work that another process did while 
     await lock.release();
     const first = begin(...once, 'echo here; read end');
     await first.waitForOutput('here');
-    // Longer than --once, `commandTimeout` and the retry delay together, so that the waiter's last attempt begins after the period.
+    // Sleeps longer than --once, `commandTimeout` and the retry delay together, so that the waiter's last attempt to acquire the lock
+    // begins after the --once period.
     await sleep(5_000);
     await proxy.restore();
     await until('the second one, back in the queue', async () => (await locks.inspect('once')).waiters === 1);
@@ -208,7 +210,7 @@ describe('in a terminal', () => {
   test('Ctrl+C ends the loop of the shell if it has ended the command', async () => {
     terminal.type('for i in 1 2 3; do nestlock run loop -- sleep 100; echo "turn $i"; done\n');
     await terminal.shows(/has the lock/);
-    // Input that is typed before the shell's prompt returns may be lost.
+    // Repeats Ctrl+C and an `echo` until the shell prints 42, because input typed before the prompt returns may be lost.
     for (; !/^42/m.test(terminal.stdout); await sleep(500)) terminal.type('\x03echo $((40 + 2))\n');
     expect(terminal.stdout).not.toMatch(/^turn \d/m);
   });
@@ -239,7 +241,7 @@ describe('in a terminal', () => {
   });
 
   test('the end of a background job leaves the modes of the terminal to others', async () => {
-    // Runs as one command line, because the interactive shell changes the terminal modes at each prompt.
+    // All steps run in one command line, because the interactive shell changes the terminal modes at each prompt.
     const meanwhile =
       'until grep -q has modes; do sleep 0.1; done; stty -echo; wait; stty -a | grep -o "[-]*echo\\b"; stty echo';
     terminal.type(`bash -c 'cd $(mktemp -d); nestlock run modes -- sleep 2 2>modes & ${meanwhile}'\n`);

@@ -163,7 +163,8 @@ describe('a store that does not answer', () => {
     ['mysql://me:s3cret@', ''],
     ['', 'write its name before the address, as in "redis://'],
   ])('is reported in time, with its address: %s', async (before, advice) => {
-    // Retries: two consecutive timeouts would always take 4 s, whereas a busy machine is only sometimes that slow.
+    // Repeats the call until it fails within 3.5 s. A busy machine exceeds that time only occasionally, whereas a CLI that waited for two
+    // consecutive timeouts (4 s) would always exceed it.
     const { message } = await until('an error within 3.5 s', async () => {
       const locks = commandAt(`${before}${address}`);
       const since = performance.now();
@@ -206,7 +207,7 @@ test('a lock in a file outlives nestlock, since its command does, but a place in
     holding.signal('SIGKILL');
     await holding.ended;
     expect(await operator.tryAcquire('k')).toBeNull();
-    await (await operator.acquire('k')).release(); // succeeds after the TTL
+    await (await operator.acquire('k')).release(); // succeeds once the killed holder's lock has expired
   } finally {
     await operator.close();
     rmSync(folder, { recursive: true });

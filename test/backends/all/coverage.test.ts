@@ -6,7 +6,7 @@ import type { SqlStrategy } from '../../../lib/backends/sql/database/options';
 const SQL_SUITES: Record<SqlStrategy, readonly string[]> = {
   lease: ['conformance', 'faults'],
   transaction: ['conformance', 'faults'],
-  optimistic: ['conformance'], // holds no lock that a fault could affect
+  optimistic: ['conformance'], // no fault suite, because this strategy holds no lock that a fault could affect
 };
 
 /** The folders of the backends, relative to both lib/backends and test/backends. */

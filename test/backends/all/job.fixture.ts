@@ -43,7 +43,10 @@ export async function startInstance({ choice, prefix, ttl, takeover }: JobSetup)
   return { app, jobs: app.get(Jobs), locks: app.get(LockService) };
 }
 
-/** Runs one tick at `time`. Tells the parent when the run has ended, or, with `hangs`, when the run has started. */
+/**
+ * Runs the cron job once with the clock set to `time`, and sends "ended" to the parent process. If `hangs` is set, the job sends "started"
+ * instead and never finishes.
+ */
 async function main([setup, time, hangs]: [JobSetup, number, boolean]): Promise<void> {
   const { jobs } = await startInstance(setup);
   process.on('message', () => undefined); // keeps the process alive

@@ -30,7 +30,7 @@ describe.each(Object.entries<Store>(STORES).filter(([, store]) => !store.isSkipp
   beforeEach(() => (first = Math.floor(Date.now() / GAP) * GAP));
   afterEach(() => jest.restoreAllMocks());
 
-  /** Returns the time of a call that is late for its tick, so that the lock stays held for only 0.1 s after the run. */
+  /** Returns the time `delay` ms after a cron tick. The default is so late that the lock stays held for only 0.1 s after the run. */
   const timeOf = (tick: number, delay = 4_900): number => first + tick * GAP + delay;
   const setTime = (time: number): unknown => jest.spyOn(Date, 'now').mockReturnValue(time);
 
@@ -133,7 +133,7 @@ describe.each(Object.entries<Store>(STORES).filter(([, store]) => !store.isSkipp
       waiter = a.jobs.cron(nothing);
       return Promise.race([isWaiting, waiter]);
     });
-    // On a busy machine, the wait can end at the next tick before the lock expires.
+    // Calls the job again if `waiter` gave up: on a busy machine, the next tick can end its wait before the crashed run's lock expires.
     await until('the takeover', async () => (await waiter) ?? (await a.jobs.cron(nothing)), 30_000);
     expect(await b.jobs.cron(nothing)).toBeUndefined();
   });

@@ -4,7 +4,10 @@ import { LockService } from '../../../lib/core/lock-service';
 import type { LockServiceOptions } from '../../../lib/core/options';
 import { type BackendChoice, makeBackend } from '../../support/processes/backend-choice';
 
-/** One term of a leader. Times are in ns, on the clock that all processes share. The second message of a term adds its end. */
+/**
+ * A period in which this process is the leader. Sent to the parent when the period starts, and again with `to` when it ends. Times are
+ * `process.hrtime` values in ns, which are comparable across processes.
+ */
 export interface Term {
   readonly token: string;
   readonly from: string;

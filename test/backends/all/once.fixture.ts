@@ -15,11 +15,14 @@ import {
 
 export interface Workload {
   readonly backend: BackendChoice;
-  /** `lease` only logs the task. The others insert a row, in the lock's transaction (`section`) or in their own (`within`). */
+  /**
+   * How a task runs. `lease` only logs the task. `section` inserts a row in the lock's transaction. `within` inserts a row in an
+   * application transaction that calls `acquireWithin`.
+   */
   readonly how: 'lease' | 'section' | 'within';
-  /** The first task to do. Default: 1. */
+  /** The number of the first task to run. Default: 1. */
   readonly first?: number;
-  /** The last task to do. */
+  /** The number of the last task to run. */
   readonly tasks: number;
   readonly history: string;
   /** Kills the process after this number of SQL statements: see `killAfterStatements`. */

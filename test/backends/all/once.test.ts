@@ -128,7 +128,7 @@ test.each([
       const [code] = (await once(child, 'exit')) as [number | null];
       return code;
     };
-    // Each process gets its own task and is killed one statement later than the previous one, until a process finishes first.
+    // Process n runs task n and is killed after its nth SQL statement. The loop ends when a process survives its task.
     let task = 0;
     let hasSurvived = false;
     const next = async (): Promise<void> => {

@@ -11,8 +11,8 @@ afterAll(async () => {
   for (const close of closers.reverse()) await close();
 });
 
-// The old primary accepts writes for 10 s after the partition, because it counts its replicas as connected for that long. So the holder on
-// its side keeps the lock for longer than a replica needs to be promoted and to wait for an unreachable holder.
+// The old primary accepts writes for 10 s after the partition, because it counts its replicas as connected for that long. A holder that can
+// still reach the old primary can therefore renew its lock even after a replica has been promoted and its `grace` period has passed.
 whereNetworksWork(test)('a held lock is not given to a process that a cut network parts from the holder', async () => {
   const network = await startNetwork();
   closers.push(() => network.close());

@@ -48,7 +48,7 @@ const WAYS: Record<string, () => BackendSetup> = {
   'a file': () => ['sqlite', { file: file.url }],
 };
 
-/** Resolves with the exit code of a child process that only the backend can keep alive. */
+/** Runs `work` in a child process, and resolves with its exit code. Only the backend can prevent that process from exiting. */
 async function endOf(way: BackendSetup, work: Work): Promise<unknown> {
   const child = spawnScript(join(__dirname, '../../support/processes/process-exit.fixture.ts'), [
     JSON.stringify([way, work]),
@@ -71,7 +71,7 @@ it.concurrent.each<[string, BackendSetup]>([
 
 describe.each(Object.entries(WAYS))('%s', (_, way) => {
   it.concurrent('idle connections keep no process alive, even if the backend is not closed', async () => {
-    expect(await endOf(way(), 'nothing')).toBe(0); // otherwise the test times out
+    expect(await endOf(way(), 'nothing')).toBe(0); // times out if the child process does not exit
   });
 
   it.concurrent.each(['a section that waits for its signal', 'a handle'] as const)(
@@ -89,7 +89,7 @@ whereMongoRuns(describe)('MongoDB', () => {
   afterAll(() => set?.stop());
 
   it.concurrent('the process exits after close(), although a waiter has opened a change stream', async () => {
-    expect(await endOf(['mongodb', { url: set.url }], 'a wait, and close()')).toBe(0); // otherwise the test times out
+    expect(await endOf(['mongodb', { url: set.url }], 'a wait, and close()')).toBe(0); // times out if the child process does not exit
   });
 
   it.concurrent('close() resolves before the process exits, although the server is down', async () => {

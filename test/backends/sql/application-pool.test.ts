@@ -9,7 +9,7 @@ import { until, untilRenewed } from '../../support/servers/until';
 import { DATABASES } from './databases';
 import { closeLater, EXCLUSIVE, STRATEGIES, useDatabase } from './support';
 
-/** Where the pools of `pg` and of `mysql2/promise` keep the password. */
+/** The properties in which the pools of `pg` and `mysql2/promise` store the password. */
 interface PoolWithPassword {
   readonly options?: { connectionString: string };
   readonly pool?: { readonly config: { readonly connectionConfig: { password: string } } };
@@ -161,7 +161,8 @@ describe.each(DATABASES)('$name: the pool of the application', (database) => {
     const clients = [await pool.connect(), await pool.connect()];
     const locks = on().unopened({ pool: pool.pool, table: 'few_silent', commandTimeout: '3s' });
     for (const client of clients) {
-      await client.query(database.begin); // makes PostgreSQL send a statement too when the connection is borrowed
+      // Leaves a transaction open, so that the PostgreSQL backend also has to send a statement when it borrows this connection.
+      await client.query(database.begin);
       client.release();
     }
     const old = new Set<unknown>();
@@ -250,7 +251,8 @@ describe.each(DATABASES)('$name: connections that no longer work', (database) =>
     proxy.cut((connection) => !old.add(connection)); // collects the open connections, and cuts none
     expect(old.size).toBeGreaterThan(2);
     proxy.drop('both', (connection) => old.has(connection));
-    await locks.run('a', () => true); // the pooled connections died silently, and there is no time to try each one
+    // No pooled connection replies now. The call must still succeed, although it has no time to try each of those connections.
+    await locks.run('a', () => true);
     await proxy.restore();
   });
 

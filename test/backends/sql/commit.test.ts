@@ -72,7 +72,7 @@ describe.each(SERVERS)('$name', ({ database, conf }) => {
       }
     });
 
-    // The SQL comment hides these statements from the critical section's client, which would reject them.
+    // The lock's SQL client rejects a plain COMMIT or ROLLBACK. The leading empty SQL comment bypasses that check.
     it.each(['/**/ COMMIT', '/**/ ROLLBACK'])(
       'that ends its own transaction by %s makes run reject',
       async (statement) => {
@@ -81,14 +81,15 @@ describe.each(SERVERS)('$name', ({ database, conf }) => {
           const run = locks.run('k', async (lock) => {
             await on().write(lock, 'before');
             for (const sql of [statement, ...more]) await database.through(lock, sql);
-            await sleep(5); // PostgreSQL transactions are distinguished by their start time
+            // Gives the next transaction a different start time, which nestlock uses to distinguish PostgreSQL transactions.
+            await sleep(5);
             await on().write(lock, 'after');
           });
           await expect(run).rejects.toMatchObject(unknown);
           await locks.run('k', () => undefined);
         }
         const before = statement === '/**/ COMMIT' ? ['before', 'before'] : [];
-        // In PostgreSQL, each later statement autocommits unless a new transaction was begun.
+        // PostgreSQL autocommits the write of 'after' in the round that does not begin a new transaction after the COMMIT or ROLLBACK.
         expect(await on().written()).toEqual(isPostgres ? ['after', ...before] : before);
       },
     );
@@ -160,7 +161,7 @@ describe.each(SERVERS)('$name', ({ database, conf }) => {
           if (deadlock) return;
           await database.through(lock, "UPDATE counters SET number = 1 WHERE name = 'a'");
           await other.query(database.begin);
-          // InnoDB resolves a deadlock in favour of the transaction that has changed more rows.
+          // Inserts rows so that `other` survives the deadlock: InnoDB rolls back the transaction that has changed fewer rows.
           for (let i = 0; i < 20; i++) await other.query(`INSERT INTO counters VALUES ('weight ${i}', 0)`);
           await other.query("UPDATE counters SET number = 2 WHERE name = 'b'");
           const blocked = other.query("UPDATE counters SET number = 2 WHERE name = 'a'");

@@ -25,7 +25,7 @@ describe.each(DATABASES)('$name', (database) => {
         });
       const tokens = await Promise.all(Array.from({ length: 100 }, (_, i) => work(i)));
       expect(new Set(tokens.map((token, i) => `${i % 20} ${token}`)).size).toBe(100);
-      // Transactions use half of the pool of 5. Leases reserve no connection, and their statements may use the whole pool.
+      // The `transaction` strategy uses at most half of the 5 pooled connections, rounded up. Lease statements may use all 5.
       expect(most).toBeLessThanOrEqual(strategy === 'transaction' ? 3 : 5);
     });
   });
@@ -98,7 +98,7 @@ describe.each(DATABASES)('$name', (database) => {
     await expect(late).rejects.toMatchObject({ code: 'LOCK_TIMEOUT' });
     await new Promise((resolve) => setTimeout(resolve, 100));
     expect(await on().ids(database.waiting)).toEqual([]);
-    expect(await locks.run('another', () => 'done')).toBe('done'); // on the only connection
+    expect(await locks.run('another', () => 'done')).toBe('done'); // proves that the service's only connection is free again
     const next = locks.run('k', () => 'done');
     await on().waiting();
     await held.release();
@@ -110,7 +110,7 @@ describe.each(DATABASES)('$name', (database) => {
     const release = await locks.acquire('k').then((lock) => () => lock.release());
     const waiting = Array.from({ length: 10 }, () => locks.run('k', () => 'done'));
     await new Promise((resolve) => setTimeout(resolve, 200));
-    // The background purge may briefly have a transaction too.
+    // Polls the count, because the background purge of unused lock rows may briefly open a second transaction.
     await until('a single transaction', async () => (await on().ids(...database.transactions)).length === 1);
     await release();
     expect(await Promise.all(waiting)).toEqual(Array<string>(10).fill('done'));

@@ -52,7 +52,7 @@ export interface Database {
   readonly stopSignal: NodeJS.Signals;
   start(options?: { movableClock?: boolean; conf?: string[] }): Promise<SqlServer>;
   backend(options: Options): LockBackend;
-  /** Describes the same backend for a child process. */
+  /** Returns a serializable description from which a child process creates this database's backend. */
   choice(options: Options): BackendChoice;
   readonly updateVersioned: typeof updateVersioned;
   /** Returns the exported DDL as separate statements. */
@@ -138,7 +138,7 @@ const postgres: Database = {
     "SELECT locktype AS what FROM pg_locks WHERE pid = pg_backend_pid() AND locktype = 'advisory' " +
     'UNION ALL SELECT pg_listening_channels() UNION ALL SELECT name FROM pg_prepared_statements ' +
     'UNION ALL SELECT pg_current_xact_id_if_assigned()::text WHERE pg_current_xact_id_if_assigned() IS NOT NULL ' +
-    // Outside a transaction, each statement begins its own, so the two timestamps are equal.
+    // Detects an open transaction: `now()` is the transaction's start time, which equals the statement's start time in autocommit mode.
     "UNION ALL SELECT 'transaction' WHERE now() <> statement_timestamp()",
   isolation: (level) => [`ALTER SYSTEM SET default_transaction_isolation = '${level}'`, 'SELECT pg_reload_conf()'],
   readOnly: {
@@ -219,7 +219,7 @@ const mariadb: Database = {
   sessions:
     'SELECT ID AS id, COMMAND AS state, INFO AS query FROM information_schema.PROCESSLIST ' +
     "WHERE ID <> CONNECTION_ID() AND USER IN ('nestlock', 'app')",
-  // INNODB_TRX is cached, and is refreshed only after 100 ms without a read.
+  // Sleeps before the query, because InnoDB refreshes its cached INNODB_TRX table only after 100 ms without a read.
   transactions: ['DO SLEEP(0.12)', 'SELECT trx_mysql_thread_id AS id FROM information_schema.INNODB_TRX'],
   waiting: `SELECT ID AS id FROM information_schema.PROCESSLIST WHERE INFO REGEXP 'nestlock.*FOR UPDATE($|;)' AND ${IS_WAITING}`,
   blocked: `SELECT ID AS id FROM information_schema.PROCESSLIST WHERE INFO REGEXP '^(DROP|DELETE)' AND ${IS_WAITING}`,

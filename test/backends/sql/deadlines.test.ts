@@ -36,7 +36,7 @@ describe.each(DATABASES)('the deadline of a lock in $name', (database) => {
     const waiting = (await on().service()).acquire('k', { signal: controller.signal }).catch(() => undefined);
     const marked = "SELECT 1 FROM nestlock WHERE nestlock.key = 'lease:nestlock:k' AND shared IS NOT NULL";
     await until('the mark of the waiter', async () => (await on().query(marked)).length > 0);
-    controller.abort(); // the waiter removes its mark by compare-and-set
+    controller.abort(); // makes the waiter remove its entry (mark) from the lock row, which calls the mocked `replace`
     await until('the removal of the mark', () => expiries.length === 3);
     await grant.release({ ok: true });
     await waiting;

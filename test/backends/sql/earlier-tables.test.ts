@@ -13,7 +13,7 @@ beforeAll(async () => {
 });
 afterAll(() => server.stop());
 
-/** Creates a database, with a function that starts a given nestlock version on it. */
+/** Creates a database. Returns its URL and a function that starts a given nestlock version on that database. */
 async function newDatabase(strategy: 'lease' | 'transaction' = 'lease') {
   const name = `d${++databases}`;
   await server.query(`CREATE DATABASE ${name}`);

@@ -23,7 +23,7 @@ export interface SqlServer {
   query(sql: string): Promise<readonly object[]>;
 }
 
-/** The differences between the databases. */
+/** The database-specific functions and SQL fragments that the conformance cases need. */
 export interface SqlKind {
   start(): Promise<SqlServer>;
   backend(options: { url: string; strategy: SqlStrategy; commandTimeout: string; options: object }): LockBackend;
@@ -71,7 +71,7 @@ export const MARIADB: SqlKind = {
 
 /** How many locks one process may hold at once in a case. Each lock needs a connection. */
 const MAX_HOLDS = 16;
-/** The connections of a pool in addition to those that hold locks. */
+/** How many connections a pool has in addition to the connections that hold locks. */
 const SPARE_CONNECTIONS = 4;
 
 /** Runs one conformance case. Checks only the keys of that case for leftovers, so that cases can run concurrently. */

@@ -45,7 +45,7 @@ describe.each(DATABASES)('$name', (database) => {
         await on().kill(id);
         await sleeping;
       });
-      // LockTransactionError if the backend has not noticed the closed connection before it commits.
+      // The error is a LockLostError if the backend notices the closed connection before it commits, and otherwise a LockTransactionError.
       await expect(run).rejects.toMatchObject({ name: expect.stringMatching(/^Lock(Lost|Transaction)Error$/) });
       expect(said).toBeInstanceOf(Error);
       await locks.run('k', () => undefined, { waitTimeout: '10s' });
@@ -98,7 +98,7 @@ describe.each(DATABASES)('$name', (database) => {
     const locks = await on().service({ strategy, url: proxy.url });
     await on().kill(...(await on().ids(database.sessions)));
     await until('the end of its connections', () => proxy.connections === 0);
-    // Holds the replies after the password, so that the login confirmation and the disconnect arrive together.
+    // Delays the server's replies once the client has sent its password, so that the login confirmation and the disconnect arrive together.
     proxy.hold('replies', ({ sent }) => /,p=|mysql_native_password|caching_sha2_password/.test(sent));
     const interrupted = locks.run('k', () => 'lucky');
     const [made] = await until('a connection', async () => {

@@ -9,7 +9,7 @@ describe.each(DATABASES)('with a big table in $name', (database) => {
   const key = database.name === 'PostgreSQL' ? 'key' : '`key`';
   const now = Date.now() * 1_000;
 
-  /** Adds rows that nobody holds. */
+  /** Inserts `count` rows of free locks into the lock table. */
   const add = async (name: string, count: number, usedAt = now): Promise<void> => {
     const rows = Array.from({ length: count }, (_, i) => `('${name}${i}', ${usedAt})`);
     for (let i = 0; i < rows.length; i += 20_000)
@@ -17,7 +17,7 @@ describe.each(DATABASES)('with a big table in $name', (database) => {
   };
 
   it('list names each lock once, and those with the prefix only', async () => {
-    // The database may still be writing the rows to its disk.
+    // Uses long timeouts, because the database may be slow while it writes the inserted rows to disk.
     const [longTimeout, init] = [{ commandTimeout: '2m' }, { ttl: '5m', waitTimeout: '5m' }];
     const locks = await on().service(longTimeout, init);
     const others = await on().service(longTimeout, { ...init, prefix: 'other:' });

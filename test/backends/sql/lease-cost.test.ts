@@ -66,7 +66,7 @@ describe.each(DATABASES)('$name: a lease', (database) => {
 describe('PostgreSQL: services that wait for one lease', () => {
   const on = useDatabase(DATABASES[0]!);
 
-  /** Starts services whose notifications work: each has a caller that waits for another key until the test ends. */
+  /** Starts services and waits until they receive notifications. To keep listening, each waits for the key "busy" until the test ends. */
   async function listening(count: number): Promise<LockService[]> {
     const services = await Promise.all(Array.from({ length: count }, () => on().service({}, { waitTimeout: '5m' })));
     await on().query(
@@ -93,7 +93,8 @@ describe('PostgreSQL: services that wait for one lease', () => {
     const { listen } = PostgresListener.prototype;
     let attempts = 0;
     jest.spyOn(PostgresListener.prototype, 'listen').mockImplementation(function (this: PostgresListener, row, wake) {
-      let isRelease = false; // a release sends two notifications, which arrive together: one with names, and one without
+      // A release sends two notifications that arrive together, and only one lists the next waiters (`next`). This flag covers both.
+      let isRelease = false;
       return listen.call(this, row, (next) => {
         const before = tryAcquire.mock.calls.length;
         isRelease ||= next !== undefined;
@@ -110,7 +111,7 @@ describe('PostgreSQL: services that wait for one lease', () => {
     await marked('hot', services.length);
     await Promise.all([lock.release(), ...working]);
     jest.restoreAllMocks();
-    // About one for each lock. If each release woke every service, there would be more than ten.
+    // Expects about one attempt per acquisition. If each release woke every service, there would be more than ten per acquisition.
     expect(attempts).toBeGreaterThan(0);
     expect(attempts / turns.length).toBeLessThan(5);
     expect(new Set(turns.slice(0, 2 * services.length)).size).toBe(services.length);

@@ -1,4 +1,5 @@
-// The statements that the waiting rule needs from each database. backends/kit/unit/lease-waiting.test.ts tests the rule itself.
+// Tests each database's SQL statements for ordering the waiters of a lease. backends/kit/unit/lease-waiting.test.ts tests the ordering
+// logic itself.
 import { until } from '../../support/servers/until';
 import { DATABASES } from './databases';
 import { useDatabase } from './support';
@@ -13,7 +14,7 @@ describe.each(DATABASES)('$name: the waiters for a lease', (database) => {
     return Object.keys(JSON.parse(String(row!['marks'] || '{}')) as object);
   }
 
-  /** Replaces the row's entries with the mark of a waiter that began to wait long ago. */
+  /** Overwrites the lock row's `shared` column with the entry (mark) of one waiter that began to wait long ago. */
   async function setMark(key: string, id: string): Promise<void> {
     const mark = isPostgres ? [0, -1, null, 4e15] : [0, -1, id, null, 4e15];
     await on().query(`UPDATE nestlock SET shared = '${JSON.stringify({ [id]: mark })}' ${where(key)}`);

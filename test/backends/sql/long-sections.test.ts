@@ -2,7 +2,7 @@ import { until } from '../../support/servers/until';
 import { DATABASES } from './databases';
 import { TRANSACTIONAL, useDatabase } from './support';
 
-/** In ms. */
+/** The TTL of the locks, in ms. */
 const TTL = 4_000;
 
 describe.each(DATABASES)('$name', (database) => {

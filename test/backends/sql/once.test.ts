@@ -85,7 +85,8 @@ describe.each(DATABASES)('work that is done once in $name', (database) => {
       'hidden',
       async (lock) => {
         await database.through(lock, 'SELECT nonsense').catch(() => undefined);
-        if (database.name !== 'PostgreSQL') throw new Error('rolled back'); // MySQL would continue the transaction
+        // Forces a rollback on MySQL, which, unlike PostgreSQL, continues a transaction after a failed statement.
+        if (database.name !== 'PostgreSQL') throw new Error('rolled back');
       },
       { remember: once },
     );

@@ -6,7 +6,7 @@ describe.each(DATABASES)('$name', (database) => {
   const on = useDatabase(database);
   const key = database.name === 'PostgreSQL' ? 'key' : '`key`';
 
-  /** Counts the marks of waiting writers among the row's shared holders. */
+  /** Counts the entries (marks) that waiting writers have added to the lock row's `shared` column. */
   const marks = async (): Promise<number> => {
     const [row] = await on().query(`SELECT shared FROM nestlock WHERE ${key} = 'lease:nestlock:k'`);
     const shared = row!['shared'];
@@ -23,7 +23,8 @@ describe.each(DATABASES)('$name', (database) => {
     const writing = writers.acquire('k', { signal: cancelled.signal });
     await until('the mark', async () => (await marks()) === 1);
     await until('a reader that is held back', async () => {
-      const overtaking = await readers.tryAcquire('k', { mode: 'shared' }); // succeeds if a busy writer renews its mark too late
+      // On a busy machine, the writer may renew its waiting entry too late. A reader then gets the lock, and the check is repeated.
+      const overtaking = await readers.tryAcquire('k', { mode: 'shared' });
       await overtaking?.release();
       return overtaking === null;
     });

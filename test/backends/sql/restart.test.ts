@@ -2,7 +2,7 @@ import { until } from '../../support/servers/until';
 import { DATABASES } from './databases';
 import { TEST_TABLES, timed, TRANSACTIONAL, TTL, useDatabase, waited } from './support';
 
-/** The database may take long to come back on a slow machine. */
+/** A long command timeout, because restarting the database can take a long time on a slow machine. */
 const LONG_TIMEOUT = { commandTimeout: '20s' } as const;
 
 describe.each(DATABASES)('$name', (database) => {

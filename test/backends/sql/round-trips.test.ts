@@ -28,7 +28,7 @@ describe.each(DATABASES)('$name', (database) => {
     it('a new key takes at most two round trips more than a used key', async () => {
       const { url, requests } = await recorded();
       const locks = await on().service({ url, strategy });
-      // The minimum excludes the requests that prepare a connection or purge the table.
+      // Returns the fewest round trips that any of 20 lock calls needed, to ignore calls that also set up a connection or purge the table.
       const fewest = async (keyOf: (i: number) => string): Promise<number> => {
         const counts: number[] = [];
         for (let i = 0; i < 20; i++) {
@@ -50,7 +50,7 @@ describe.each(DATABASES)('$name', (database) => {
       const row = `SELECT 1 FROM nestlock WHERE ${key} = '${strategy}:nestlock:purged'`;
       const section = async (lock: Lock) => [tokenOf(lock), await on().query(row)] as const;
       const [after, rows] = await locks.run('purged', section, { waitTimeout: 0 });
-      expect(rows).toHaveLength(1); // committed while the lock is held
+      expect(rows).toHaveLength(1); // another connection saw the new lock row while the lock was still held
       expect(after > before).toBe(strategy === 'transaction');
     });
 

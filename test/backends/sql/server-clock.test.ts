@@ -65,8 +65,8 @@ describe.each(DATABASES)('$name: when the server clock jumps by an hour', (datab
   });
 
   it.each(TRANSACTIONAL)('back, then forward: a transaction that is not idle commits (%s)', async (strategy) => {
-    // A jump that lasts longer than the TTL cannot be tested: under libfaketime, PostgreSQL's timeouts then fire too early.
-    // PostgreSQL may terminate a transaction that is idle after a forward jump, so a statement follows each jump.
+    // Sets the server's clock back only briefly: under libfaketime, PostgreSQL's timeouts fire too early if the offset outlasts the TTL.
+    // Sends a statement after each clock change, because PostgreSQL may terminate a transaction that is idle after a forward jump.
     const [locks, other] = [await on().service({ strategy }), await on().service({ strategy })];
     await locks.run('k', async (lock) => {
       await on().write(lock, 'before');

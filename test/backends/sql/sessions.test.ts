@@ -5,7 +5,7 @@ import { MYSQL_PRODUCT, startMariaDb } from '../../support/servers/mariadb';
 import { DATABASES } from './databases';
 import { useDatabase } from './support';
 
-/** Session state that a critical section may leave on the lock's connection. The schema "other" has a table of the same name. */
+/** Statements with which a critical section leaves session state on the lock's connection, for each database. */
 const LEFTOVERS: Readonly<Record<string, readonly string[]>> = {
   PostgreSQL: [
     'SET search_path TO other',

@@ -12,7 +12,7 @@ describe.each(DATABASES)('several keys with the strategy transaction in $name', 
     const locks = await at().service({ strategy: 'transaction', maxConnections: 1 });
     const work = (i: number): Promise<void> =>
       locks.run(keys.slice(i % 2), async (lock) => {
-        // The background purge may briefly have a transaction too.
+        // Polls the count, because the background purge of unused lock rows may briefly open a second transaction.
         await until('a single transaction', async () => (await at().ids(...database.transactions)).length === 1);
         await at().write(lock, `${i}`);
       });

@@ -2,7 +2,7 @@ import { until } from '../../support/servers/until';
 import { DATABASES } from './databases';
 import { useDatabase } from './support';
 
-/** In ms. */
+/** The TTL of the locks, in ms. */
 const TTL = 9_000;
 const commandTimeout = 5_000;
 
@@ -22,7 +22,8 @@ describe.each(DATABASES)('$name', (database) => {
     try {
       const waiting = waiter.acquire('c').catch((error: unknown) => error);
       await until('the loss', () => !stuck.held);
-      expect(stuck.signal.reason).toMatchObject({ reason: 'expired' }); // the renewal is blocked; no other holder is known
+      // The reason is 'expired', not 'stolen', because the renewal is blocked and has not seen another holder.
+      expect(stuck.signal.reason).toMatchObject({ reason: 'expired' });
       await new Promise((resolve) => setTimeout(resolve, TTL));
       expect(others.map(({ held }) => held)).toEqual([true, true, true, true, true]);
       const busy = (await on().query(database.sessions)).filter(

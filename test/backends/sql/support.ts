@@ -26,14 +26,14 @@ type Init = Partial<LockServiceInit>;
 
 const toClose: (() => Promise<unknown>)[] = [];
 
-/** Closes something after the test. */
+/** Registers a cleanup function to run after the test. */
 export function closeLater(close: () => Promise<unknown>): void {
   toClose.push(close);
 }
 
 const contended: string[] = [];
 const onContended = (event: unknown): void => void contended.push((event as LockEvent).key);
-// Diagnostics channels outlive a test file: a remaining subscriber would also run during the next file in the same process.
+// Subscribes only while this test file runs, because diagnostics channels are shared by all test files in the same process.
 beforeAll(() => subscribe('nestlock:contended', onContended));
 afterAll(() => void unsubscribe('nestlock:contended', onContended));
 
@@ -93,7 +93,7 @@ export class Fixture {
     await this.database.through(lock, `INSERT INTO writes VALUES ('${word}')`);
   }
 
-  /** Returns the committed words of the table `writes`. */
+  /** Returns the values that have been committed to the test table `writes`. */
   async written(): Promise<string[]> {
     return (await this.query('SELECT word FROM writes ORDER BY word')).map(({ word }) => String(word));
   }

@@ -5,7 +5,7 @@ import { until } from '../../support/servers/until';
 import { DATABASES } from './databases';
 import { closeLater, useDatabase } from './support';
 
-/** In ms. */
+/** One minute, in ms. */
 const MINUTE = 60_000;
 
 describe.each(DATABASES)('a lease in $name that is passed on', (database) => {

@@ -77,7 +77,8 @@ describe.each([
     const left = async (): Promise<number> =>
       (await on().query(`SELECT ${key} FROM ${table} WHERE used_at = ${monthAgo}`)).length;
     const nothingLeft = async (): Promise<boolean> => {
-      await live(); // each service purges only some rows, so that it does not delay its shutdown
+      // Starts and closes another service, because each service purges only some of the old rows to keep its shutdown short.
+      await live();
       return (await left()) === 0;
     };
     await until('the end of old rows', nothingLeft, 200_000);

@@ -8,13 +8,16 @@ import { closeLater, type Fixture, gate, STRATEGIES, useDatabase } from './suppo
 
 const [POSTGRES, MYSQL] = DATABASES as [Database, Database];
 
-/** In ms. */
+/** The backend's `commandTimeout`, in ms. */
 const commandTimeout = 400;
 
-/** The documented limit for a pool of 10. */
+/** The documented maximum number of database sessions for a pool of 10 connections. */
 const LIMIT = 11;
 
-/** A busy server may still list sessions that it is closing. Without the limit, each timeout adds up to 10 sessions. */
+/**
+ * How many sessions above `LIMIT` are tolerated, because a busy server may still list sessions that it is closing. A broken limit would
+ * exceed this tolerance: each timeout would add up to 10 sessions.
+ */
 const CLOSING = 5;
 
 /** Blocks writes, and resolves with a function that unblocks them. */
@@ -49,7 +52,7 @@ async function pgBouncerUrl(on: Fixture): Promise<string> {
   return pooler.url;
 }
 
-/** Starts a service and retries its first call, which the short `commandTimeout` can fail on a busy machine. */
+/** Starts a service and retries its first call, because that call can exceed the short `commandTimeout` on a busy machine. */
 async function startService(on: Fixture, options: Options): Promise<LockService> {
   const locks = on.unopened({ commandTimeout, ...options }, { ttl: 1_000, warn: () => undefined });
   await until('the first lock', () => locks.run('known', () => true));
@@ -135,7 +138,7 @@ describe('PostgreSQL cannot write', () => {
       stalled.open();
       expect(await outcome).toBe('unknown');
       await sleep(3 * commandTimeout);
-      expect(await on().written()).toEqual([]); // a cancelled commit would be visible
+      expect(await on().written()).toEqual([]); // the write would be visible if nestlock had cancelled the COMMIT's wait for the standby
     } finally {
       await stopLoad();
       await resume();
@@ -157,7 +160,7 @@ describe('PostgreSQL cannot write', () => {
     const running = locks.run('known', section, { waitTimeout: '10m' });
     try {
       await cancelCommits();
-      await cancelCommits(); // the commit of the retry
+      await cancelCommits(); // the backend retries the acquisition, so its second commit is cancelled too
       expect(section).not.toHaveBeenCalled();
     } finally {
       await resume();
@@ -229,7 +232,8 @@ describe(`${MYSQL.name} cannot write`, () => {
         resume = await backup(on());
       });
       await expect(running).rejects.toMatchObject({ outcome: 'unknown' });
-      await Promise.allSettled(['a', 'b', 'c'].map((key) => locks.forget(key))); // more requests than slots cause a check
+      // Sends more statements than the pool has connections, which makes the backend check whether the timed-out COMMIT is still running.
+      await Promise.allSettled(['a', 'b', 'c'].map((key) => locks.forget(key)));
       const sent: string[] = [];
       proxy.cut((connection) => !sent.push(connection.sent)); // collects the sent data, and cuts none
       expect(sent.join()).toContain(`(ID = ${String(id)} AND`);

@@ -2,7 +2,7 @@
 import { sqliteBackend } from '../../../lib/backends/sqlite';
 import { LockService } from '../../../lib/core/lock-service';
 
-/** The errors, as `name: message`; `undefined` if there was none. */
+/** The outcome of opening the backend and acquiring a lock. Each error is `name: message`, or `undefined` if that step succeeded. */
 export interface Attempt {
   readonly atBoot: string | undefined;
   readonly ofLock: string | undefined;

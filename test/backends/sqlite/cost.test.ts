@@ -119,7 +119,7 @@ describe('wake-ups', () => {
     await queued(locks, 1);
     const touched = jest.spyOn(fs, 'utimesSync');
     await first.release();
-    // The fourth release has no wake files, and watches the database file.
+    // Waiters in nestlock's fourth release watch the database file for changes. Later versions watch separate "-wake-" files.
     const watched = release === releases[3] ? file : expect.stringContaining(`${file}-wake-`);
     expect(touched.mock.calls.map(([path]) => path)).toContainEqual(watched);
     const lock = await second;
@@ -154,7 +154,7 @@ describe('once', () => {
     const synced = jest.spyOn(LockFile.prototype, 'sync');
     const batch = times(20, (i) => call(`item ${i}`));
     await until('the records', () => synced.mock.calls.length === 20);
-    await other.run('k', () => undefined); // the flush does not block the file
+    await other.run('k', () => undefined); // another service can use the database file while the flush is pending
     expect(resolved).toBe(0);
     flushes[0]!();
     await until('the second flush', () => flushes.length === 2 && resolved > 0);

@@ -23,7 +23,7 @@ it.each(['bun', 'deno'])('refuses %s before it creates the file', (runtime) => {
 });
 
 describe('without node:sqlite', () => {
-  /** Returns the loader, with this version of better-sqlite3 and a constructor that throws `message`. */
+  /** Mocks better-sqlite3 with the given version and a constructor that throws `message`. Returns the mock and `loadSqlite`. */
   function loaderWith(version: string, message: string) {
     jest.spyOn(process, 'getBuiltinModule').mockReturnValue(undefined);
     const driver = jest.fn(() => {

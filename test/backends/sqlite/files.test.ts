@@ -193,7 +193,7 @@ whereMountsWork(it)('locks are unavailable while the disk is full, and work agai
 describe('a file system that several machines may share', () => {
   const REFUSED = 'cannot keep locks, since several machines may share its file system. Use a local disk';
 
-  // The numbers are those of statfs(2).
+  // Each number is the file system type that statfs(2) reports.
   it.each([
     ['NFS', 0x6969],
     ['SMB', 0xfe534d42],

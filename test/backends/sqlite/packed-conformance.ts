@@ -1,4 +1,7 @@
-/** A program that runs the conformance cases on SQLite files, and prints their number and the failures. An argument limits concurrency. */
+/**
+ * The source of a program that runs the conformance cases on SQLite files, and prints the number of cases and the failures. A command-line
+ * argument limits how many cases run concurrently.
+ */
 export const SQLITE_CONFORMANCE = `
   const { mkdtempSync } = require('node:fs');
   const { join } = require('node:path');

@@ -68,7 +68,8 @@ describe('a process that is killed', () => {
   });
 
   it('does not hold up those who wait behind it', async () => {
-    const WAITERS = 60; // each would delay the queue by 1 s if it counted as unresponsive instead of dead
+    // Enough waiters to exceed the wait timeout if the backend treated each killed waiter as unresponsive and waited 1 s for it.
+    const WAITERS = 60;
     const file = newFile();
     const [holder, dying, behind] = [serviceOn(file), await workerOn(file), serviceOn(file)];
     const lock = await holder.acquire('k');

@@ -10,7 +10,7 @@ import { spawnScript } from '../../support/processes/spawn';
 import { Worker } from '../../support/processes/worker';
 import type { Attempt } from './attempt.fixture';
 
-/** `waitTimeout` is shorter than `ttl`, so a waiter times out if only the TTL would release the lock. */
+/** The default service options. `waitTimeout` is shorter than `ttl`, so that a test cannot pass by waiting for a lock to expire. */
 const DEFAULTS = { ttl: '60s', waitTimeout: '40s', maxLocalHandoffs: 0 } as const;
 
 const toClose: (() => unknown)[] = [];
@@ -27,7 +27,7 @@ afterEach(async () => {
   if (errors.length > 0) throw errors[0];
 });
 
-/** Closes something after the test. */
+/** Registers a cleanup function to run after the test. */
 export function closeLater(close: () => unknown): void {
   toClose.push(close);
 }

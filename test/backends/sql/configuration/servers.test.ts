@@ -48,7 +48,7 @@ describe.each([POSTGRES, MARIADB])('$name', (kind: DatabaseKind) => {
     const locks = new LockService({ backend: kind.backend({ options, commandTimeout: '200ms' } as never) });
     services.push(locks);
     const messageOf = (): Promise<string> => locks.run('k', () => 'it ran').catch((error: Error) => error.message);
-    // On a busy machine, an attempt may end before the connection is refused.
+    // Retries until the error has the hint: on a busy machine, an attempt may time out before the connection is refused.
     await until('the hint', async () => (await messageOf()).includes('(the option "host" is not set'));
   });
 

@@ -2,7 +2,7 @@ import { type Lock, LockService } from 'nestlock';
 import { DataSource, type EntityManager, EntitySchema, type EntitySubscriberInterface } from 'typeorm';
 import { type DatabaseKind, MARIADB, POSTGRES, type Started } from './databases';
 
-/** A connection of pg, or of mysql2, whose promise API is behind `promise()`. */
+/** A pg or mysql2 connection. With mysql2, `promise()` returns the promise-based API. */
 interface DriverConnection {
   query(sql: string): Promise<unknown>;
   promise?(): { query(sql: string): Promise<unknown> };
@@ -19,7 +19,8 @@ describe.each([POSTGRES, MARIADB])('a DataSource of TypeORM on $name', (kind: Da
 
   beforeAll(async () => {
     server = await kind.start();
-    // First, because MySQL then caches the password: TypeORM does not pass the login options of the URL on to mysql2.
+    // Runs before TypeORM connects, so that this login makes MySQL cache the password. A login with an uncached password needs the URL's
+    // login options, which TypeORM does not pass on to mysql2.
     await server.query('CREATE TABLE account (id int PRIMARY KEY, balance int NOT NULL, version int NOT NULL)');
     const { url } = server;
     dataSource =
@@ -170,7 +171,7 @@ describe.each([POSTGRES, MARIADB])('a DataSource of TypeORM on $name', (kind: Da
         expect(await balance()).toBe(5);
       }));
 
-    /** Returns a DataSource whose query runners ignore outside writes to a protected field, as after a rename in TypeORM. */
+    /** Simulates a TypeORM version that has renamed `field`: returns a DataSource whose query runners ignore assignments to that field. */
     function withRenamed(field: string): DataSource {
       const createQueryRunner = () =>
         new Proxy(dataSource.createQueryRunner(), {
@@ -279,7 +280,8 @@ describe.each([POSTGRES, MARIADB])('a DataSource of TypeORM on $name', (kind: Da
         });
       await Promise.all([add(1), add(2), add(4)]);
       expect(await balance()).toBe(107);
-      expect(runs).toBeGreaterThanOrEqual(5); // two calls conflict with the first commit, and perhaps one with the second
+      // Three first runs plus two retries after the first commit. One call may need another retry after the second commit.
+      expect(runs).toBeGreaterThanOrEqual(5);
     }),
   );
 

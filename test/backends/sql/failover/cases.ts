@@ -38,7 +38,8 @@ export async function grantsNoLeaseWithoutStandby(
   commandTimeout = 3_000,
 ): Promise<void> {
   const withLongTimeout = await scenario.service(pair.primary);
-  await withLongTimeout.run('a', () => {}); // creates the row, so that the blocked commit is the grant itself
+  // Creates the lock row in advance, so that the commit that blocks below is the one that grants the lock, not the row's insertion.
+  await withLongTimeout.run('a', () => {});
   const withShortTimeout = await scenario.service(pair.primary, { commandTimeout });
   pair.link.hold('both');
   await expect(withShortTimeout.tryAcquire('a')).rejects.toMatchObject({ name: 'LockUnavailableError' });
@@ -81,7 +82,8 @@ export async function grantsLeaseTwice(scenario: Scenario, pair: Pair): Promise<
   const first = await holder.acquire('a');
   await failOver(pair);
 
-  // The address moves only after the overlap has been observed, so that no renewal can end the overlap earlier.
+  // Checks that both services hold the lock before `address` is moved to the standby. After the move, the first holder's next renewal
+  // detects that its lock is lost.
   const second = await (await scenario.service(pair.standby)).tryAcquire('a');
   expect([first.held, second?.held]).toEqual([true, true]);
   expect(second!.fencingToken).toBeGreaterThan(first.fencingToken);

@@ -13,7 +13,7 @@ import { scenario, type Scenario } from './scenario';
 
 const mysql = DATABASES.find(({ name }) => name !== 'PostgreSQL')!;
 
-/** The maximum timeout, about 49 days. */
+/** Sets the timeout of semi-synchronous replication to its maximum, about 49 days. */
 const NO_TIMEOUT = ['rpl-semi-sync-source-timeout=4294967295'];
 
 type Case<Servers> = (scenario: Scenario, servers: Servers) => Promise<void>;
@@ -35,7 +35,7 @@ describe('MySQL failover to a replica', () => {
 
   it.concurrent(
     'semi-synchronous without timeout: no lease is granted while the replica is unreachable',
-    // The call outlasts the default timeout of 10 s.
+    // The acquisition waits 15 s, longer than MySQL's default timeout of 10 s for semi-synchronous replication.
     onPair('semi-sync', (current, pair) => grantsNoLeaseWithoutStandby(current, pair, 15_000), NO_TIMEOUT),
   );
 
@@ -57,7 +57,7 @@ describe('MySQL failover to a replica', () => {
 });
 
 describe('MySQL Group Replication', () => {
-  // The defaults of MySQL 8.4 and 8.0.
+  // The default values of `group_replication_consistency` in MySQL 8.4 and 8.0, respectively.
   it.concurrent.each(['BEFORE_ON_PRIMARY_FAILOVER', 'EVENTUAL'])(
     'single primary with %s: every lease survives',
     (level) =>

@@ -2,7 +2,7 @@ import { LockService } from '../../../../lib/core/lock-service';
 import { startProxy, type Target, type TcpProxy } from '../../../support/servers/proxy';
 import type { Database, Options } from '../databases';
 
-/** Leaves 40 s for a failover on a busy machine. A test that needs a renewal waits up to 20 s. */
+/** The TTL of the locks. Locks are renewed every 20 s, so at least 40 s remain for a failover on a busy machine. */
 const TTL = '60s';
 
 /** One address for a changing primary, like a virtual IP. */
@@ -20,7 +20,7 @@ export class Scenario {
 
   constructor(readonly database: Database) {}
 
-  /** Stops the servers after the test. */
+  /** Waits until the servers have started, and registers them to be stopped after the test. */
   async use<T extends { stop(): Promise<void> }>(starting: Promise<T>): Promise<T> {
     const servers = await starting;
     this.#servers.push(() => servers.stop());

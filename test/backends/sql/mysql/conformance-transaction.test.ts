@@ -11,7 +11,7 @@ describe(`${MYSQL_PRODUCT}, strategy transaction`, () => {
   afterAll(() => server?.stop());
 
   for (const { name, run } of lockBackendCases(MARIADB.capabilities.transaction)) {
-    // MySQL refuses shared locks, but the backend must connect before it can tell MySQL from MariaDB.
+    // Skips this case: the backend refuses shared locks on MySQL, but only after it has connected and can tell MySQL from MariaDB.
     if (name.includes('shared claim is refused')) continue;
     test.concurrent(name, () => runCaseOn(MARIADB, server, 'transaction', run));
   }

@@ -106,7 +106,8 @@ describe(MYSQL_PRODUCT, () => {
   (IS_MYSQL ? describe : describe.skip)('only MySQL', () => {
     it('acquireWithin without savepoints retries its own query on a new connection', async () => {
       const proxy = await on().proxy();
-      // Only a query on a reused connection is retried. With a larger pool, the background purge could cause a new connection.
+      // Limits the pool to one connection, because the backend retries a query only if it failed on a reused connection. With a larger
+      // pool, the query could get a new connection while the background purge uses the existing one.
       const locks = await on().service({ strategy: 'transaction', url: proxy.url, options: { connectionLimit: 1 } });
       const connection = await createConnection(on().server.url);
       closeLater(() => connection.end());
@@ -125,7 +126,7 @@ describe(MYSQL_PRODUCT, () => {
 
     it("fails at startup, naming the URL parameters, if mysql2 may not request the server's public key", async () => {
       const url = new URL(await createAccount('uncached_user'));
-      const needsOption = url.searchParams.has('allowPublicKeyRetrieval'); // from mysql2 3.26
+      const needsOption = url.searchParams.has('allowPublicKeyRetrieval'); // the URL has this parameter with mysql2 3.26 and newer
       url.search = '';
       const opening = on().service({ url: url.href });
       const outcome = await opening.then(() => 'opened', String);

@@ -240,7 +240,7 @@ it('services that request the same keys in opposite orders get every lock', asyn
 });
 
 describe('the reply for a batch is lost', () => {
-  /** Starts a service that loses the connection when the server has answered its first batch of this kind. */
+  /** Starts a service whose first call of the spied batch method runs on the server, but then throws a connection error. */
   async function losing(spy: jest.SpyInstance): Promise<LockService> {
     const locks = await on().service({}, LONG);
     const name = spy === takeAll ? 'takeAll' : 'releaseAll';

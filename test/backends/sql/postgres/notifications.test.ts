@@ -12,7 +12,7 @@ import { DATABASES } from '../databases';
 import { useDatabase } from '../support';
 
 const COMMAND_TIMEOUT = 2_000;
-/** How long the connection stays open after the last waiter has left, in ms. */
+/** How long the LISTEN connection stays open after the last waiter has stopped waiting, in ms. */
 const LINGER = 2_000;
 
 /** The clock is frozen, so only a notification or the loss of the connection can make a waiter retry. */
@@ -76,7 +76,7 @@ describe('PostgreSQL: the connection that listens for notifications', () => {
       (database, clock) => {
         const go = database[step].bind(database) as (what?: unknown) => Promise<never>;
         database[step] = async (what?: unknown) => {
-          clock.stall(2 * COMMAND_TIMEOUT); // the timer fires late, and then the reply arrives
+          clock.stall(2 * COMMAND_TIMEOUT); // simulates a blocked event loop: the overdue timeout fires before the reply arrives
           await clock.advance(0);
           return go(what);
         };

@@ -83,7 +83,8 @@ describe('the place of the lock table in PostgreSQL', () => {
       const [one, other] = [await on().service({ strategy }), await on().service({ strategy })];
       expect(await places()).toEqual([OWN, VIEW]);
       await exclude(one, other);
-      const lock = strategy === 'lease' ? await one.acquire('held') : undefined; // "DROP" waits for transactions
+      // Holds a lock only with the `lease` strategy, because the DROP below would wait for the open transaction of any other lock.
+      const lock = strategy === 'lease' ? await one.acquire('held') : undefined;
       await on().query('DROP VIEW public.nestlock', 'DROP SEQUENCE public.nestlock_fence'); // as "drizzle-kit push" does
       if (lock) expect(await other.tryAcquire('held')).toBeNull();
       await lock?.release();

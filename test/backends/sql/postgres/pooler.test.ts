@@ -71,7 +71,7 @@ describe('PgBouncer in transaction mode', () => {
     const client = new Client(bouncer.url);
     await client.connect();
     const leave = async (): Promise<void> => void (await client.query('SET search_path TO other; SET ROLE other'));
-    await leave(); // before the backend looks up the table
+    await leave(); // changes the pooled session's search path and role before the backend looks up the table
     const [a, b] = [
       serviceOn({ notifications: false, table: 'fresh' }),
       serviceOn({ notifications: false, table: 'fresh' }),

@@ -17,7 +17,7 @@ const ARRANGEMENTS = {
     locks.run('k', () => transactional(body)),
 };
 
-/** Leases, or `transactions` with this value of `reentry`. */
+/** The lock configuration under test: the `lease` strategy, or the `transactions` option with `reentry` set to 'infer' or 'explicit'. */
 type Rule = 'leases' | 'infer' | 'explicit';
 
 const emitter = new EventEmitter();
@@ -27,7 +27,7 @@ async function helper(call: Body): Promise<void> {
   await call();
 }
 
-/** How the method calls a method with the same key. `later` receives the promises that the method does not await. */
+/** The ways in which a locked method calls another method with the same lock key. `later` collects the promises that are not awaited. */
 const CALLS = {
   awaited: (call) => call(),
   'Promise.all': (call) => Promise.all([call(), call()]),
@@ -63,7 +63,7 @@ function cellsOf(rule: Rule, hasSlowCells: boolean) {
 /**
  * Tests each way to call a method with the key of the current critical section: the call joins, waits, or is refused.
  *
- * @param isComplete - adds the cells that do not depend on the ORM: slow critical sections, and MySQL
+ * @param isComplete - also runs the cases that do not depend on the ORM: slow critical sections, and MySQL
  */
 export function describeCalls(
   libraries: readonly (keyof typeof LIBRARIES)[],

@@ -2,7 +2,7 @@ import { load } from '../../../support/orms/install';
 import { LIBRARIES } from './libraries';
 import { describeCalls } from './call-matrix';
 
-load('typeorm-transactional').initializeTransactionalContext(); // as in its README, which means cls-hooked
+load('typeorm-transactional').initializeTransactionalContext(); // uses the library's default storage driver, cls-hooked
 
-// calls.test.ts covers the first ORM. Only `reentry: 'infer'` depends on how an ORM appears in stack traces.
+// Skips the first ORM, which calls.test.ts covers. Tests only `reentry: 'infer'`, because no other mode depends on an ORM's stack traces.
 describeCalls((Object.keys(LIBRARIES) as (keyof typeof LIBRARIES)[]).slice(1), ['infer']);

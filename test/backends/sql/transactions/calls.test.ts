@@ -1,4 +1,4 @@
 import { describeCalls } from './call-matrix';
 
-// `npm run test:node24` also runs this file, so it has one ORM but every rule, both databases and the slow cells.
+// Runs every lock configuration, both databases and the slow cases with a single ORM. `npm run test:node24` also runs this file.
 describeCalls(['@nestjs-cls/transactional'], ['leases', 'infer', 'explicit'], { isComplete: true });

@@ -36,7 +36,7 @@ describe.each(DATABASES)('after $name has ended the connection of a critical sec
         const [connection] = await query(database.connectionIdQuery);
         await at().kill(connection!['id']);
         const { queryRunner } = transactions.tx as { queryRunner: { isReleased: boolean } };
-        // TypeORM's MySQL driver does not release a query runner by itself. Wait until the pool has dropped the connection first.
+        // Releases the query runner once mysql2 has noticed the closed connection, because TypeORM's MySQL driver does not release it.
         if (database.name !== 'PostgreSQL') {
           const isClosed = (error: Error): boolean => error.message.includes('closed state');
           await until('mysql2 to notice', () => query('SELECT 1').then(() => false, isClosed));

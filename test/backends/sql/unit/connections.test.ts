@@ -38,7 +38,7 @@ test('after a cancelled wait for a further key, the connection is closed: the ca
   const context = contextOf(clock, connection, {
     begin: async (_: unknown, __: unknown, start: Start) => (start === 'continue' ? { status: 'held', id } : locked),
     wait: () => new Promise<Locked>((resolve) => (lockRow = resolve)),
-    kill: () => new Promise(() => undefined), // still pending when the wait ends by itself
+    kill: () => new Promise(() => undefined), // never settles, so the cancellation is still pending when the row lock is granted
     rollback: async () => undefined,
   });
   const strategy = new TransactionStrategy(context, 'transaction');

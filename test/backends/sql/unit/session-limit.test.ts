@@ -5,7 +5,7 @@ import { FakeClock } from '../../../../lib/testing';
 
 const connection = {} as Connection;
 
-/** Returns a limit of one session, whose slot is reserved. */
+/** Creates a `SessionLimit` with a single slot, and reserves that slot. */
 async function setUp() {
   const clock = new FakeClock();
   const findRunning = jest.fn(async (abandoned: readonly Abandoned[]) => abandoned.map((each) => each.connection));
