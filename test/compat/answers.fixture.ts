@@ -1,4 +1,5 @@
-// Run by programs.test.ts in a child process, with one version of nestlock. Runs the `questions` of every file in programs/.
+// Runs the named checks (`questions`) of every file in programs/ with one version of nestlock. programs.test.ts starts this file in a
+// child process.
 import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -9,7 +10,7 @@ export interface Answers {
   readonly meant: Meant;
 }
 
-/** The result of a question as JSON, or its error. */
+/** The outcome of one compatibility check: its result as JSON, or its error. */
 export type Answer = { readonly value: string } | { readonly error: string };
 
 const QUESTION_TIMEOUT_MS = 100_000;

@@ -23,7 +23,7 @@ export function membersOf(module: ts.SourceFile, checker: ts.TypeChecker): Set<s
         visitNested(`${name}.${property.name}`, checker.getTypeOfSymbol(property));
       }
     };
-    /** Skips exported types, which are visited under their own names. */
+    /** Collects the members of a nested type, unless the type is exported. Exported types are listed under their own names. */
     const visitNested = (name: string, type: ts.Type): void => {
       if (![type.symbol, type.aliasSymbol].some((own) => own && exported.has(own))) visit(name, type);
     };

@@ -5,7 +5,7 @@ import { testVersionPairs as testPairsOf } from './version-pairs';
 import { countHolders, expectHandover, type Member } from './service';
 import { releases, type Version } from './versions';
 
-/** The number of critical sections of two writers after which a waiting reader of another version counts as starved. */
+/** A reader counts as starved if it is still waiting after the writers have run this many critical sections. */
 const STARVATION_LIMIT = 200;
 
 /**
@@ -14,7 +14,8 @@ const STARVATION_LIMIT = 200;
  * @param withBackend - the releases that have the store's backend
  */
 export function describeLeases(start: (version: Version) => Promise<Member>, withBackend = releases): void {
-  const withTickets = withBackend.filter((release) => releases.indexOf(release) >= 2); // these releases also have `once()`
+  // The releases from the third one on, which support lock tickets (`detach()` and `resume()`) and `once()`.
+  const withTickets = withBackend.filter((release) => releases.indexOf(release) >= 2);
   const testVersionPairs: typeof testPairsOf = (scene, play, tested = withBackend) => testPairsOf(scene, play, tested);
 
   testVersionPairs('a shared holder passes the lock on to an exclusive waiter', async (first, second) => {
@@ -51,7 +52,8 @@ export function describeLeases(start: (version: Version) => Promise<Member>, wit
       const attempt = await b.resume(ticket);
       expect(await a.tryAcquire(keys[1]!)).toBeNull();
       const next = await a.resume(ticket);
-      await attempt.release(); // this attempt has already lost the lock
+      // Must not release the lock, because the second `resume()` has taken the lock over.
+      await attempt.release();
       expect(await b.tryAcquire(keys[1]!)).toBeNull();
       await next.release();
       await (await b.acquire(keys)).release();
@@ -79,7 +81,8 @@ export function describeLeases(start: (version: Version) => Promise<Member>, wit
       let isDone = false;
       const section = (): Promise<void> => {
         sections++;
-        return sleep(20); // a reader that missed a notification polls again after 2 s
+        // Makes the writers work long enough for a reader that missed a notification to poll again, which happens after 2 s.
+        return sleep(20);
       };
       const write = async ({ locks }: Member): Promise<void> => {
         while (!isDone && sections < STARVATION_LIMIT) await locks.run(key, section);
@@ -93,7 +96,7 @@ export function describeLeases(start: (version: Version) => Promise<Member>, wit
         await writing;
       }
     };
-    // A MySQL reader polls. On a busy machine, it can miss every gap between the writers of one round.
+    // Tolerates one starved round: a MySQL reader polls for the lock, and on a busy machine can miss every gap between the writers.
     let starved = 0;
     for (let round = 0; round < 5; round++) if (await isStarved()) starved++;
     expect(starved).toBeLessThanOrEqual(1);

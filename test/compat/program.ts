@@ -1,9 +1,9 @@
 import { LockService, type Lock, type LockBackend, type LockServiceInit } from 'nestlock';
 
-/** Named checks that run against each version. A release's result is a compatibility guarantee, unless the check throws. */
+/** Compatibility checks, by name. The present version must return the same result as each release in which the check does not throw. */
 export type Questions = Readonly<Record<string, () => unknown>>;
 
-/** The questions whose results intentionally differ from those of earlier releases, each with the reason. */
+/** The names of the checks whose results intentionally differ from those of earlier releases, each mapped to the reason. */
 export type Meant = Readonly<Record<string, string>>;
 
 /** Backend options with a timeout that is long enough for a busy machine. */

@@ -16,7 +16,10 @@ import { present, releases, type Version } from './versions';
 const servers: Server[] = [];
 const answers = new Map<Version, Readonly<Record<string, Answers>>>();
 
-/** Runs the programs with all versions in parallel. Each version gets a Redis and a ZooKeeper path. Programs create their databases. */
+/**
+ * Starts the servers, and runs the files in programs/ with all versions of nestlock in parallel. Each version gets its own Redis server
+ * and ZooKeeper path. The SQL servers are shared, and each program creates its own databases.
+ */
 beforeAll(async () => {
   const start = async <T extends Server>(starting: Promise<T>): Promise<T> => {
     const server = await starting;
@@ -57,7 +60,7 @@ async function ask(version: Version, env: NodeJS.ProcessEnv): Promise<Readonly<R
 
 describe.each(readdirSync(join(__dirname, 'programs')))('%s', (program) => {
   const given = (version: Version): Readonly<Record<string, Answer>> => answers.get(version)![program]!.given;
-  /** Returns the result that a version guarantees for a question, or `undefined` if the question failed. */
+  /** Returns the result of the check named `question` with this version, or `undefined` if the check threw an error. */
   const promise = (version: Version, question: string): string | undefined => {
     const answer = given(version)[question];
     return answer && 'value' in answer ? answer.value : undefined;
@@ -68,7 +71,7 @@ describe.each(readdirSync(join(__dirname, 'programs')))('%s', (program) => {
     const earlier = releases.slice(0, releases.indexOf(release));
     const isKept = (question: string): boolean => {
       const [was, is] = [promise(release, question), promise(present, question)];
-      // The release may itself have broken compatibility, so the result of an earlier release is accepted too.
+      // Also accepts a result that matches an earlier release, because `release` may itself have broken compatibility.
       return (
         was === undefined || was === is || (is !== undefined && earlier.some((one) => promise(one, question) === is))
       );

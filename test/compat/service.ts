@@ -4,7 +4,7 @@ import { until } from '../support/servers/until';
 import { load } from './load';
 import type { Version } from './versions';
 
-/** Long enough that no lock expires: a waiter that misses a release is not rescued by the ttl. */
+/** A ttl that outlasts every test, so that a waiter that misses a release cannot get the lock through expiry instead. */
 const TTL = '10m';
 
 type Release = () => Promise<unknown>;
@@ -13,7 +13,7 @@ type Release = () => Promise<unknown>;
 export interface Member {
   readonly version: Version;
   readonly locks: LockService;
-  /** Holds a lock until the returned function is called. Resolves to undefined if it is busy for all of `waitTimeout`. */
+  /** Acquires a lock and returns a function that releases it. Resolves to `undefined` if `waitTimeout` expires first. */
   hold(key: string, options?: RunOptions): Promise<Release | undefined>;
 }
 
@@ -55,7 +55,10 @@ export async function countHolders(
   return releases.length;
 }
 
-/** In ms. A waiter that is not notified of a release exceeds this in every attempt; a busy machine only in some. */
+/**
+ * The time limit for a waiter to acquire a released lock, in ms. A waiter that is not notified of the release exceeds the limit in every
+ * attempt, whereas a busy machine delays only some attempts.
+ */
 const MAX_HANDOVER_MS = 1_000;
 const ATTEMPTS = 3;
 

@@ -11,6 +11,6 @@ export async function spawnIn(
   env: NodeJS.ProcessEnv = {},
 ): Promise<ChildProcess> {
   const path = join(await version.project(), 'compat', file);
-  // Preserves symlinks, because the path inside the project determines which nestlock is imported.
+  // Keeps Node.js from resolving symlinks, so that the script imports the version of nestlock that is installed in the project.
   return spawnScript(path, args, { ...env, NODE_PRESERVE_SYMLINKS: '1', NODE_PRESERVE_SYMLINKS_MAIN: '1' });
 }

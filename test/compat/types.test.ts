@@ -3,7 +3,10 @@ import { expectCompatible } from './expect-compatible';
 import type { Meant } from './program';
 import { present, releases } from './versions';
 
-/** A directive marks code that intentionally fails with the present version. An earlier release reports that directive as unused. */
+/**
+ * Checks whether a compiler error reports an unused expect-error directive. Such directives mark code that intentionally no longer
+ * compiles with the present version, so they are unused with earlier releases.
+ */
 const isMark = (error: string): boolean => /TS2578: Unused '@ts-expect-error'/.test(error);
 
 /** Intentionally removed API members, each with the reason. A key looks like `'nestlock: LockService.run'`. */

@@ -11,7 +11,10 @@ import { root } from '../package/npm';
 /** A version of nestlock: a release, or the present sources. */
 export interface Version {
   readonly name: string;
-  /** Returns the path of a project with this version installed. Its `compat/` links to this folder, whose files then import it. */
+  /**
+   * Returns the path of a project in which this version is installed. The project's `compat/` is a symlink to test/compat, so files that
+   * are loaded through the symlink import this version.
+   */
   project(): Promise<string>;
 }
 
@@ -51,7 +54,7 @@ async function unpack(file: string, folder: string, version: string): Promise<vo
   await promisify(execFile)('tar', ['-xzf', file, '-C', folder, '--strip-components=1']);
   const path = join(folder, 'package.json');
   const manifest = JSON.parse(await readFile(path, 'utf8')) as object;
-  // The compiler reads only one of two packages that have the same name and version.
+  // Gives each unpacked release its own version number, because TypeScript treats packages with the same name and version as one.
   await writeFile(path, JSON.stringify({ ...manifest, version }));
 }
 

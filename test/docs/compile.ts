@@ -22,9 +22,9 @@ function compilerOptions({ template, strict }: Project): ts.CompilerOptions {
     types: ['node', 'jest'],
     paths: {
       ...Object.fromEntries([...entryFiles()].map(([name, entry]) => [name, [entry]])),
-      // The `exports` field of redlock hides its types from the compiler.
+      // Points directly to redlock's types, because the package's `exports` field hides them from the compiler.
       redlock: [join(dirname(require.resolve('redlock')), '../index.d.ts')],
-      // A stub, because the real package would install 70 packages.
+      // Maps the OpenTelemetry SDK to a stub, because the real package would install 70 packages.
       '@opentelemetry/sdk-node': [join(__dirname, 'context/telemetry.ts')],
     },
   };
@@ -62,7 +62,10 @@ export function nameOf({ text }: Block): string | undefined {
   return /^\/\/ (\S+\.ts)\n/.exec(text)?.[1];
 }
 
-/** Returns the file in test/docs/context that a `<!-- context: NAME -->` marker names. It declares the block's undeclared names. */
+/**
+ * Returns the path of the file named by the block's `<!-- context: NAME -->` marker. That file, in test/docs/context, declares the
+ * identifiers that the block uses without declaring them.
+ */
 export function contextOf(block: Block): string | undefined {
   const name = block.notes.get('context');
   return name === undefined ? undefined : join(__dirname, 'context', `${name}.js`);
@@ -99,7 +102,10 @@ function awaits(node: ts.Node): boolean {
   return ts.isAwaitExpression(node) || (ts.forEachChild(node, awaits) ?? false);
 }
 
-/** Returns the type errors of all blocks, as `README.md:42: …`. Appends the template's name if an error occurs in only one. */
+/**
+ * Returns the type errors of all code blocks, as `README.md:42: …`. If an error occurs with only one of the Nest CLI project templates,
+ * the name of that template is appended.
+ */
 export function typeErrors(blocks: readonly Block[]): string[] {
   const found = new Map<string, string[]>();
   for (const project of PROJECTS) {

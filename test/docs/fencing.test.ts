@@ -95,7 +95,7 @@ describe('fencing in SQL', () => {
     await pool.end();
   });
 
-  /** Runs the race: the stale holder withdraws 30, and the next holder deposits 5. */
+  /** Lets two holders update one account: a holder that has lost its lock withdraws 30, and the next holder deposits 5. */
   async function raceWith(moment: Moment, replace: Record<string, string> = {}) {
     const { AccountService } = runFile(page, 'src/account.service.ts', replace);
     type Accounts = { change(id: string, compute: (balance: number) => Promise<number>): Promise<number> };

@@ -383,14 +383,16 @@ describe('set-up.md', () => {
 
   it('events can be logged', async () => {
     const { mock } = jest.spyOn(diagnostics, 'subscribe');
-    toClose.push(() => mock.calls.forEach(([name, listener]) => unsubscribe(name, listener))); // otherwise other test files would log too
+    // Removes the example's subscribers after the test. Otherwise they would also log the lock events of other test files.
+    toClose.push(() => mock.calls.forEach(([name, listener]) => unsubscribe(name, listener)));
     await load(example('set-up', 'subscribe('));
     await service().run('k', () => undefined);
     expect(printed).toEqual([expect.stringMatching(/^nestlock:k \(exclusive\) after [\d.]+ ms$/)]);
   });
 
   it('the banner of a bundle is text', async () => {
-    await load(example('set-up', 'const banner')); // test/package/with-drivers.test.ts makes bundles with it
+    // test/package/with-drivers.test.ts builds real bundles with this banner.
+    await load(example('set-up', 'const banner'));
   });
 });
 
@@ -430,7 +432,7 @@ describe('transactions.md', () => {
   it.each([
     ['findOneByOrFail', 92],
     ['prisma.$transaction', 92],
-    ['{ done }', 99], // only one call runs
+    ['{ done }', 99], // this example runs only one of the eight calls
   ])('%s: no update is lost', async (text, expected) => {
     const locks = new LockService({ backend: backend() });
     toClose.push(() => locks.close());
@@ -468,7 +470,7 @@ describe('transactions.md', () => {
 
 describe('testing.md', () => {
   const blocks = readPage('docs/guide/testing.md').blocks.filter(({ lang }) => lang === 'ts');
-  // Each block is a test file.
+  // Each code block of the guide is itself a test file, so running the block declares its tests.
   for (const block of nonEmpty(blocks, 'a ts block')) describe(`line ${block.line}`, () => void runSync(block));
 });
 

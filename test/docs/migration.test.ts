@@ -53,7 +53,8 @@ async function mostInside(section: CriticalSection, first: Use, second: Use): Pr
   const one = first();
   await until('the first', () => section.inside === 1);
   const other = second();
-  await new Promise((resolve) => setTimeout(resolve, 300)); // enough time to enter if the lock does not block it
+  // Gives the second caller time to enter the critical section, in case the lock fails to block it.
+  await new Promise((resolve) => setTimeout(resolve, 300));
   section.finishOne();
   await one;
   await until('the second', () => section.inside === 1, 20_000);
@@ -151,14 +152,15 @@ describe('redlock', () => {
 
   it('hides the result of a body whose lock has expired, which nestlock does not', async () => {
     const context = { client, pack: async () => undefined, send: section.work };
-    const { ship } = await run(blockWith(PAGE, 'redlock.using([`order:${id}`]'), { context }); // limited retries, so its release fails
+    // Keeps the example's retry limit, so that redlock eventually gives up releasing the expired lock and throws.
+    const { ship } = await run(blockWith(PAGE, 'redlock.using([`order:${id}`]'), { context });
     const uses = [ship('7'), after()];
     await until('both', () => section.inside === 2);
     await client.del('order:7', '{nestlock:order:7}');
     section.finishOne();
     section.finishOne();
     expect(await Promise.allSettled(uses)).toMatchObject([
-      { value: 'busy' }, // from an ExecutionError, as for a lock that is held
+      { value: 'busy' }, // the example treats redlock's ExecutionError as a busy lock
       { reason: { name: 'LockLostError', result: 'done' } },
     ]);
   });
@@ -270,7 +272,8 @@ it('another module for Nest: both decorators work on one method, nestlock outsid
 test('advisory locks: the release with both excludes the releases before and after it', async () => {
   const server = await startPostgres();
   const pool = new Pool({ connectionString: server.url });
-  pool.on('error', () => undefined); // the server may stop before its connections close
+  // Ignores the errors of pool connections that are still open when the test server stops.
+  pool.on('error', () => undefined);
   try {
     const section = new CriticalSection();
     const block = blockWith('docs/guide/migrating-from-advisory-locks.md', 'pg_advisory_lock(hashtext');

@@ -77,7 +77,7 @@ const failingStatusChecks = Object.fromEntries(
   ]),
 );
 
-/** Starts one of several instances, as the page says. */
+/** Starts one application instance, and runs the guide's migration example in it. */
 async function start(replace: Record<string, string> = {}): Promise<void> {
   const { url } = server;
   const dataSource = new DataSource({ type: 'postgres', url, migrations: [ByTypeOrm1700000000000], logging: false });
@@ -92,13 +92,14 @@ async function start(replace: Record<string, string> = {}): Promise<void> {
     migrations: { migrationsList: [{ name: 'ByMikroOrm', class: ByMikroOrm }], snapshot: false },
   });
   const pool = new Pool({ connectionString: url });
-  pool.on('error', () => undefined); // the server may stop before its connections close
+  // Ignores the errors of pool connections that are still open when the test server stops.
+  pool.on('error', () => undefined);
   const app = await NestFactory.create(
     moduleOf({
       imports: [LockModule.forRoot({ backend: postgresBackend({ url, commandTimeout: '1m' }) })],
       providers: [
         { provide: MikroORM, useValue: orm },
-        // As TypeOrmModule does.
+        // Provides an initialised `DataSource`, as `TypeOrmModule` does.
         ...(replace === withoutTypeOrmModule
           ? []
           : [{ provide: DataSource, useFactory: () => dataSource.initialize() }]),
@@ -117,7 +118,8 @@ async function start(replace: Record<string, string> = {}): Promise<void> {
 
 test('three instances that start at once all succeed, with each tool, and run each migration once', async () => {
   await Promise.all([start(), start(), start(withoutTypeOrmModule)]);
-  await Promise.all([start(), start(withoutTypeOrmModule), start(failingStatusChecks)]); // a later release without new migrations
+  // Simulates a later deployment of the application, which has no new migrations.
+  await Promise.all([start(), start(withoutTypeOrmModule), start(failingStatusChecks)]);
   expect(await migrated()).toEqual([...TOOLS].sort());
 });
 

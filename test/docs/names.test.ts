@@ -96,7 +96,8 @@ describe('the reference', () => {
   });
 
   it('lists every option, and every public member of LockService and Lock', () => {
-    // Compares declarations, not names: an inherited option needs one row, but the module's `ttl` does not cover a call's `ttl`.
+    // Identifies options by their declaration instead of their name. An inherited option thus needs only one table row, while two
+    // separately declared options with the same name, such as the `ttl` of the module and of a call, need one row each.
     const listed = new Set(
       memberTables
         .flatMap((table) => membersIn(table).filter(({ name }) => listedIn(table).includes(name)))
@@ -164,7 +165,8 @@ describe('the reference', () => {
   it('is the only page with tables of options or members', () => {
     const listsOptions = (table: Table): boolean => {
       const columns = columnsOf(table);
-      return columns[0] === 'option' && columns.includes('default') && listedIn(table).length > 0; // CLI flags are not names
+      // Tables of CLI flags do not match, because `listedIn()` finds only identifiers.
+      return columns[0] === 'option' && columns.includes('default') && listedIn(table).length > 0;
     };
     const elsewhere = pages
       .filter((page) => page !== reference)
@@ -183,7 +185,7 @@ it('the table of errors lists all errors', () => {
 
 it('every name that looks like an export is exported', () => {
   const named = pages
-    .filter(({ path }) => path !== 'docs/architecture.md') // which also names internals
+    .filter(({ path }) => path !== 'docs/architecture.md') // that page also mentions internal classes
     .flatMap(({ codes }) => codes)
     .filter(({ code }) => /^(Lock\w+|\w+Backend|transactionOf|attachLocks)$/.test(code));
   expect(named.length).toBeGreaterThan(40);

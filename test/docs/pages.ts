@@ -64,7 +64,7 @@ export function parsePage(path: string, text: string): Page {
     line = (token.map?.[0] ?? line - 1) + 1;
     const where = `${path}:${line}`;
     if (token.type === 'fence' || token.type === 'code_block') {
-      // Indented code has no language, like a fence without one.
+      // `lang` is empty for indented code blocks and for fenced blocks that name no language.
       blocks.push({ page: path, lang: token.info.trim(), text: token.content, line: line + 1, notes, where });
     } else if (token.type === 'heading_open') {
       anchors.add(anchorOf(textOf(tokens[i + 1]), anchors));

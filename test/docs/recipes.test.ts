@@ -72,7 +72,8 @@ it('BullMQ: jobs of one customer do not overlap, and do not block those of other
     const jobs = [await add('a', 0)];
     await until('the first', () => started.length === 1);
     jobs.push(await add('a', 1), await add('a', 2), await add('b', 3));
-    expect(await jobs[3]!.waitUntilFinished(events)).toBe(3); // overtakes two blocked jobs in the only free slot
+    // The job of customer b runs in the only free worker slot, although two blocked jobs of customer a were queued earlier.
+    expect(await jobs[3]!.waitUntilFinished(events)).toBe(3);
     await until('a delay', () => jobs[1]!.isDelayed());
     expect(started).toEqual([0, 3]);
     first.open();
@@ -116,7 +117,8 @@ it('ticket: the lock of a request lasts until its job has ended, though a worker
     const app = await start(redis.url, ExportService as never);
     const job = await app.get(ExportService).start('7');
     await until('the first try', () => tries.length === 1);
-    proxy.drop('both'); // to the other instances, this worker appears dead
+    // Drops the first worker's Redis traffic in both directions, so that the worker appears dead to the other instances.
+    proxy.drop('both');
     await redis.command('del', `bull:exports:${job.id}:lock`);
     await start(redis.url, ExportProcessor as never);
     const ended = job.waitUntilFinished(events) as Promise<unknown>;
@@ -129,7 +131,7 @@ it('ticket: the lock of a request lasts until its job has ended, though a worker
   } finally {
     hang.open();
     await proxy.restore();
-    closeLater(proxy); // closes after the applications
+    closeLater(proxy); // the proxy must stay open until the applications have closed
     await events.close();
   }
 });

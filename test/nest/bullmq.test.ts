@@ -14,7 +14,7 @@ interface Order {
   readonly fail?: string;
 }
 
-/** The jobs of all workers: those that started, the number running per order, and the maximum of that number. */
+/** Statistics across all workers: the names of the started jobs, the number of running jobs per order, and the peak of that number. */
 let bodies: { started: string[]; inside: Map<string, number>; most: number };
 let gates: Map<string, Gate & { readonly reached: Gate }>;
 
@@ -119,7 +119,7 @@ async function startWorkers(name: string, processor: typeof Shipping | typeof Re
   return { apps, queue, add, locks: apps[0]!.get(LockService), key: (id: string) => `${prefix}:order:${id}` };
 }
 
-/** Registers a gate whose `reached` opens when a job arrives at it. */
+/** Creates a gate that blocks jobs until the test opens it. `reached.passed` resolves when a job arrives at the gate. */
 function gateOf(name: string) {
   const made = { ...gate(), reached: gate() };
   gates.set(name, made);
@@ -133,7 +133,8 @@ it('jobs of one key never overlap, in two workers with four jobs each at once', 
   const jobs = [await add('0', { id: '7', gate: 'first' })];
   await first.reached.passed;
   for (let i = 1; i < 10; i++) jobs.push(await add(String(i), { id: '7' }));
-  await waiting; // other jobs have been fetched, and would have started without the lock
+  // Waits until a worker has fetched another job and that job is waiting for the lock.
+  await waiting;
   expect(bodies.started).toEqual(['0']);
   first.open();
   const answers = await Promise.all(jobs.map(({ done }) => done()));
@@ -146,7 +147,7 @@ it('jobs of different keys run side by side', async () => {
   const [a, b] = [gateOf('a'), gateOf('b')];
   const jobs = [await add('a', { id: 'a', gate: 'a' }), await add('b', { id: 'b', gate: 'b' })];
   await a.reached.passed;
-  await b.reached.passed; // while job a is still running
+  await b.reached.passed; // job b starts while job a is still running
   a.open();
   b.open();
   expect(await Promise.all(jobs.map(({ done }) => done()))).toEqual(['shipped a', 'shipped b']);

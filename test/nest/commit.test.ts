@@ -1,4 +1,4 @@
-// Locked handlers behind an interceptor that commits a transaction.
+// Tests handlers with `@DistributedLock` that are wrapped by an interceptor that commits a transaction.
 import { applyDecorators, Controller, Get, Injectable, type NestInterceptor, UseInterceptors } from '@nestjs/common';
 import { ExecutionContextHost } from '@nestjs/core/helpers/execution-context-host';
 import { DistributedLock, type DistributedLockOptions, LockInterceptor, LockService } from 'nestlock';
@@ -10,7 +10,10 @@ import { boot, contended, gate, get, log, piping, PLATFORMS, serve, settle, unti
 
 const fail = () => Promise.reject(new Error('failed'));
 
-/** Timeouts that fire when `moment` resolves. RxJS operators differ in whether they unsubscribe before or after ending the request. */
+/**
+ * Interceptors that time out a request when `moment` resolves. There are several variants, because some RxJS operators unsubscribe from
+ * the handler before they end the request, and others afterwards.
+ */
 const TIMEOUTS = {
   'an error': (moment: Promise<void>) => piping(raceWith(from(moment.then(fail)))),
   'a fallback value': (moment: Promise<void>) => piping(raceWith(from(moment.then(() => 'fallback')))),
@@ -45,7 +48,7 @@ describe.each(PLATFORMS)('on %s', (platform) => {
     ends.push((await isHeld()) ? 'commit' : 'commit without the lock');
   }
 
-  /** Acts like `dataSource.transaction()`, which continues after an unsubscription. */
+  /** Creates an interceptor that commits after the handler. Like `dataSource.transaction()`, it keeps running after an unsubscription. */
   const transaction = (onCommit?: () => unknown): NestInterceptor => ({
     async intercept(_, next) {
       try {
@@ -214,7 +217,8 @@ describe.each(PLATFORMS)('on %s', (platform) => {
       const ask = await route({ controller: [transaction(() => (committing.open(), end.passed))], options });
       const { answer } = ask();
       await committing.passed;
-      jest.spyOn(locks, 'inspect').mockResolvedValue({ holders: [], waiters: 0 }); // the shutdown would reject the check in `commit`
+      // Mocks `inspect()`, which the helper `commit()` calls, because the real method rejects during the shutdown.
+      jest.spyOn(locks, 'inspect').mockResolvedValue({ holders: [], waiters: 0 });
       const remember = jest.spyOn(TestLockBackend.prototype, 'remember');
       const closing = locks.close();
       end.open();

@@ -10,7 +10,7 @@ import type {
 import { DistributedLock, Leader, LockModule, LockService, memoryBackend } from 'nestlock';
 import { LockTestingModule, TestLockBackend } from 'nestlock/testing';
 
-/** A type of the application, whose options exclude `undefined`. */
+/** An application's own options type, whose properties do not accept `undefined`. */
 interface Times {
   ttl?: number | string;
   waitTimeout?: number | string;

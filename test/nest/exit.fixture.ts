@@ -79,7 +79,7 @@ async function main() {
   const before = await heapAfter(() => round('first'));
   const after = await heapAfter(() => round('second'));
 
-  // One caller holds the lock, one waits, and one has timed out. All of them use background timers.
+  // Creates a holder, a waiter and a caller that times out. None of their timers may keep the process alive afterwards.
   let finish!: () => void;
   const held = service.held('k', new Promise((resolve) => (finish = resolve)));
   const waiting = app.get(LockService).run('k', () => 'got', { waitTimeout: '5m' });
@@ -91,7 +91,7 @@ async function main() {
   await held;
   await waiting;
   await app.get(LockService).run('k', () => undefined, { minHold: '5m' });
-  await app.get(Streams).stream(); // nobody subscribes
+  await app.get(Streams).stream(); // the returned Observable is never subscribed to
   await app.close();
   console.log(JSON.stringify({ status, bytesPerKey: (after - before) / KEYS }));
 }

@@ -82,7 +82,7 @@ describe('no claim is sent if a key has no usable value:', () => {
     ['""', ''],
     ['an object', {}],
     ['an array of 1', ['a']],
-    ['an instance of Uuid', new Uuid('Order')], // the string could be the name of a class
+    ['an instance of Uuid', new Uuid('Order')], // rejected, because its string form "Order" looks like a class name
     ['an instance of Date', new Date(NaN)],
     ['NaN', NaN],
     ['Infinity', Infinity],

@@ -1,4 +1,4 @@
-// A message that does not get its lock is handled later or logged.
+// Tests that a message whose handler cannot acquire the lock is either handled later or logged, and never silently dropped.
 import { Controller, Injectable, type NestInterceptor, UseFilters, UseInterceptors } from '@nestjs/common';
 import { NestFactory } from '@nestjs/core';
 import { ClientProxyFactory, EventPattern, MessagePattern, RmqContext, Transport } from '@nestjs/microservices';

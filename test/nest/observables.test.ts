@@ -301,7 +301,7 @@ describe('a promise of an Observable', () => {
     const locks = new LockService({ backend: new TestLockBackend() });
     const mock = { run: (_key: unknown, body: any): Promise<any> => locks.run('k', body, { ttl: 300 }) };
     const streams = attachLocks(Object.assign(new Streams(locks), { source: () => of(1) }), mock);
-    await streams.promised(); // not subscribed to
+    await streams.promised(); // the returned Observable is never subscribed to
     await locks.run('k', () => undefined);
     await locks.close();
   });

@@ -15,7 +15,7 @@ const DAILY = Cron('0 3 * * *', { timeZone: 'UTC' });
 beforeEach(() => jest.useFakeTimers({ now: TICK, doNotFake: ['nextTick', 'setImmediate', 'performance', 'hrtime'] }));
 afterEach(() => jest.useRealTimers());
 
-/** Returns instances of an application that share a store, and the runs of their job. */
+/** Defines a scheduled job. Returns functions that boot application instances on one store, and `runs`, the job's start times. */
 function fleet(schedule: MethodDecorator, options: OncePerTickOptions = {}, backend: LockBackend = memoryBackend()) {
   const state = { runs: [] as number[], work: (_: Lock): unknown => undefined };
   @Injectable()
@@ -30,7 +30,7 @@ function fleet(schedule: MethodDecorator, options: OncePerTickOptions = {}, back
       return 'sent';
     }
 
-    /** Calls the job this many ms after `TICK`. */
+    /** Sets the fake time to `ms` milliseconds after `TICK`, and calls the job. */
     at(ms: number): Promise<string | undefined> {
       jest.setSystemTime(TICK + ms);
       return this.send();
@@ -46,7 +46,7 @@ function fleet(schedule: MethodDecorator, options: OncePerTickOptions = {}, back
   return Object.assign(state, { Job, start, instances });
 }
 
-/** Makes the next run wait, and later runs return at once. */
+/** Blocks the next run of the job until the test calls `finish()`. Later runs are not blocked. */
 function holdNextRun(jobs: { work: (lock: Lock) => unknown }, end = (): void => undefined) {
   const [started, finish] = [gate(), gate()];
   jobs.work = () => {
@@ -246,7 +246,7 @@ describe('a manual call', () => {
 });
 
 describe('takeover', () => {
-  /** Starts the first tick on one instance, and lets another instance wait at `time`. */
+  /** Starts a blocked run of the job on one instance. A second instance calls the job at `TICK + time` and waits for the lock. */
   async function waitingAt(time: number, end?: () => void, schedule = DAILY) {
     const jobs = fleet(schedule, { takeover: true });
     const [a, b, c] = await jobs.instances();

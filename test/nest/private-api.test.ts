@@ -1,4 +1,5 @@
-// Simulates changes to Nest's undocumented behaviour, using the real Nest. Fails if the metadata keys of handlers change.
+// Tests how nestlock reacts if undocumented Nest behaviour changes, by patching the real Nest classes. These tests also fail if Nest
+// changes the metadata keys that it sets on handlers.
 import { Controller, Get, type ModuleMetadata, type NestInterceptor, UseInterceptors } from '@nestjs/common';
 import { APP_INTERCEPTOR, ApplicationConfig } from '@nestjs/core';
 import { ExecutionContextHost } from '@nestjs/core/helpers/execution-context-host';

@@ -300,7 +300,7 @@ it('a locked method runs in onModuleInit of another provider, in one of the inst
   const start = () => boot({ imports: [LockModule.forRoot({ backend })], providers: [Starter, Migrations] });
   const first = start();
   await entered.passed;
-  await start(); // boots, without migrating and without waiting
+  await start(); // the second application boots without migrating or waiting for the lock
   done.open();
   await first;
   expect(migrated).toEqual(['somebody']);
@@ -325,7 +325,8 @@ describe('two applications in one process', () => {
     const holding = gate();
     const working = first.work(() => holding.passed);
     await until(() => one.backend.acquired('k').length === 1);
-    await secondApp.get(Counted).work(async () => {}); // not excluded by the first application
+    // Runs although the first application holds the same key, because the applications have separate backends.
+    await secondApp.get(Counted).work(async () => {});
     expect(two.backend.acquired('k')).toHaveLength(1);
     await secondApp.close();
     holding.open();

@@ -60,7 +60,7 @@ describe.each(POSITIONS)('an event that is fired in a section, with the lock dec
       await this.track(id);
     }
 
-    @OnEvent('shipped') // without a lock of its own
+    @OnEvent('shipped') // this listener has no lock decorator
     async trackLater(id: string) {
       await this.track(id);
     }

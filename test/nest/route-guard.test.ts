@@ -1,4 +1,5 @@
-// HTTP routes get the request for `{req.…}` keys from a guard, so that routes without a lock have no interceptor.
+// Tests the guard that makes the HTTP request available to `{req.…}` key templates. nestlock uses a guard for this, so that routes
+// without a lock need no interceptor.
 import { createHook } from 'node:async_hooks';
 import { once } from 'node:events';
 import { Agent, type IncomingMessage, request } from 'node:http';

@@ -52,7 +52,7 @@ describe.each([
   it.each([
     ['30 2 * * *', 50, 240_000],
     ['30 1 * * *', 50, 240_000],
-    ['59 * * * *', 3, 25_000], // the tick at 02:59 moves to one minute after the previous tick
+    ['59 * * * *', 3, 25_000], // the clock change moves the 02:59 run to one minute after the previous run
     ['*/15 * * * *', 1.5, 240_000],
   ])('each firing of %p is its own tick, also if the timer is late', (expression, hours, longestDelay) => {
     now = Date.parse(change) - hours * HOUR;

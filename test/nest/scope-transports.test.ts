@@ -16,7 +16,7 @@ import { WebSocket } from 'ws';
 import { freePort } from '../support/servers/ports';
 import { boot, closeLater, contended, log, moduleOf, serve, settle, withBackend } from './support';
 
-/** Replaces the result with whether the lock is still held, some time after the handler. */
+/** Waits briefly after the handler, then replaces the handler's result with a boolean: whether the lock is still held. */
 @Injectable()
 class Probe implements NestInterceptor {
   constructor(private readonly locks: LockService) {}
@@ -119,7 +119,8 @@ describe('a gRPC client stream', () => {
       for (let n = 0; n < 5; n++) call.write({ n });
       call.end();
     });
-    await waiting.then(() => sleep(100)).then(release); // the client usually finishes meanwhile
+    // Releases the lock 100 ms after the handler starts waiting. By then, the client has usually sent its whole stream.
+    await waiting.then(() => sleep(100)).then(release);
     expect(await answer.finally(() => client.close())).toEqual({ n: 5 });
     expect(log.warnings).toEqual([]);
   });

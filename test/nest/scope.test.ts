@@ -41,7 +41,7 @@ const after = (then: () => unknown): NestInterceptor => ({
 
 const fail = () => Promise.reject(new Error('failed'));
 
-/** Acts like RxJS' `timeout()`, when the promise resolves. Later attempts of the same request do not time out. */
+/** Creates an interceptor that fails the request when `moment` resolves, like RxJS' `timeout()`. Retries do not time out. */
 function timeoutAt(moment: Promise<unknown>): NestInterceptor {
   let attempts = 0;
   return piping((result) => defer(() => (attempts++ > 0 ? result : result.pipe(raceWith(from(moment.then(fail)))))));
@@ -61,7 +61,7 @@ interface Route {
   around?: NestInterceptor[];
   place?: (typeof DEPLOYMENTS)[number];
   options?: DistributedLockOptions;
-  /** Decorators directly above the lock. */
+  /** Decorators to apply directly above `@DistributedLock`. */
   above?: MethodDecorator[];
   returns?: 'a promise' | 'an Observable' | 'a promise of an Observable';
   globalInterceptor?: boolean;
@@ -391,7 +391,7 @@ describe.each(PLATFORMS)('on %s', (platform) => {
       @Controller()
       class Feed {
         @Sse()
-        @UseInterceptors(piping(mergeWith(NEVER))) // as a heartbeat does
+        @UseInterceptors(piping(mergeWith(NEVER))) // keeps the stream open, as a heartbeat interceptor would
         @DistributedLock('k', options)
         feed(): Observable<unknown> {
           return source.pipe(startWith({ data: 'first' }));

@@ -180,7 +180,7 @@ export const POSITIONS = ['above', 'below', 'first in applyDecorators', 'last in
 type AnyDecorator = Parameters<typeof applyDecorators>[number];
 export type Position = (typeof POSITIONS)[number];
 
-/** Returns the upper and the lower decorator for a method, with the lock decorator at `position` relative to the others. */
+/** Returns two method decorators in source order, with `lock` placed at `position` relative to the `others`. */
 export function arrange(
   position: Position,
   lock: AnyDecorator,

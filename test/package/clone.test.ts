@@ -20,14 +20,15 @@ beforeAll(async () => {
 afterAll(() => rm(folder, { recursive: true, force: true }));
 
 it('npm pack builds the package first, on this version of Node.js', async () => {
-  await npm(['ci', '--engine-strict', '--ignore-scripts', '--dry-run'], repository); // npm only warns about engines, but Yarn fails
+  // Checks `engines` with --engine-strict, because a mismatch that npm only warns about makes Yarn fail.
+  await npm(['ci', '--engine-strict', '--ignore-scripts', '--dry-run'], repository);
   await npm(['pack'], repository);
   const { stdout } = await exec('tar', ['-tzf', 'nestlock-0.1.0.tgz'], { cwd: repository });
   expect(stdout.split('\n')).toContain('package/dist/index.js');
 });
 
 it('the demo needs no more than the packages of the sample app', async () => {
-  // These packages are already in npm's cache. Downloading them again can hang on a busy machine.
+  // Makes npm install the demo's packages from its cache, because downloading them again can hang on a busy machine.
   const options = { cwd: repository, env: { ...process.env, npm_config_prefer_offline: 'true' } };
   const { stdout } = await exec('npm', ['run', 'demo', '--', '--buyers', '30', '--seats', '10'], options);
   expect(stdout).toContain('ok      no seat was sold twice: 10 sold of 10');

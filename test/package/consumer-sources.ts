@@ -1,6 +1,6 @@
 // Sample application code that the tests type-check against the packed package.
 
-/** Passes clients of ioredis 5 and 6, without a cast. */
+/** Sample code that passes ioredis 5 and 6 clients to `redisBackend()`. It must compile without a cast. */
 export const ioredis = `
 import { Cluster, Redis } from 'ioredis';
 import { Cluster as Cluster5, Redis as Redis5 } from 'ioredis5';
@@ -29,7 +29,7 @@ redisBackend({ uri: 'redis://localhost:6379' });
 redisBackend({ client: new Map() });
 `;
 
-/** Passes clients of node-redis and iovalkey, without a cast. */
+/** Sample code that passes node-redis and iovalkey clients to `redisBackend()`. It must compile without a cast. */
 export const redis = `
 import { Cluster, Redis } from 'iovalkey';
 import { redisBackend } from 'nestlock/redis';
@@ -52,7 +52,7 @@ export const backends = [
 redisBackend(redis5.createSentinel(sentinels));
 `;
 
-/** Uses the ZooKeeper backend, which needs no types from its driver. */
+/** Sample code that uses the ZooKeeper backend. It must compile without the types of the ZooKeeper driver. */
 export const zookeeper = `
 import { LockModule } from 'nestlock';
 import { zookeeperBackend, type ZooKeeperBackendOptions } from 'nestlock/zookeeper';
@@ -73,7 +73,7 @@ zookeeperBackend({ root: '/locks' });
 zookeeperBackend({ connect: 'zk', curator: 'semaphore' });
 `;
 
-/** Uses the SQL backends without any driver installed. The pool types are structural. */
+/** Sample code that uses the SQL backends. It must compile with no driver installed, because nestlock declares its own pool types. */
 export const sql = `
 import { LockModule, LockService, type Lock } from 'nestlock';
 import { mysqlBackend, mysqlTable, type MysqlBackendOptions } from 'nestlock/mysql';
@@ -110,7 +110,7 @@ mysqlBackend({ url: 'mysql://db/app', notifications: false });
 transactionOf(new LockService({ backend: postgresBackend(options) }));
 `;
 
-/** Uses the types of `pg`. */
+/** Sample code that uses the PostgreSQL backend with the types of `pg`. */
 export const pg = `
 import type { Lock } from 'nestlock';
 import * as postgres from 'nestlock/postgres';
@@ -127,7 +127,7 @@ export async function work(lock: Lock): Promise<void> {
 }
 `;
 
-/** Uses the types of `mysql2`. */
+/** Sample code that uses the MySQL backend with the types of `mysql2`. */
 export const mysql2 = `
 import type { Lock } from 'nestlock';
 import * as mysql from 'nestlock/mysql';
@@ -143,7 +143,7 @@ export async function work(lock: Lock): Promise<void> {
 }
 `;
 
-/** Uses the MongoDB backend without the driver installed. */
+/** Sample code that uses the MongoDB backend. It must compile without the `mongodb` package installed. */
 export const mongodb = `
 import { LockModule } from 'nestlock';
 import { mongoBackend, type MongoBackendOptions, type MongoConnection } from 'nestlock/mongodb';
@@ -163,7 +163,7 @@ mongoBackend({ uri: 'mongodb://db/app' });
 mongoBackend({ connection: new Map() });
 `;
 
-/** Passes clients of `mongodb` and Mongoose, without a cast. */
+/** Sample code that passes `mongodb` and Mongoose clients to `mongoBackend()`. It must compile without a cast. */
 export const mongoose = `
 import { MongoClient, type MongoClientOptions } from 'mongodb';
 import { createConnection } from 'mongoose';

@@ -25,13 +25,13 @@ export const DRIVERS: Readonly<Record<string, Driver>> = {
   pg: driver('postgres', 'postgres://${address}/app', '"pg". Run: npm install pg'),
   mysql2: driver('mysql', 'mysql://${address}/app', '"mysql2". Run: npm install mysql2'),
   mongodb: {
-    // The default commandTimeout would retry for much longer.
+    // Sets a short `commandTimeout`, because with the default the backend would retry the unreachable server for much longer.
     backend: `require('nestlock/mongodb').mongoBackend({ url: 'mongodb://' + address + '/app', commandTimeout: '1s' })`,
     missing: 'mongoBackend() needs the package "mongodb". Run: npm install mongodb, or pass the Mongoose connection',
   },
 };
 
-/** Starts each backend, including the memory backend (`none`), and tries to lock. Returns the outcomes of both steps by driver. */
+/** Calls `open()` and then `run()` on a service for each backend. Returns both outcomes by driver name (`none` for the memory backend). */
 export async function probeDrivers(project: Project): Promise<unknown> {
   const backends = Object.entries(DRIVERS).map(([name, { backend }]) => `['${name}', () => ${backend}]`);
   const source = `
@@ -59,7 +59,10 @@ export async function probeDrivers(project: Project): Promise<unknown> {
 export const NONE = { none: { boot: 'silent', lock: 'locked' } };
 export const UNREACHABLE = { boot: 'warned', lock: 'LockUnavailableError' };
 
-/** Tests that backends with an `installed` driver only report an unreachable server, and that the others say what to install. */
+/**
+ * Tests each backend without a server. If its driver is listed in `installed`, the backend must report the unreachable server. Otherwise,
+ * its error must name the package to install.
+ */
 export function describeDrivers(project: () => Project, installed: readonly string[]): void {
   it('loads every entry, uses what is there, and says what to install for the others', async () => {
     const expected = Object.entries(DRIVERS).map(([name, { missing }]) => [

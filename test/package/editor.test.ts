@@ -15,7 +15,7 @@ export class Orders {
 }
 export const copy = (options: Parameters<typeof DistributedLock>[0]) => ({ ...options });`;
 
-/** Exists only in memory. In the root, "nestlock" resolves through the package's own `exports`, to the built declarations. */
+/** The path of an in-memory source file. It is in the repository root, so that "nestlock" resolves to the built declarations. */
 const file = join(root, 'orders.ts');
 
 const editor = ts.createLanguageService({

@@ -18,7 +18,7 @@ export function describeOnNest(nest: '10' | '11', resolution: string, runner: Ru
   let project: Project;
 
   beforeAll(async () => {
-    const drivers = [runner === 'ts-jest' ? 'ioredis@5' : 'ioredis', 'pg', 'mysql2']; // ioredis-mock needs 5
+    const drivers = [runner === 'ts-jest' ? 'ioredis@5' : 'ioredis', 'pg', 'mysql2']; // ioredis-mock needs ioredis 5
     const packages = [
       '@nestjs/platform-express',
       '@nestjs/platform-fastify',

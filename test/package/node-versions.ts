@@ -35,11 +35,12 @@ export function thisNode(): Promise<string> {
 }
 
 export function bun(): Promise<string> {
-  const arch = process.arch === 'arm64' ? 'aarch64' : `${process.arch}-baseline`; // for older processors as well
+  // Bun's "baseline" build also runs on older processors.
+  const arch = process.arch === 'arm64' ? 'aarch64' : `${process.arch}-baseline`;
   return installed(`@oven/bun-${process.platform}-${arch}`, '1.4.5', 'bun');
 }
 
-/** @throws Error with instructions if that version is not available and cannot be installed */
+/** Returns the path of the oldest supported Node.js binary, and installs that version if necessary. Throws if the installation fails. */
 async function oldestNode(): Promise<string> {
   if (process.versions.node === OLDEST) return process.execPath;
   const binary = process.env['OLDEST_NODE'] ?? (await installed(NODE_PACKAGE, OLDEST, 'node'));

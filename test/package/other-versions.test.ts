@@ -13,7 +13,8 @@ const REFUSED = {
 
 describe('with drivers in versions that are not supported', () => {
   let project: Project;
-  // npm must accept these versions, because an application that uses another backend may need them.
+  // Creates a project with unsupported driver versions. Installing nestlock must still succeed, because an application may need these
+  // versions for other purposes while its locks use a different backend.
   const withPg = async (pg: string) =>
     (project = await makeProject({ nest: '12', packages: ['ioredis@4', 'mysql2@2', pg] }));
   afterEach(() => project?.remove());

@@ -26,7 +26,8 @@ export async function pack(): Promise<string> {
     const [packed] = await readdir(folder);
     if (packed === undefined) throw new Error('Expected npm pack to make a tarball, got none');
     await removeOldPackages(name);
-    await rename(join(folder, packed), tarball); // atomic: another test file may be packing too
+    // An atomic rename, because another test file may be creating the same tarball at the same time.
+    await rename(join(folder, packed), tarball);
     return tarball;
   } finally {
     await rm(folder, { recursive: true, force: true });

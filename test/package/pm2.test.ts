@@ -26,7 +26,10 @@ beforeAll(async () => {
 
 afterAll(() => project?.remove());
 
-/** Compiles the guide's job to fire every second. Its period outlasts the test, so a second run is a bug however late a worker is. */
+/**
+ * Compiles the guide's job, changed to fire every second but to run only once per hour. The test takes less than an hour, so a second run
+ * always indicates a bug, even if a worker starts late.
+ */
 function program(file: string): string {
   const { text } = readPage('docs/guide/one-machine.md').blocks.find(
     ({ notes }) => notes.get('run') === 'one machine',
@@ -63,7 +66,8 @@ it('four workers of PM2 run a job once', async () => {
     await until('four workers that leave the report to one', () => reporters().length > 0 && skippers().size === 4);
     expect([reporters().length, watchers().length]).toEqual([1, 1]);
 
-    // The report has finished, and its record survives the kill. The watch job has not finished, so another worker must start it.
+    // Kills the workers that ran the two jobs. The finished report job must not run again, because its success is recorded in the store.
+    // The unfinished watch job must be restarted by another worker.
     const killed = new Set([...reporters(), ...watchers()]);
     for (const pid of killed) process.kill(pid, 'SIGKILL');
     await until('another one that watches', () => watchers().length === 2);

@@ -16,7 +16,7 @@ import { pack, unpack } from './pack';
 
 type Manager = 'npm' | 'pnpm';
 
-/** A fixed version, because a registry may list a new pnpm before the package with its binary. */
+/** The pnpm version is pinned, because a registry may list a new pnpm release before the package with its binary is available. */
 const PNPM = 'pnpm@12.28.0';
 
 /** The dev dependencies needed to build and run a new project. The Nest CLI adds the others for testing, linting and formatting. */
@@ -72,7 +72,8 @@ async function newProject(nest: string, manager: Manager): Promise<string> {
   const project = join(place, 'shop');
   await mkdir(project, { recursive: true });
   await symlink(await unpack(await pack()), join(place, 'nestlock'), 'junction');
-  await run(`${manager} add @nestjs/cli@${nest}`, project); // the project needs it too, so it is installed only once
+  // Installs the Nest CLI directly into the project folder, because the generated project needs it too. This saves a second install.
+  await run(`${manager} add @nestjs/cli@${nest}`, project);
   await Promise.all(
     ['package.json', 'package-lock.json', 'pnpm-lock.yaml'].map((name) => rm(join(project, name), { force: true })),
   );
@@ -104,7 +105,7 @@ it.concurrent.each<[string, Manager]>([
   const project = await newProject(nest, manager);
   for (const line of install) await run(command(line, nest, manager), project);
   for (const block of readme.blocks.filter((each) => each.lang === 'ts')) {
-    // The job is due each second, and its first run lasts for the whole test, so that a second report is always a fault.
+    // Changes the job to fire every second and to hold its lock for the whole test, so that a second report always indicates a bug.
     const text = block.text.replace('*/10 *', '* *').replace('pid}.`);', 'pid}.`); await sleep(3_600_000);');
     await writeFile(join(project, nameOf(block)!), text);
   }

@@ -213,7 +213,8 @@ test('events are neither published nor computed while nobody subscribes', async 
     return reads;
   }
   const quiet = await fencesRead();
-  expect(quiet).toBe(2); // one read per lock, for its own fencing token
+  // `grant.fence` is read once per lock, to set the lock's fencing token, and never to build an event.
+  expect(quiet).toBe(2);
   for (const spy of publish) {
     expect(spy).not.toHaveBeenCalled();
     spy.mockRestore();

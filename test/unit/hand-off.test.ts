@@ -117,7 +117,8 @@ test.each([
   const late = withScript();
   const [early, next] = await line(late, 2, { ttl });
   await late.clock.advance(window);
-  expect(late.backend.commands).toEqual(['acquire nestlock:k', 'acquire nestlock:k']); // sent before the section ends
+  // The claim for the next waiter is sent while the first critical section is still running.
+  expect(late.backend.commands).toEqual(['acquire nestlock:k', 'acquire nestlock:k']);
   await pass(late, early!);
   expect(next!.isRunning).toBe(false);
   expect(late.backend.commands.at(-1)).toBe('release nestlock:k');
@@ -320,7 +321,7 @@ test('no timer limits hand-offs while nobody waits', async () => {
   controller.abort();
   await clock.advance(0);
   expect(holder.isRunning).toBe(true);
-  expect(clock.pending).toBe(1); // the LeaseKeeper's timer
+  expect(clock.pending).toBe(1); // only the lease renewal timer remains
 });
 
 test('no timer is left after the last hand-off', async () => {

@@ -149,7 +149,7 @@ describe('minHold', () => {
     const { clock, backend, locks } = withScript();
     const first = begin(locks, 'k');
     const [second, third] = [begin(locks, 'k'), begin(locks, 'k', { minHold: 500 })];
-    expect(backend.lastClaim.claim.minHold).toBe(500); // the maximum of all callers that the grant may serve
+    expect(backend.lastClaim.claim.minHold).toBe(500); // the claim carries the highest `minHold` of the three callers
     backend.lastClaim.grant({ fences: 3, keptUntil: clock.now() });
     await clock.advance(0);
     first.finish();
@@ -202,7 +202,8 @@ describe('maxHold', () => {
     const { clock, locks } = withMemory();
     const section = begin(locks, 'k', { maxHold: 2_000 });
     await clock.advance(3_000);
-    await expect(locks.tryAcquire('k')).resolves.toBeNull(); // not released before its ttl while the callback still runs
+    // The lock is still taken after `maxHold`, because the callback is still running and the ttl has not expired.
+    await expect(locks.tryAcquire('k')).resolves.toBeNull();
     section.finish('late');
     await clock.advance(0);
     expect(section.error).toMatchObject({ code: 'LOCK_LOST', reason: 'maxHold', result: 'late' });

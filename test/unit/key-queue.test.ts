@@ -251,7 +251,7 @@ describe('a key that is in use keeps its queue, however many other keys come and
     open();
     const lock = (await trying)!;
     expect(await locks.tryAcquire('k')).toBeNull();
-    expect(asked()).toBe(1); // the service knows that it holds the lock itself
+    expect(asked()).toBe(1); // the second `tryAcquire()` sends no claim, because this service holds the lock
     await lock.release();
   });
 });

@@ -9,7 +9,7 @@ import { TTL, withMemory } from './support';
 
 afterEach(() => jest.restoreAllMocks());
 
-/** Counts how often the queue and the backend inspect a caller, claim or lease, per call. */
+/** Makes `calls` concurrent `run()` calls. Returns the average work per call, counted as reads of caller, claim and lease objects. */
 async function stepsPerCall(calls: number, optionsOf: (index: number) => RunOptions): Promise<number> {
   let steps = 0;
   const countReads = (object: object, name: string): void => {

@@ -157,7 +157,7 @@ test('a request that has ended is not kept in memory by the timers of locks that
     void request.run(context, () => locks.run('a', () => {}));
     return new WeakRef(context);
   };
-  const context = holdOnce(); // the first call that needs the timer
+  const context = holdOnce(); // this call starts the renewal timer, which all locks of the service share
   const lock = await locks.acquire('b'); // keeps being renewed during the loop
   while (context.deref() !== undefined) await heap(); // the test times out if the context is retained
   await lock.release();
@@ -170,7 +170,7 @@ test('copies of nestlock that a test runner has loaded and dropped can be garbag
     return new WeakRef(copy.LockService);
   };
   const copy = load();
-  load(); // Jest retains the most recent copy
+  load(); // loads a second copy, because Jest keeps the most recently loaded copy in memory
   while (copy.deref() !== undefined) await heap(); // the test times out if the copy is retained
 });
 

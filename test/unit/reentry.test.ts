@@ -78,7 +78,8 @@ test('a call without waiting is told that the lock is held, also by its own sect
   });
   const { backend, locks: optimistic } = withScript({ attempts: 3 });
   backend.grantAll();
-  const inner = optimistic.run('k', () => optimistic.run('k', () => 'ran', { waitTimeout: 0 })); // an optimistic lock blocks no caller
+  // An optimistic lock is never busy, so the nested call fails as a re-entry even with `waitTimeout: 0`.
+  const inner = optimistic.run('k', () => optimistic.run('k', () => 'ran', { waitTimeout: 0 }));
   await expect(inner).rejects.toThrow(LockReentryError);
 });
 

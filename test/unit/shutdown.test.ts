@@ -370,7 +370,7 @@ describe('close', () => {
     expect(backend.lastGrant.outcomes).toHaveLength(1);
     expect(closed.state).toBe('fulfilled');
     await clock.advance(0);
-    expect(clock.pending).toBeLessThanOrEqual(1); // the LeaseKeeper's timer
+    expect(clock.pending).toBeLessThanOrEqual(1); // at most the lease renewal timer remains
     await clock.advance(3_600_000);
     expect(clock.pending).toBe(0);
   });

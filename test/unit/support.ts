@@ -122,8 +122,9 @@ export async function recordEvents(body: (events: Published[]) => Promise<void>)
   const events: Published[] = [];
   const listeners = CHANNELS.map((channel) => {
     const listener = (event: unknown) => {
-      if (!(event instanceof Object)) return; // comes from another test file: channels are shared by the whole process
-      const { fence } = event as LockEvent; // not copied by the spread
+      // Ignores events from other test files, which arrive here because diagnostics channels are shared by the whole process.
+      if (!(event instanceof Object)) return;
+      const { fence } = event as LockEvent; // read explicitly, because spreading the event does not copy `fence`
       events.push({ channel, ...(event as LockEvent), ...(fence !== undefined && { fence }) });
     };
     return [`nestlock:${channel}`, listener] as const;

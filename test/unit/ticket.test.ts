@@ -18,8 +18,8 @@ test('a lock that one process has detached is held until another has resumed and
   const ticket = await here.detach(lock, { ttl: '10m' });
   expect(typeof ticket).toBe('string');
   expect(lock.held).toBe(false);
-  await lock.release(); // does nothing
-  await here.close(); // does not release the lock either
+  await lock.release(); // has no effect, because the lock is detached
+  await here.close(); // closing the service does not release a detached lock
   await clock.advance(599_000);
   const resumed = await there.resume(ticket);
   expect(resumed).toMatchObject({ held: true, keys: ['export'] });
@@ -238,7 +238,10 @@ describe('a lock whose ttl detach shortens', () => {
     const locks = new LockService({ backend: faultyBackend(store, faults), ttl: SHORT });
     const lock = await locks.acquire('export', { ttl: '10m' });
     const { signal } = lock;
-    /** Waits for the next holder, and returns whether the signal had aborted by then. Does not read `held`, which would abort it. */
+    /**
+     * Lets another service acquire the lock, and returns whether the first holder's signal had aborted by then. Avoids reading
+     * `lock.held`, because that read would itself abort the signal of an expired lock.
+     */
     const wasAbortedFirst = async (): Promise<unknown> => {
       const next = track(new LockService({ backend: store }).run('export', () => signal.aborted));
       await clock.advance(2 * SHORT);

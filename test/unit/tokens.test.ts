@@ -51,7 +51,7 @@ test('tokens increase from shared holders to the next exclusive one, and from th
 test('tokens increase over a restart of the process', async () => {
   const before = await withMemory().locks.run('k', (lock) => lock.fencingToken);
   const end = Date.now();
-  while (Date.now() <= end); // a real restart takes longer than 1 ms
+  while (Date.now() <= end); // waits for the next millisecond, because a real restart takes at least that long
   const after = await withMemory().locks.run('k', (lock) => lock.fencingToken);
   expect(after).toBeGreaterThan(before);
 });

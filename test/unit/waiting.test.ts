@@ -306,7 +306,7 @@ describe('LockUnavailableError', () => {
       track(locks.acquire('k', { mode: 'shared' })),
       track(locks.acquire(['a', 'k'], { ttl: '5s' })),
     ];
-    backend.claims[1]!.grant(); // 'a'
+    backend.claims[1]!.grant(); // grants the claim for the key 'a'
     await clock.advance(0);
     const error = down();
     backend.claims[0]!.fail(error);
@@ -317,7 +317,7 @@ describe('LockUnavailableError', () => {
     }
     expect(new Set(waiting.map((each) => each.error)).size).toBe(waiting.length);
     expect(backend.claims.map(({ claim }) => claim.key)).toEqual(['nestlock:k', 'nestlock:a']);
-    expect(clock.pending).toBeLessThanOrEqual(1); // the LeaseKeeper's timer
+    expect(clock.pending).toBeLessThanOrEqual(1); // at most the lease renewal timer remains
   });
 
   test('does not replace the error of a claim that the backend does not support, which only its callers get', async () => {
@@ -412,7 +412,7 @@ test('any number of calls can wait with one signal without a warning of Node', a
     const { signal } = new AbortController();
     track<unknown>(locks[call]('k', { signal }));
     await clock.advance(0);
-    // Reads the limit directly, because events.getMaxListeners() throws if the limit is 0.
+    // Reads the signal's listener limit from its internal symbol, because events.getMaxListeners() throws if the limit is 0.
     const limit = Object.getOwnPropertySymbols(signal).find(({ description }) => description?.includes('maxEvent'))!;
     expect(Reflect.get(signal, limit)).toBe(0);
   }

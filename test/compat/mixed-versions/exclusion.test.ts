@@ -63,7 +63,10 @@ async function onPostgres(url: string, sql: string): Promise<unknown[]> {
   return (await client.query<object>(sql).finally(() => client.end())).rows;
 }
 
-/** Starts one process per entry. If the present version starts first, it uses the Redis option `grace`, which the releases lack. */
+/**
+ * Starts a process for each item of `versions`. If the first item is the present version, the processes of that version set the Redis
+ * option `grace`, which the releases do not have.
+ */
 async function start(versions: readonly Version[], places: StoreAddresses): Promise<Member[]> {
   const grace = versions[0] === present ? '30s' : undefined;
   for (const version of versions) {
@@ -73,7 +76,10 @@ async function start(versions: readonly Version[], places: StoreAddresses): Prom
   return members;
 }
 
-/** Each release starts before the present version, as in an upgrade. Only the last release starts after it, as in a rollback. */
+/**
+ * The order in which each pair of versions starts. The newest release starts after the present version, as in a rollback. All other
+ * releases start before the present version, as in an upgrade.
+ */
 const orders = releases.map((release) =>
   release === releases.at(-1) ? ([present, release] as const) : ([release, present] as const),
 );

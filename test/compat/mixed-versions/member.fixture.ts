@@ -85,7 +85,7 @@ async function runSection(lock: Lock, { permits, mode = permits ? 'shared' : 'ex
   return { member, mode, permits, token: String(lock.fencingToken), from, to: stamp() };
 }
 
-/** Increments the counter in the lock's transaction. The optimistic strategy protects only that transaction. */
+/** Increments the database counter in the lock's transaction, because an optimistic lock protects only writes in that transaction. */
 async function countUp(lock: Lock, store: string): Promise<void> {
   if (store.startsWith('postgres')) {
     const client = transactionOf(lock);

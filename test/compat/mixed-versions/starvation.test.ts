@@ -40,7 +40,8 @@ describe.each(stores)('leases in $store', ({ startServer, connect }) => {
     const writing = writer.locks.run('k', () => 'written').finally(() => (isOver = true));
     for (let i = 1; !isOver; i++) {
       const next = read(i);
-      await Promise.race([next, sleep(200)]); // the readers overlap, unless the next reader has to wait
+      // Keeps the current read lock until the next reader has one too, or for 200 ms if the next reader is blocked.
+      await Promise.race([next, sleep(200)]);
       await holding!();
       holding = await next;
     }

@@ -1,4 +1,4 @@
-// Errors that are logged as JSON, copied and extended.
+// Compatibility checks for user code that logs nestlock's errors as JSON, copies them or extends them.
 import {
   LockConfigError,
   LockConflictError,

@@ -1,4 +1,4 @@
-// The HTTP responses of an application with `@DistributedLock` on routes and providers, and LockModule set up from its configuration.
+// Compatibility checks for the HTTP responses of an application that uses `@DistributedLock` on routes and providers.
 import { Controller, Get, Injectable, Module, Param } from '@nestjs/common';
 import { NestFactory } from '@nestjs/core';
 import { DistributedLock, InjectLockService, LockModule, LockService } from 'nestlock';
@@ -64,7 +64,7 @@ class Routes {
 })
 class AppModule {}
 
-/** Sends all requests in one question, because they share a store. */
+/** Starts the application and returns its responses to all HTTP requests. This is a single check, because the routes share a store. */
 async function talk(): Promise<unknown> {
   const app = await NestFactory.create(AppModule, { logger: false, forceCloseConnections: true });
   await app.listen(0, '127.0.0.1');

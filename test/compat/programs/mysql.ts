@@ -1,4 +1,4 @@
-// mysql2 pools, configured as in typical applications.
+// Compatibility checks for the MySQL backend, with mysql2 pools that are configured as in typical applications.
 import { randomBytes } from 'node:crypto';
 import { createPool as createCallbackPool, type PoolConnection as CallbackConnection } from 'mysql2';
 import {
@@ -11,7 +11,7 @@ import {
 import { mysqlBackend, mysqlTable, transactionOf, updateVersioned, type MysqlBackendOptions } from 'nestlock/mysql';
 import { lockWith, LONG_TIMEOUT, type Questions } from '../program';
 
-/** In ms, for the application's connections. The default is 10 s. */
+/** The connect timeout of the application's MySQL connections, in ms. The default of mysql2 is 10 s. */
 const connectTimeout = 60_000;
 
 async function newDatabase(...statements: readonly string[]): Promise<string> {

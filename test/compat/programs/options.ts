@@ -1,4 +1,4 @@
-// The values that options accept.
+// Checks that nestlock's options still accept the values that earlier releases accepted.
 import { LockService, memoryBackend } from 'nestlock';
 import { mysqlBackend } from 'nestlock/mysql';
 import { postgresBackend } from 'nestlock/postgres';
@@ -68,7 +68,7 @@ const KEYS = [
 
 export const questions: Record<string, () => unknown> = {};
 
-/** Adds one question per value, which checks that the value is accepted. */
+/** Registers one compatibility check per value. Each check verifies that the value is accepted. */
 function ask(name: string, values: readonly unknown[], accept: (value: never) => unknown): void {
   for (const value of values) {
     const text = typeof value === 'object' ? JSON.stringify(value) : String(value);

@@ -1,4 +1,5 @@
-// A third-party backend that implements the contract: a map that waiters poll, without `whenLost`, `open` and `close`.
+// Compatibility checks for a third-party backend. The backend keeps locks in a map that waiters poll, and omits the optional methods
+// `whenLost`, `open` and `close`.
 import { setTimeout as sleep } from 'node:timers/promises';
 import {
   LockConfigError,
@@ -153,7 +154,8 @@ export const questions: Questions = {
     return answers;
   },
   'renews beyond the ttl': async () => {
-    const clock = new FakeClock(); // not real time: the other programs keep this process busy
+    // Uses a fake clock, because the other compatibility checks keep this process busy and would delay real timers.
+    const clock = new FakeClock();
     const locks = new LockService({ backend: new MapBackend(new Store(), clock), ttl: 5_000 });
     return locks.run('renews', async (lock) => {
       await clock.advance(5_500);

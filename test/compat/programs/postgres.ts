@@ -1,4 +1,4 @@
-// PostgreSQL pools, users and migrations, configured as in typical applications.
+// Compatibility checks for the PostgreSQL backend, with the pools, users and migrations of typical applications.
 import { randomBytes } from 'node:crypto';
 import { LockService } from 'nestlock';
 import { postgresBackend, postgresTable, transactionOf, updateVersioned } from 'nestlock/postgres';

@@ -1,4 +1,4 @@
-// Calls that request a key from inside the critical section of the same key.
+// Compatibility checks for calls that try to acquire a lock from inside the critical section of the same lock.
 import { setTimeout as sleep } from 'node:timers/promises';
 import { LockService, memoryBackend } from 'nestlock';
 import { outcome, type Meant, type Questions } from '../program';

@@ -1,4 +1,4 @@
-// The behaviour that programs rely on while a service is drained and closed, as `LockModule` does on shutdown.
+// Compatibility checks for a `LockService` that is being drained and closed, which `LockModule` does on shutdown.
 import { setTimeout as sleep } from 'node:timers/promises';
 import { LockService, memoryBackend, type Lock } from 'nestlock';
 import { outcome, type Meant, type Questions } from '../program';

@@ -28,5 +28,5 @@ export const mapped: { [Name in keyof Pick<LockService, 'run' | 'close'>]: LockS
   close: async () => {},
 };
 
-/** Members that the first release already declared. */
+/** Uses `LockService.clock`, which must keep compiling because the first release declared it. */
 export const clockOf = (locks: LockService): number => locks.clock.now();

@@ -36,7 +36,7 @@ export const settings: LockModuleOptions = {
 };
 export const module = LockModule.forRoot({ ...settings, instance: 'ledger', isGlobal: false });
 
-/** With `exactOptionalPropertyTypes`, these properties do not accept `undefined`. */
+/** An application's own options type. With `exactOptionalPropertyTypes`, its properties do not accept `undefined`. */
 interface OwnOptions {
   ttl?: number | string;
   waitTimeout?: number | string;

@@ -1,4 +1,4 @@
-// A substitute for the two classes of `@nestjs/locks` that its guide uses.
+// Fakes of the two classes of `@nestjs/locks` that the examples in docs/guide/nestjs-locks.md use.
 import { type DynamicModule, Module } from '@nestjs/common';
 import type { LockStore } from 'nestlock/lock-store';
 

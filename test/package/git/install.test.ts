@@ -10,9 +10,12 @@ import { outputOf } from '../../tools/matrix/command';
 let folder: string;
 let project: string;
 
-/** Commits the working tree to a new repository, and returns the commit's URL. The matrix's copy of the tree has no repository. */
+/**
+ * Commits the working tree to a new Git repository, and returns the commit's URL. The project's own repository is not used, because `npm
+ * run test:matrix` runs in a copy of the files that is not a Git repository.
+ */
 async function commitWorkingTree(repository: string): Promise<string> {
-  // In a Git hook, these variables would refer to the developer's repository.
+  // Removes the GIT_* variables, which would point to the developer's repository if the tests ran in a Git hook.
   const env = Object.fromEntries(Object.entries(process.env).filter(([name]) => !name.startsWith('GIT_')));
   const config = ['user.name=test', 'user.email=test@example.com', 'commit.gpgsign=false'].flatMap((c) => ['-c', c]);
   const git = (...args: string[]): Promise<string> =>

@@ -1,4 +1,5 @@
-// Runs the packed package on Node.js for Windows. Wine's taskkill cannot terminate a process tree: test/cli/platforms.test.ts simulates that.
+// Runs the packed package on Node.js for Windows, under Wine. Wine's taskkill cannot terminate a process tree, so that case is simulated
+// in test/cli/platforms.test.ts instead.
 import { execFileSync } from 'node:child_process';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -16,7 +17,8 @@ let wine: Wine;
 let project: Project;
 
 beforeAll(async () => {
-  execFileSync(process.execPath, [join(root, 'scripts/build.mjs'), 'lib', '--prepare']); // the matrix copies only the sources
+  // Builds the package, because `npm run test:matrix` runs this test in a copy of the sources without the build output.
+  execFileSync(process.execPath, [join(root, 'scripts/build.mjs'), 'lib', '--prepare']);
   [wine, project] = await Promise.all([
     Wine.start(),
     makeProject({ nest: '12', packages: ['@nestjs/schedule'], byNpm: true }),
@@ -33,7 +35,7 @@ const node = (...args: string[]): WindowsProcess => wine.spawn(['node', ...args]
 
 it("the README's quick start sends each report from one of two instances", async () => {
   const { text } = readPage('README.md').blocks.find(({ notes }) => notes.get('run') === 'readme')!;
-  // The job is due every second and its first run lasts for the whole test, so that a second report is always a fault.
+  // Changes the job to fire every second and to hold its lock for the whole test, so that a second report always indicates a bug.
   const source = `${text.replace('*/10 *', '* *').replace('pid}.`);', 'pid}.`); await sleep(3_600_000);')}
     await (await import('@nestjs/core')).NestFactory.createApplicationContext(ReportModule);`;
   const jsc = {
@@ -58,7 +60,7 @@ it("the README's quick start sends each report from one of two instances", async
 
 it('the SQLite backend passes the conformance kit', async () => {
   write('cases.cjs', SQLITE_CONFORMANCE);
-  // File operations are slow under Wine, and more concurrent cases would block the event loop for seconds.
+  // Runs only 4 cases at a time. File operations are slow under Wine, so more cases would block the event loop for seconds.
   const output = await wine.output(['node', '--no-warnings', 'cases.cjs', '4'], project.dir);
   const { played, failed } = JSON.parse(output) as { played: number; failed: string[] };
   expect(failed).toEqual([]);
@@ -86,7 +88,7 @@ describe('the CLI', () => {
     return { run, job };
   }
 
-  /** Runs the next holder, and returns how many lines the job writes from then on. */
+  /** Runs a second command under the same key. Returns how many lines `job` writes after that command has acquired the lock. */
   async function overlapWithNextHolder(key: string, job: Job): Promise<number> {
     const next = cli('run', key, '--', 'node', '-e', 'setTimeout(() => {}, 500)');
     await next.prints('has the lock');

@@ -47,7 +47,7 @@ describe('the conformance kit', () => {
         await harness.advance(ms);
       };
       await cases.find((each) => each.name === name)!.run({ ...harness, advance });
-      expect(steps).toBeGreaterThan(7); // the case was retried
+      expect(steps).toBeGreaterThan(7); // the extra clock steps show that the conformance case ran again after the stall
     },
   );
 });
