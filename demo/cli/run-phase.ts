@@ -60,12 +60,11 @@ const DRAIN_DELAY = 200;
 export const CRASH_TTL = 4_000;
 /** The number of invoices to request, all at once. */
 const INVOICES = 60;
-/**
- * The number of cron ticks to wait for. A tick counts only after `TICK_AGE`, when no process can still be running its job.
- * The wait ends after `TICKS_TIMEOUT` at the latest. Both durations are in ms.
- */
+/** The number of cron ticks to wait for. */
 const TICKS = 2;
+/** How long after its scheduled time a tick is counted, in ms. By then, no process is still running the tick's job. */
 const TICK_AGE = 0.75 * REPORT_INTERVAL;
+/** The longest time to wait for the ticks, in ms. */
 const TICKS_TIMEOUT = 15_000;
 /** How many ticks the picture shows. */
 export const PICTURE_TICKS = 4;

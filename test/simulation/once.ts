@@ -51,7 +51,8 @@ export class Once {
     world.log?.(`${call.name} returns ${JSON.stringify(result)}`);
     calls.markUsed(key, call.spec.options.minHold); // `minHold` also applies to a call that acquires the lock and then skips its work
     if (result?.ran) this.#done.add(time);
-    // A skipped call needs an earlier run. Without `takeover`, a fault also explains it: a run can be recorded and then never start.
+    // A call may be skipped only after an earlier run. Without `takeover`, a run is recorded before it starts, so a fault between
+    // these two steps also justifies a skipped call.
     const isExplained = takeover ? this.#endedAt.has(key) : this.#started.size > 0 || program.faults.length > 0;
     if (result?.ran === false && !isExplained) calls.fail(call, 'skipped work');
   }

@@ -10,8 +10,8 @@ beforeAll(installOrms);
 
 describe.each(DATABASES)('transactions of mappers in $name', (database) => {
   const names = Object.keys(ORMS[database.name]!);
-  const mappers: Orm[] = [];
-  afterEach(() => Promise.all(mappers.splice(0).map((mapper) => mapper.close()))); // before `useDatabase` checks for leftover connections
+  const orms: Orm[] = [];
+  afterEach(() => Promise.all(orms.splice(0).map((orm) => orm.close()))); // before `useDatabase` checks for leftover connections
   const at = useDatabase(database);
   let locks: LockService;
 
@@ -21,9 +21,9 @@ describe.each(DATABASES)('transactions of mappers in $name', (database) => {
   });
 
   async function open(name: string): Promise<Orm> {
-    const mapper = await ORMS[database.name]![name]!(at().server.url);
-    mappers.push(mapper);
-    return mapper;
+    const orm = await ORMS[database.name]![name]!(at().server.url);
+    orms.push(orm);
+    return orm;
   }
 
   /** Increments the counter with a read, a pause and a write, so that it loses updates without a lock. */
@@ -38,13 +38,13 @@ describe.each(DATABASES)('transactions of mappers in $name', (database) => {
   it('exclude each other and run() by acquireWithin', async () => {
     const racers: Promise<unknown>[] = [];
     for (const name of names) {
-      const mapper = await open(name);
+      const orm = await open(name);
       for (let i = 0; i < 20; i++) {
         const work = async (tx: unknown): Promise<void> => {
           await locks.acquireWithin(tx, 'n');
           await increment(statementsIn(tx));
         };
-        racers.push(mapper.transaction(work));
+        racers.push(orm.transaction(work));
       }
     }
     for (let i = 0; i < 20; i++) racers.push(locks.run('n', (lock) => increment((sql) => database.through(lock, sql))));
@@ -53,16 +53,16 @@ describe.each(DATABASES)('transactions of mappers in $name', (database) => {
   });
 
   it.each(names)('%s: acquireWithin allows further work after a timeout, and ends with a rollback', async (name) => {
-    const mapper = await open(name);
+    const orm = await open(name);
     const holder = await locks.acquire('k');
-    await mapper.transaction(async (tx) => {
+    await orm.transaction(async (tx) => {
       for (const waitTimeout of [0, 20])
         await expect(locks.acquireWithin(tx, 'k', { waitTimeout })).rejects.toMatchObject({ code: 'LOCK_TIMEOUT' });
       await increment(statementsIn(tx));
     });
     await holder.release();
     expect(await counted()).toBe(1);
-    const failed = mapper.transaction(async (tx) => {
+    const failed = orm.transaction(async (tx) => {
       await locks.acquireWithin(tx, 'k');
       await increment(statementsIn(tx));
       throw new Error('mine');
@@ -72,9 +72,9 @@ describe.each(DATABASES)('transactions of mappers in $name', (database) => {
   });
 
   it.each(names)('%s: acquireWithin says whether the work was done before', async (name) => {
-    const mapper = await open(name);
+    const orm = await open(name);
     const perform = () =>
-      mapper.transaction(async (tx) => (await locks.acquireWithin(tx, `done by ${name}`, { once: '1d' })).done);
+      orm.transaction(async (tx) => (await locks.acquireWithin(tx, `done by ${name}`, { once: '1d' })).done);
     expect([await perform(), await perform()]).toEqual([false, true]);
   });
 
@@ -84,9 +84,9 @@ describe.each(DATABASES)('transactions of mappers in $name', (database) => {
     ['Sequelize', (tx, work) => tx.sequelize.transaction({ transaction: tx }, work)],
     ['MikroORM', (tx, work) => tx.transactional(work, { propagation: 'nested' })],
   ])('%s: a savepoint has the id of its transaction, and the end of a transaction is detected', async (name, nest) => {
-    const mapper = await open(name);
+    const orm = await open(name);
     const perform = () =>
-      mapper.transaction(async (tx: any) => {
+      orm.transaction(async (tx: any) => {
         const id = transactionId(tx);
         expect(await nest(tx, async (savepoint) => transactionId(savepoint))).toBe(id);
         expect(hasEnded(tx)).toBe(false);
@@ -98,14 +98,14 @@ describe.each(DATABASES)('transactions of mappers in $name', (database) => {
   });
 
   it.each(names)('%s: updateVersioned updates a row only if its version is the one that was read', async (name) => {
-    const mapper = await open(name);
+    const orm = await open(name);
     await at().query(
       'DROP TABLE IF EXISTS account',
       'CREATE TABLE account (id int PRIMARY KEY, name text, version int)',
     );
     await at().query("INSERT INTO account VALUES (7, 'old', 1)");
     const update = (version: number): Promise<void> =>
-      mapper.transaction((tx) =>
+      orm.transaction((tx) =>
         database.updateVersioned(tx, { table: 'account', id: 7, version, set: { name: 'ä?$1' } }),
       );
     await update(1);

@@ -33,7 +33,7 @@ const cliOn = (runtime: string, url: string, ...args: string[]): Command =>
 
 it('the CLI does not print the ExperimentalWarning of Node.js 22', async () => {
   const [node, file] = [await nodeOf('22'), join(project.dir, 'quiet.db')];
-  await cliOn(node, file, 'run', 'k', '--', 'true').ended; // creates the file, with a warning if the tests run in a container
+  await cliOn(node, file, 'run', 'k', '--', 'true').ended; // creates the file, so that the next run prints no location warning
   expect(await cliOn(node, file, 'run', 'k', '--quiet', '--', 'true').ended).toEqual({
     code: 0,
     stdout: '',

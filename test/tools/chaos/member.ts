@@ -10,7 +10,7 @@ const EXPECTED = /Warning: |--trace-warnings|^\[ioredis\] Unhandled error event|
 /** How long a member may take to exit, in ms. Its callers first finish waiting for their locks. */
 const END_TIMEOUT = 60_000;
 
-/** A child process whose callers acquire locks. */
+/** A child process of a chaos run, in which several concurrent tasks acquire locks. */
 export class Member {
   readonly name: string;
   /** Uncaught errors, unexpected output and unexpected exits. */

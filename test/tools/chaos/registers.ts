@@ -1,4 +1,4 @@
-/** A member's request to read or write a register. */
+/** A child process's request to read or write a register: a shared counter that reveals lost updates. */
 export interface Access {
   /** `fenced` rejects a fencing token that is lower than the highest token it has seen. `open` ignores tokens. */
   readonly register: 'fenced' | 'open';
