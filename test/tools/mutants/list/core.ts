@@ -187,7 +187,7 @@ export const core: readonly Mutant[] = [
   },
   {
     name: 'reentry-joins-lost-lock',
-    breaks: 'A call that has waited to join does not start under a lost lock.',
+    breaks: 'A call that has waited to join a lost lock fails before it acquires its other keys.',
     file: 'core/transactions/join-turns.ts',
     from: 'if (!lost) return end;',
     to: 'if (end) return end;',
