@@ -8,7 +8,7 @@ import { track } from '../../../unit/support';
 const SESSION = 10_000;
 
 /** Starts a claim on a free lock, in a session that counts as alive only after `heartbeats` renewals. */
-function scene(heartbeats: number) {
+function scene(heartbeats: number, { zxid = 7, fences = 1 } = {}) {
   const clock = new FakeClock();
   const created: string[] = [];
   const requests = {
@@ -16,7 +16,7 @@ function scene(heartbeats: number) {
       created.push(`${path.split('/').at(-1)}0000000001`);
       return `/nestlock/k/${created[0]}`;
     },
-    children: async () => ({ names: created, zxid: 7 }),
+    children: async () => ({ names: created, zxid }),
   };
   let renewals = 0;
   const session = {
@@ -40,7 +40,7 @@ function scene(heartbeats: number) {
   } as unknown as AttemptContext;
   const claim: Claim = {
     ...{ key: 'k', holder: 'f3c4b1f0-0000-4000-8000-000000000000', mode: 'exclusive', permits: 1, ttl: SESSION },
-    ...{ fences: 1, wait: true, signal: new AbortController().signal, contended() {} },
+    ...{ fences, wait: true, signal: new AbortController().signal, contended() {} },
   };
   return { clock, result: track(new Attempt(context, claim).result) };
 }
@@ -62,4 +62,12 @@ test('a claim rejects if its session cannot be renewed in time, and the error sa
   });
   await clock.advance(SESSION);
   expect(clock.pending).toBe(0);
+});
+
+test('the fencing tokens of a grant end below those of the next transaction', async () => {
+  const [first, next] = [scene(1, { zxid: 7, fences: 1_000 }), scene(1, { zxid: 8 })];
+  await Promise.all([first.clock.advance(0), next.clock.advance(0)]);
+  const { fence, fences } = first.result.value as { fence: bigint; fences: number };
+  expect(fences).toBe(1_000);
+  expect(next.result.value?.fence).toBeGreaterThanOrEqual(fence + BigInt(fences));
 });

@@ -55,7 +55,7 @@ export const zookeeper: readonly Mutant[] = [
     file: 'backends/zookeeper/grant.ts',
     from: 'BigInt(zxid) * BigInt(TOKENS_PER_CHANGE)',
     to: 'BigInt(zxid)',
-    suspects: ['backends/zookeeper/conformance.test.ts'],
+    suspects: ['backends/zookeeper/unit/attempt.test.ts'],
   },
   {
     name: 'private-api-zookeeper-session',
