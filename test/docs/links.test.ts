@@ -49,8 +49,8 @@ it('every page of docs/ can be reached from the README', () => {
   };
   visit('README.md');
   const unreached = pages.map(({ path }) => path).filter((path) => !reached.has(path));
-  // Exempts the pages in docs/decisions/, because the documentation links to that folder instead of each page.
-  expect(unreached.filter((path) => !path.startsWith('docs/decisions/'))).toEqual([]);
+  // Exempts the pages in docs/internals/decisions/, because the documentation links to that folder instead of each page.
+  expect(unreached.filter((path) => !path.startsWith('docs/internals/decisions/'))).toEqual([]);
 });
 
 it('the index links to every page', () => {

@@ -185,7 +185,7 @@ it('the table of errors lists all errors', () => {
 
 it('every name that looks like an export is exported', () => {
   const named = pages
-    .filter(({ path }) => path !== 'docs/architecture.md') // that page also mentions internal classes
+    .filter(({ path }) => path !== 'docs/internals/architecture.md') // that page also mentions internal classes
     .flatMap(({ codes }) => codes)
     .filter(({ code }) => /^(Lock\w+|\w+Backend|transactionOf|attachLocks)$/.test(code));
   expect(named.length).toBeGreaterThan(40);

@@ -27,7 +27,7 @@ const STACK_ROOTS: readonly (string | null)[] = [SECTION, 'processTicksAndReject
  * `reentry: 'infer'`: deprecated, and kept for programs that were written against earlier releases. A nested call re-enters the lock
  * if a stack trace shows that the enclosing critical section awaits the call. If the trace shows nothing, the call re-enters after
  * `JOIN_AFTER`, which is wrong for a slow critical section that does not await the call. No better inference exists: see
- * docs/decisions/0020-sections-in-one-transaction.md.
+ * docs/internals/decisions/0020-sections-in-one-transaction.md.
  */
 export class InferredReentry implements ReentryRule {
   /** For each call site: how many consecutive calls re-entered the lock only because `JOIN_AFTER` had elapsed, and when the last did. */
