@@ -74,9 +74,10 @@ function checkPrints(off: PhaseResult, on: PhaseResult): Check {
 
 function checkReport(off: PhaseResult, on: PhaseResult): Check {
   const most = (runs: readonly number[]) => Math.max(0, ...runs);
+  const hint = most(off.runsPerTick) === 1 ? '; duplicate runs need several processes' : '';
   return {
     ok: on.runsPerTick.length > 0 && most(on.runsPerTick) === 1,
-    text: `cron job: ${on.runsPerTick.length} ticks, at most ${most(on.runsPerTick)} run per tick in all processes (locking off: ${most(off.runsPerTick)})`,
+    text: `cron job: ${on.runsPerTick.length} ticks, at most ${most(on.runsPerTick)} run per tick in all processes (locking off: ${most(off.runsPerTick)}${hint})`,
   };
 }
 

@@ -17,7 +17,7 @@ const ROWS: readonly Row[] = [
   ['buyers with an error', 'failed', count],
   ['buyers without an answer', 'unanswered', count],
   ['duration', 'duration', seconds],
-  ['sales per second, until the last', 'salesPerSecond', (value) => value.toFixed(1)],
+  ['sales per second until the last sale', 'salesPerSecond', (value) => value.toFixed(1)],
   ['wait for an answer, p50', 'waitP50', millis],
   ['wait for an answer, p99', 'waitP99', millis],
   ['wait for an answer, longest', 'waitMax', millis],

@@ -77,7 +77,7 @@ describe('the demo', () => {
     expect(counts.reduce((sum, { on }) => sum + on, 0)).toBe(60);
     for (const label of [
       'duration',
-      'sales per second, until the last',
+      'sales per second until the last sale',
       'wait for an answer, p50',
       'wait for an answer, p99',
     ]) {
@@ -85,6 +85,7 @@ describe('the demo', () => {
       expect(row(stdout, label).on).toBeGreaterThan(0);
     }
     expect(stdout).toMatch(/^Locking on: \d+ of 60 buyers answered/m);
+    expect(stdout).toContain('(locking off: 1; duplicate runs need several processes)');
     expect(stdout.match(/^ {2}ok /gm)).toHaveLength(7);
     expect(stdout).not.toContain('FAILED');
   });
