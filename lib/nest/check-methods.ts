@@ -77,7 +77,7 @@ export function warnIfOnceUnsupported(modules: ModulesContainer, ref: LockServic
   if (names.size === 0) return;
   loggerOf('LockModule').warn(
     `${[...names].join(' and ')} cannot run: "once" needs a backend that remembers what was done, and "${backend.name}" does not. ` +
-      "Use Redis, or a SQL backend with the strategy 'lease' or 'transaction'.",
+      "Use Redis, MongoDB, SQLite, or a SQL backend with the strategy 'lease' or 'transaction'.",
   );
 }
 

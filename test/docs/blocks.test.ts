@@ -25,6 +25,7 @@ const CHECKED = {
   json: 'it can be parsed',
   sql: 'test/docs/quick-starts.test.ts',
   redis: 'it runs',
+  conf: 'test/docs/redis-conf.test.ts',
   java: 'it compiles',
   yaml: 'it can be parsed',
   text: '',
@@ -39,7 +40,7 @@ it('every block has a language that is checked', () => {
 
 /** For each `<!-- run: NAME -->` marker, the test files that run the marked block. */
 const RUN = {
-  readme: 'quick-starts.test.ts, and test/package/readme.test.ts',
+  readme: 'quick-starts.test.ts, test/package/readme.test.ts and test/package/pm2.test.ts',
   'quick start': 'quick-starts.test.ts',
   transaction: 'quick-starts.test.ts',
   versioned: 'quick-starts.test.ts',
@@ -47,15 +48,12 @@ const RUN = {
   'move the table': 'test/backends/sql/postgres/own-schema.test.ts',
   'service without nest': 'quick-starts.test.ts',
   rabbitmq: 'test/nest/rabbitmq/recipe.test.ts',
-  'one machine': 'test/package/pm2.test.ts',
   'health check': 'health.test.ts, and test/package/nest-cases.ts',
   mongoose: 'test/backends/mongodb/guide.test.ts',
   'mongodb transaction': 'test/backends/mongodb/guide.test.ts',
   'optimistic concurrency': 'test/backends/mongodb/guide.test.ts',
   'fencing in mongodb': 'test/backends/mongodb/guide.test.ts',
   'fencing in sql': 'fencing.test.ts',
-  'fencing over http, the resource': 'fencing.test.ts',
-  'fencing over http, the holder': 'fencing.test.ts',
 };
 
 it('every block that is marked to be run has a test that runs it', () => {

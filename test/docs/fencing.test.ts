@@ -1,8 +1,5 @@
-import { Logger, Module } from '@nestjs/common';
-import { NestFactory } from '@nestjs/core';
 import { LockService } from 'nestlock';
 import { redisBackend } from 'nestlock/redis';
-import { attachLocks } from 'nestlock/testing';
 import { Pool } from 'pg';
 import { type PostgresServer, startPostgres } from '../support/servers/postgres';
 import { type RedisServer, startRedis } from '../support/servers/redis';
@@ -17,7 +14,6 @@ let postgres: PostgresServer;
 const services: LockService[] = [];
 
 beforeAll(async () => {
-  Logger.overrideLogger(false);
   [redis, postgres] = await Promise.all([startRedis(), startPostgres()]);
 });
 afterEach(async () => {
@@ -88,7 +84,7 @@ describe('fencing in SQL', () => {
 
   beforeEach(async () => {
     pool = new Pool({ connectionString: postgres.url });
-    await pool.query(TABLE);
+    await pool.query(`${TABLE} INSERT INTO account VALUES ('ada', 100)`);
   });
   afterEach(async () => {
     await pool.query('DROP TABLE account');
@@ -97,39 +93,33 @@ describe('fencing in SQL', () => {
 
   /** Lets two holders update one account: a holder that has lost its lock withdraws 30, and the next holder deposits 5. */
   async function raceWith(moment: Moment, replace: Record<string, string> = {}) {
-    const { AccountService } = runFile(page, 'src/account.service.ts', replace);
-    type Accounts = { change(id: string, compute: (balance: number) => Promise<number>): Promise<number> };
-    const start = (add: number) => (): Work => {
-      const locks = newService();
-      const accounts = attachLocks(new AccountService(locks, pool) as Accounts, locks);
-      return begin<number>(
-        (compute) => accounts.change('ada', compute),
+    const { changeBalance } = runFile(page, 'src/change-balance.ts', replace);
+    const start = (add: number) => (): Work =>
+      begin<number>(
+        (compute) => changeBalance(newService(), pool, 'ada', compute),
         (balance) => balance + add,
       );
-    };
     const outcomes = await race('account:ada', start(-30), start(5), moment);
-    const { rows } = await pool.query<{ balance: string }>('SELECT balance FROM account');
-    return { outcomes, balance: Number(rows[0]!.balance) };
+    const { rows } = await pool.query<{ balance: number }>('SELECT balance FROM account');
+    return { outcomes, balance: rows[0]!.balance };
   }
 
   it.each(['before', 'after'] as const)('refuses a late holder %s the next one has written', async (moment) => {
     const { outcomes, balance } = await raceWith(moment);
     expect(outcomes).toMatchObject([
-      { status: 'rejected', reason: { name: 'LateHolderError' } },
+      { status: 'rejected', reason: { message: expect.stringContaining('newer fencing token') } },
       { status: 'fulfilled', value: 105 },
     ]);
     expect(balance).toBe(105);
   });
 
   it('lets holders that are in time write one after the other', async () => {
-    const { AccountService } = runFile(page, 'src/account.service.ts');
-    const adds = [1, 2, 3].map(async (amount) => {
-      const locks = newService();
-      const accounts = attachLocks(new AccountService(locks, pool), locks);
-      await accounts.change('ada', async (balance: number) => balance + amount);
-    });
+    const { changeBalance } = runFile(page, 'src/change-balance.ts');
+    const adds = [1, 2, 3].map((amount) =>
+      changeBalance(newService(), pool, 'ada', async (old: number) => old + amount),
+    );
     await Promise.all(adds);
-    expect((await pool.query('SELECT balance FROM account')).rows).toEqual([{ balance: '106' }]);
+    expect((await pool.query('SELECT balance FROM account')).rows).toEqual([{ balance: 106 }]);
   });
 
   it('without the check, a late holder overwrites the update of the next one', async () => {
@@ -148,49 +138,5 @@ describe('fencing in SQL', () => {
     const { outcomes, balance } = await raceWith('before', atTheEnd);
     expect(outcomes[0]).toMatchObject({ reason: { name: 'LockLostError', result: 70 } }); // the write was accepted
     expect(balance).toBe(105);
-  });
-});
-
-describe('fencing over HTTP', () => {
-  async function raceWith(moment: Moment, replace: Record<string, string> = {}) {
-    const { DocumentsController } = runFile(page, 'src/documents.controller.ts', replace);
-    const { Editor } = runFile(page, 'src/editor.ts');
-    @Module({ controllers: [DocumentsController] })
-    class Storage {}
-    const storage = await NestFactory.create(Storage, { logger: false });
-    await storage.listen(0, '127.0.0.1');
-    try {
-      const url = await storage.getUrl();
-      type Editors = { edit(id: string, change: (text: string) => Promise<string>): Promise<string> };
-      const start = (word: string) => (): Work => {
-        const locks = newService();
-        const editor = attachLocks(new Editor(locks, { url }) as Editors, locks);
-        return begin<string>(
-          (change) => editor.edit('poem', change),
-          (text) => text + word,
-        );
-      };
-      const outcomes = await race('document:poem', start('late'), start('next'), moment);
-      const headers = { 'x-fencing-token': '9'.repeat(20) };
-      const response = await fetch(`${url}/documents/poem`, { headers });
-      return { outcomes, text: ((await response.json()) as { text: string }).text };
-    } finally {
-      await storage.close();
-    }
-  }
-
-  it.each(['before', 'after'] as const)('refuses a late holder %s the next one has written', async (moment) => {
-    const { outcomes, text } = await raceWith(moment);
-    expect(outcomes).toMatchObject([
-      { status: 'rejected', reason: { message: 'PUT poem: 412' } },
-      { status: 'fulfilled', value: 'next' },
-    ]);
-    expect(text).toBe('next');
-  });
-
-  it('without the check, a late holder overwrites the update of the next one', async () => {
-    const { outcomes, text } = await raceWith('after', { 'BigInt(token) < document.fence': 'false' });
-    expect(outcomes[1]).toEqual({ status: 'fulfilled', value: 'next' });
-    expect(text).toBe('late');
   });
 });

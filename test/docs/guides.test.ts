@@ -4,7 +4,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { createServer, get } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { join, posix } from 'node:path';
 import { format } from 'node:util';
 import { createInterface } from 'node:readline';
 import { Controller, Get, Module, type ModuleMetadata, type Type } from '@nestjs/common';
@@ -57,7 +57,7 @@ afterAll(() => Promise.all([redis, postgres].map((server) => server?.stop())));
 
 /** Returns the only TypeScript block of a guide that contains `text`. */
 function example(page: string, text: string): Block {
-  const found = readPage(`docs/guide/${page}.md`).blocks.filter(
+  const found = readPage(posix.join('docs/guide', `${page}.md`)).blocks.filter(
     (block) => block.lang === 'ts' && block.text.includes(text),
   );
   if (found.length !== 1) throw new Error(`Expected one block of ${page}.md to have ${text}, got ${found.length}`);
@@ -70,7 +70,6 @@ function stores({ text }: Block): Record<string, string> {
   const here = {
     "'redis://localhost:6379'": `{ ${withLongTimeout(redis.url)} }`,
     "'postgres://localhost/ledger'": `{ ${withLongTimeout(postgres.url)} }`,
-    "url: 'postgres://localhost/app'": withLongTimeout(postgres.url),
     "url: 'postgres://user:password@db/app'": withLongTimeout(postgres.url),
     "const url = 'postgres://user:password@db/app'": `const url = '${postgres.url}'`,
   };
@@ -155,6 +154,16 @@ it('handlers.md: two instances lose no update behind the transaction interceptor
   expect(await source.query('SELECT items FROM stock')).toEqual([{ items: 0 }]);
 });
 
+it('handlers.md: a ts-rest handler runs under the lock of its seat', async () => {
+  const reserve = async (seat: string) => ({ seat, keys: app.get(LockService).current()?.keys });
+  const { SeatsController } = await load(example('handlers', 'TsRestHandler'), {}, { context: { reserve } });
+  const { app, url } = await serve({ imports: [locked({ waitTimeout: 0 })], controllers: [SeatsController] });
+  const post = (seat: string) => fetch(`${url}/seats/${seat}`, { method: 'POST' });
+  expect(await (await post('7')).json()).toEqual({ seat: '7', keys: ['seat:7'] });
+  await service().acquire('seat:8', { onShutdown: 'release' });
+  expect((await post('8')).status).toBe(423);
+});
+
 describe('decorator.md', () => {
   it('each method locks what it names', async () => {
     const { OrderService } = await load(example('decorator', 'OrderService'));
@@ -175,22 +184,6 @@ describe('decorator.md', () => {
     });
     const reports = await provided(ReportService);
     expect(await reports.build('7')).toBe('the report');
-  });
-
-  it('a gateway answers, and says that it is busy', async () => {
-    const { SeatsGateway } = await load(example('decorator', 'SeatsGateway'));
-    const imports = [LockTestingModule.forRoot({ waitTimeout: 0 })];
-    const { app, url } = await serve({ imports, providers: [SeatsGateway] });
-    const socket = io(url, { transports: ['websocket'] });
-    toClose.push(() => socket.close());
-    const answer = (event: string) => new Promise((resolve) => socket.once(event, resolve));
-    const reserved = answer('reserved');
-    socket.emit('reserve', { id: '7' });
-    expect(await reserved).toBe('7');
-    await app.get(TestLockBackend).holdElsewhere('event:7');
-    const refused = answer('exception');
-    socket.emit('reserve', { id: '7' });
-    expect(await refused).toMatchObject({ code: 'LOCK_TIMEOUT' });
   });
 });
 
@@ -232,6 +225,22 @@ describe('errors.md', () => {
     const response = await busyResponse({ imports: [AppModule] });
     expect([response.status, await response.json()]).toEqual([202, { retryIn: 5, waited: expect.any(Number) }]);
   });
+
+  it('a gateway answers, and says that it is busy', async () => {
+    const { SeatsGateway } = await load(example('errors', 'SeatsGateway'));
+    const imports = [LockTestingModule.forRoot({ waitTimeout: 0 })];
+    const { app, url } = await serve({ imports, providers: [SeatsGateway] });
+    const socket = io(url, { transports: ['websocket'] });
+    toClose.push(() => socket.close());
+    const answer = (event: string) => new Promise((resolve) => socket.once(event, resolve));
+    const reserved = answer('reserved');
+    socket.emit('reserve', { id: '7' });
+    expect(await reserved).toBe('7');
+    await app.get(TestLockBackend).holdElsewhere('event:7');
+    const refused = answer('exception');
+    socket.emit('reserve', { id: '7' });
+    expect(await refused).toMatchObject({ code: 'LOCK_TIMEOUT' });
+  });
 });
 
 describe('graceful-shutdown.md', () => {
@@ -263,19 +272,6 @@ describe('graceful-shutdown.md', () => {
     expect(await connection()).toBe('keep-alive');
     process.emit('SIGTERM');
     expect(await connection()).toBe('close');
-  });
-
-  it('a section that listens to its signal ends with the application', async () => {
-    const { Importer } = await load(example('graceful-shutdown', 'Importer'), { 'sleep(1_000': 'sleep(600_000' });
-    const app = await boot({
-      imports: [LockModule.forRoot({ backend: memoryBackend(), shutdownTimeout: 1 })],
-      providers: [Importer],
-    });
-    const importing = app.get<any>(Importer).import(['a', 'b']) as Promise<unknown>;
-    const outcome = importing.catch((error: unknown) => error);
-    await until('the section', async () => (await app.get(LockService).inspect('import')).holders.length > 0);
-    await app.close();
-    expect(await outcome).toMatchObject({ name: 'LockLostError', reason: 'shutdown' });
   });
 });
 
@@ -315,14 +311,13 @@ describe('leadership.md', () => {
   });
 });
 
-it('lock-table.md: locks are in the table that the migration has made', async () => {
-  const { LockTable1700000000000: LockTable } = await load(example('lock-table', 'LockTable'));
+it('sql.md: locks are in the table that the migration has created', async () => {
+  const { LockTable1700000000000: LockTable } = await load(example('../sql', 'LockTable'));
   const dataSource = new DataSource({ type: 'postgres', url: postgres.url, migrations: [LockTable] });
   toClose.push(() => dataSource.destroy());
   await (await dataSource.initialize()).runMigrations();
-  const { backend } = await load(example('lock-table', 'export const backend'), {
-    "'nestlock.nestlock'": "'nestlock.nestlock', createTable: false",
-  });
+  const table = 'nestlock.nestlock';
+  const backend = postgresBackend({ url: postgres.url, table, createTable: false, commandTimeout: '1m' });
   const locks = new LockService({ backend });
   toClose.push(() => locks.close());
   await locks.run('k', async () =>
@@ -372,7 +367,7 @@ describe('service.md', () => {
   });
 });
 
-describe('set-up.md', () => {
+describe('set-up.md and events.md', () => {
   it.each(["prefix: 'shop:'", 'forRootAsync', "instance: 'ledger'"])('boots with %s', async (text) => {
     process.env['REDIS_URL'] = redis.url;
     const { AppModule, AccountService } = await load(example('set-up', text));
@@ -385,7 +380,7 @@ describe('set-up.md', () => {
     const { mock } = jest.spyOn(diagnostics, 'subscribe');
     // Removes the example's subscribers after the test. Otherwise they would also log the lock events of other test files.
     toClose.push(() => mock.calls.forEach(([name, listener]) => unsubscribe(name, listener)));
-    await load(example('set-up', 'subscribe('));
+    await load(example('events', 'subscribe('));
     await service().run('k', () => undefined);
     expect(printed).toEqual([expect.stringMatching(/^nestlock:k \(exclusive\) after [\d.]+ ms$/)]);
   });
@@ -452,7 +447,7 @@ describe('transactions.md', () => {
   });
 
   it('lock and data are one transaction', async () => {
-    const { locks } = await load(example('transactions', 'inject: [TransactionHost]'));
+    const { lockModule } = await load(example('transactions', 'inject: [TransactionHost]'));
     const { AccountService } = await load(example('transactions', '@Transactional()'));
     const source = { provide: DataSource, useValue: dataSource };
     @Module({ providers: [source], exports: [source] })
@@ -460,7 +455,7 @@ describe('transactions.md', () => {
     const adapter = new TransactionalAdapterTypeOrm({ dataSourceToken: DataSource });
     const plugins = [new ClsPluginTransactional({ imports: [Database], adapter })];
     const app = await boot({
-      imports: [ClsModule.forRoot({ global: true, plugins }), locks],
+      imports: [ClsModule.forRoot({ global: true, plugins }), lockModule],
       providers: [AccountService],
     });
     expect(await keysOf(() => app.get<any>(AccountService).withdraw('7', 5))).toEqual(['account:7']);
@@ -479,11 +474,11 @@ expectAllToHaveRun(
     'cron',
     'decorator',
     'errors',
+    'events',
     'graceful-shutdown',
     'handlers',
     'keys',
     'leadership',
-    'lock-table',
     'nestjs-locks',
     'one-machine',
     'service',

@@ -1,5 +1,6 @@
 import { existsSync } from 'node:fs';
 import { join, posix } from 'node:path';
+import { nonEmpty } from '../support/non-empty';
 import { type Page, allPages, parsePage, readPage, root } from './pages';
 
 const pages = [
@@ -53,9 +54,13 @@ it('every page of docs/ can be reached from the README', () => {
   expect(unreached.filter((path) => !path.startsWith('docs/internals/decisions/'))).toEqual([]);
 });
 
-it('the index links to every page', () => {
-  const linked = readPage('docs/README.md').links.map(({ target }) => posix.join('docs', target));
-  const paths = pages.map(({ path }) => path).filter((path) => /^docs\/(?!decisions\/|README)/.test(path));
+it.each(['docs', 'docs/internals'])('the index of %s links to every page', (folder) => {
+  const linked = readPage(`${folder}/README.md`).links.map(({ target }) => posix.join(folder, target));
+  const own = new RegExp(`^${folder}/(?!internals/|decisions/|README)`);
+  const paths = nonEmpty(
+    pages.map(({ path }) => path).filter((path) => own.test(path)),
+    'a page',
+  );
   expect(paths.filter((path) => !linked.includes(path))).toEqual([]);
 });
 

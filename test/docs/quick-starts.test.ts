@@ -7,7 +7,7 @@ import { type INestApplicationContext, Logger, Module, type Type } from '@nestjs
 import { NestFactory } from '@nestjs/core';
 import { LockConflictError, LockModule, LockService, getLockBackendToken } from 'nestlock';
 import { mysqlBackend } from 'nestlock/mysql';
-import { postgresBackend } from 'nestlock/postgres';
+import { postgresBackend, postgresTable } from 'nestlock/postgres';
 import { Pool } from 'pg';
 import { DataSource, EntitySchema } from 'typeorm';
 import { type MariaDbServer, startMariaDb } from '../support/servers/mariadb';
@@ -207,20 +207,22 @@ describe('a section that writes through the transaction of its lock', () => {
   const databases = [
     {
       name: 'postgres',
+      replace: {},
       query: (sql: string): Promise<object[]> => postgres.query(sql),
       backend: () => postgresBackend({ url: postgres.url, strategy: 'transaction', commandTimeout: '10s' }),
     },
     {
       name: 'mysql',
+      replace: { 'nestlock/postgres': 'nestlock/mysql', $1: '?', $2: '?' },
       query: (sql: string): Promise<object[]> => mariadb.query(sql),
       backend: () => mysqlBackend({ url: mariadb.url, strategy: 'transaction', commandTimeout: '10s' }),
     },
   ];
 
-  it.each(databases)('loses no update: $name', async ({ name, query, backend }) => {
+  it.each(databases)('loses no update: $name', async ({ query, backend, replace }) => {
     await query(TABLE);
     await query("INSERT INTO account (id, balance) VALUES ('7', 100)");
-    const { AccountService } = await run(blockToRun(`docs/backends/${name}.md`, 'transaction'));
+    const { AccountService } = await run(blockToRun('docs/sql.md', 'transaction'), { replace });
     @Module({ imports: [LockModule.forRoot({ instance: 'ledger', backend: backend() })], providers: [AccountService] })
     class AppModule {}
     const app = await NestFactory.createApplicationContext(AppModule, { logger: false });
@@ -231,7 +233,7 @@ describe('a section that writes through the transaction of its lock', () => {
   });
 
   it('loses no update with TypeORM', async () => {
-    const { withdraw } = await run(blockToRun('docs/backends/postgres.md', 'typeorm'));
+    const { withdraw } = await run(blockToRun('docs/sql.md', 'typeorm'));
     const columns = { id: { type: String, primary: true }, balance: { type: Number } } as const;
     const dataSource = new DataSource({
       type: 'postgres',
@@ -254,7 +256,7 @@ describe('a section that writes through the transaction of its lock', () => {
   });
 
   it('updateVersioned: of two callers that have read the same version, one gets LockConflictError', async () => {
-    const { withdraw } = await run(blockToRun('docs/backends/postgres.md', 'versioned'));
+    const { withdraw } = await run(blockToRun('docs/sql.md', 'versioned'));
     await postgres.query(`CREATE SCHEMA versioned; SET search_path = versioned; ${TABLE}`);
     await postgres.query("INSERT INTO versioned.account (id, balance) VALUES ('7', 100)");
     const pool = new Pool({ connectionString: postgres.url, options: '-c search_path=versioned' });
@@ -283,6 +285,8 @@ it('every sql block runs', async () => {
   for (const { path, blocks } of pages) {
     const schema = path.replace(/\W/g, '_');
     const texts = blocks.filter(isSql).map(({ text }) => text);
-    await postgres.query([`CREATE SCHEMA ${schema}`, `SET search_path = ${schema}`, ...texts].join(';\n'));
+    await postgres.query(
+      [`CREATE SCHEMA ${schema}`, `SET search_path = ${schema}`, postgresTable(), ...texts].join(';\n'),
+    );
   }
 });

@@ -1,7 +1,7 @@
 import { Cache, CacheModule } from '@nestjs/cache-manager';
 import { BullModule } from '@nestjs/bullmq';
 import { Queue, QueueEvents } from 'bullmq';
-import { LockModule, LockService } from 'nestlock';
+import { LockModule, type LockModuleOptions, LockService } from 'nestlock';
 import { redisBackend } from 'nestlock/redis';
 import { boot, closeLater, contended, gate, serve } from '../nest/support';
 import { startProxy } from '../support/servers/proxy';
@@ -27,24 +27,64 @@ async function recipe(name: string, work: Record<string, unknown>, replace: Reco
 }
 
 /** Creates a `LockModule` with its own backend, as if each application were a separate process. */
-const locked = () => LockModule.forRoot({ backend: redisBackend({ url: redis.url, commandTimeout: '20s' }) });
+const locked = (options: LockModuleOptions = {}) =>
+  LockModule.forRoot({ backend: redisBackend({ url: redis.url, commandTimeout: '20s' }), ...options });
 
-it('cache: one caller fills the cache, over two instances', async () => {
-  let built = 0;
-  const ReportService = await recipe('ReportService', {});
-  const { build } = ReportService.prototype as { build(id: string): Promise<string> };
-  const slowly = async function (this: unknown, id: string) {
-    built++;
-    await new Promise((resolve) => setTimeout(resolve, 50));
-    return build.call(this, id);
-  };
-  Object.assign(ReportService.prototype as object, { build: slowly });
-  const app = await boot({ imports: [locked(), CacheModule.register()], providers: [ReportService] });
-  const elsewhere = await boot({ imports: [locked()] });
-  const services = [app.get(ReportService), new ReportService(app.get(Cache), elsewhere.get(LockService))];
-  const answers = await Promise.all(Array.from({ length: 20 }, (_, i) => services[i % 2].report('7') as unknown));
-  expect(new Set(answers)).toEqual(new Set(['report 7']));
-  expect(built).toBe(1);
+describe('cache stampede', () => {
+  const CALLERS = 20;
+
+  /** Requests one report on two instances that share a cache. `beforeRead` runs before each read that holds a lock. */
+  async function stampede(beforeBuild: () => Promise<void>, beforeRead = async (): Promise<void> => undefined) {
+    const ReportService = await recipe('ReportService', {});
+    const { build } = ReportService.prototype as { build(id: string): Promise<string> };
+    Object.assign(ReportService.prototype as object, {
+      async build(id: string) {
+        await beforeBuild();
+        return build.call(this, id);
+      },
+    });
+    const cache = (await boot({ imports: [CacheModule.register()] })).get(Cache);
+    const start = async () => {
+      const locks = (await boot({ imports: [locked({ waitTimeout: '1m' })] })).get(LockService);
+      const get = async (key: string) => {
+        if (locks.current()) await beforeRead();
+        return cache.get(key);
+      };
+      return new ReportService({ get, set: cache.set.bind(cache) }, locks);
+    };
+    const services = [await start(), await start()];
+    return Promise.allSettled(Array.from({ length: CALLERS }, (_, i) => services[i % 2].report('7') as unknown));
+  }
+
+  it('one caller builds the value, and the waiters read it together', async () => {
+    const run = jest.spyOn(LockService.prototype, 'run');
+    let [builds, readers] = [0, 0];
+    const waiters = () => run.mock.calls.filter(([, , options]) => options?.mode === 'shared').length;
+    const outcomes = await stampede(
+      async () => {
+        builds++;
+        await until('all other callers to wait', () => waiters() === CALLERS - 1);
+      },
+      async () => {
+        if (builds === 0) return; // the builder's own check
+        readers++;
+        await until('all waiters to read at once', () => readers === CALLERS - 1);
+      },
+    ).finally(() => run.mockRestore());
+    expect(outcomes).toEqual(Array(CALLERS).fill({ status: 'fulfilled', value: 'report 7' }));
+    expect(builds).toBe(1);
+  });
+
+  it('if the builder fails, one waiter builds the value', async () => {
+    let builds = 0;
+    const outcomes = await stampede(async () => {
+      if (++builds === 1) throw new Error('The database is down');
+    });
+    expect(outcomes.filter((each) => each.status === 'fulfilled' && each.value === 'report 7')).toHaveLength(
+      CALLERS - 1,
+    );
+    expect(builds).toBe(2);
+  });
 });
 
 it('BullMQ: jobs of one customer do not overlap, and do not block those of others', async () => {

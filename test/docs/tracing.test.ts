@@ -15,7 +15,7 @@ import { until } from '../support/servers/until';
 import { readPage } from './pages';
 import { expectAllToHaveRun, run } from './run';
 
-const [traceFile, start, metricsFile] = readPage('docs/guide/tracing.md').blocks.filter(({ lang }) => lang === 'ts');
+const [traceFile, metricsFile, start] = readPage('docs/guide/tracing.md').blocks.filter(({ lang }) => lang === 'ts');
 const traceExporter = new InMemorySpanExporter();
 const metricExporter = new InMemoryMetricExporter(AggregationTemporality.CUMULATIVE);
 const reader = new PeriodicExportingMetricReader({ exporter: metricExporter });

@@ -177,7 +177,7 @@ test('an application whose backend remembers nothing boots, with one warning tha
   const app = await boot({ imports: [forgetful, other, moduleOf({ providers })], providers });
   expect(log.warnings).toEqual([
     'Webhook.receive and Webhook.streams and Jobs.nightly cannot run: "once" needs a backend that remembers what was done, and "spy" ' +
-      "does not. Use Redis, or a SQL backend with the strategy 'lease' or 'transaction'.",
+      "does not. Use Redis, MongoDB, SQLite, or a SQL backend with the strategy 'lease' or 'transaction'.",
   ]);
   await expect(app.get(Webhook).receive({ id: '7' })).rejects.toThrow(LockConfigError);
 });

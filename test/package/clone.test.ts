@@ -3,6 +3,7 @@ import { mkdtemp, readFile, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
+import manifest from '../../package.json';
 import { npm } from './npm';
 import { copyWorkingTree } from './working-tree';
 
@@ -23,7 +24,7 @@ it('npm pack builds the package first, on this version of Node.js', async () => 
   // Checks `engines` with --engine-strict, because a mismatch that npm only warns about makes Yarn fail.
   await npm(['ci', '--engine-strict', '--ignore-scripts', '--dry-run'], repository);
   await npm(['pack'], repository);
-  const { stdout } = await exec('tar', ['-tzf', 'nestlock-0.1.0.tgz'], { cwd: repository });
+  const { stdout } = await exec('tar', ['-tzf', `nestlock-${manifest.version}.tgz`], { cwd: repository });
   expect(stdout.split('\n')).toContain('package/dist/index.js');
 });
 

@@ -1,9 +1,11 @@
 import { spawnSync } from 'node:child_process';
+import { existsSync } from 'node:fs';
 import { mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { join, posix } from 'node:path';
 import ts from 'typescript';
 import manifest from '../../package.json';
+import { allPages } from '../docs/pages';
 import { freePort, HOST } from '../support/servers/ports';
 import { compiled } from './compiled';
 import { describeDrivers, DRIVERS } from './drivers';
@@ -41,9 +43,22 @@ describe('the packed package', () => {
           .slice(folder.length + 1)
           .replaceAll('\\', '/'),
       );
-    const allowed = /^(package\.json|README\.md|CHANGELOG\.md|LICENSE|dist\/.+\.(js|mjs|d\.ts|d\.mts))$/;
+    const allowed =
+      /^(package\.json|LICENSE|[A-Z]+\.md|(docs|bench)\/.+\.(md|svg|png)|dist\/.+\.(js|mjs|d\.ts|d\.mts))$/;
     expect(files.filter((file) => !allowed.test(file))).toEqual([]);
     expect(files).toContain('LICENSE');
+  });
+
+  it('contains every file that the README, the changelog and the manual link to', () => {
+    const folder = join(project.dir, 'node_modules/nestlock');
+    const pages = allPages().filter(({ path }) => !path.startsWith('docs/internals/'));
+    const targets = pages.flatMap(({ path, links }) =>
+      links
+        .filter(({ target }) => !/^(https?:|#)/.test(target))
+        .map(({ target }) => posix.join(posix.dirname(path), target.split('#')[0]!)),
+    );
+    expect(targets).toContain('docs/pictures/live-page.png');
+    expect(targets.filter((target) => !existsSync(join(folder, target)))).toEqual([]);
   });
 
   it('depends on ms and, for the command, cross-spawn, and installs no driver', async () => {

@@ -27,17 +27,15 @@ beforeAll(async () => {
 afterAll(() => project?.remove());
 
 /**
- * Compiles the guide's job, changed to fire every second but to run only once per hour. The test takes less than an hour, so a second run
+ * Compiles the README's job, changed to fire every second but to run only once per hour. The test takes less than an hour, so a second run
  * always indicates a bug, even if a worker starts late.
  */
 function program(file: string): string {
-  const { text } = readPage('docs/guide/one-machine.md').blocks.find(
-    ({ notes }) => notes.get('run') === 'one machine',
-  )!;
+  const { text } = readPage('README.md').blocks.find(({ notes }) => notes.get('run') === 'readme')!;
   const changed = text
     .replace('*/10 *', '* *')
     .replace("('report')", "('report', { period: '1h' })")
-    .replace('/var/lib/shop/locks.db', file);
+    .replace('locks.db', file);
   return compiled(changed + fixture('worker'), ts.ModuleKind.CommonJS);
 }
 

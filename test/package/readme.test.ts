@@ -30,7 +30,8 @@ function commandsOf(step: string): string[] {
     .text.trimEnd()
     .split('\n');
 }
-const [install, start] = [commandsOf('install'), commandsOf('start')];
+const install = [...commandsOf('install'), ...commandsOf('generate')].filter((line) => !line.startsWith('#'));
+const start = commandsOf('start');
 
 let folder: string;
 let env: Record<string, string>;

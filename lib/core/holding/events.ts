@@ -17,7 +17,7 @@ export interface LockEvent {
   readonly key: string;
   /**
    * A low-cardinality name to use in metrics instead of the key: the key template of `@DistributedLock`, the `label` of the call,
-   * or the name of the method or function.
+   * or the name of the method or function. `undefined` for an anonymous function without a `label`.
    */
   readonly name?: string | undefined;
   /** The mode in which the lock is held or requested. */

@@ -79,7 +79,7 @@ whereMongoRuns(describe)('the MongoDB page, on a replica set', () => {
       remember: '1h',
     });
     const stored = await connection.collection<{ _id: string }>('nestlock').findOne({ _id: /^lease:.*stored$/ });
-    const { rows } = page.tables.find((table) => table.rows[0]![0] === 'field')!;
+    const { rows } = readPage('docs/internals/mongodb.md').tables.find((table) => table.rows[0]![0] === 'field')!;
     const documented = rows.slice(1).flatMap(([cell]) => cell!.match(/\w+/g) ?? []);
     expect(documented).toEqual(expect.arrayContaining(Object.keys(stored!)));
   });

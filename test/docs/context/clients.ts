@@ -1,7 +1,5 @@
-import type { Redis } from 'ioredis';
 import type { LockService } from 'nestlock';
 
-export declare const client: Redis;
 export declare const locks: LockService;
-export declare function pack(id: string): Promise<void>;
 export declare function send(id: string): Promise<string>;
+export declare function withOldLock<T>(id: string, work: () => Promise<T>): Promise<T>;

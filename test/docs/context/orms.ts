@@ -12,7 +12,7 @@ export declare const amount: number;
 
 /** The part of Prisma's client that the examples use. */
 export declare const prisma: {
-  $transaction<T>(work: (tx: { account: AccountDelegate }) => Promise<T>): Promise<T>;
+  $transaction<T>(work: (tx: { account: AccountDelegate }) => Promise<T>, options?: { timeout: number }): Promise<T>;
 };
 interface AccountDelegate {
   findUniqueOrThrow(query: { where: { id: string } }): Promise<Account>;

@@ -75,8 +75,8 @@ const sqlite = (driver: 'better-sqlite3' | 'node:sqlite'): Suite => ({
 const LATEST_REDIS_DRIVERS = { ioredis: 'latest', 'node-redis': 'latest', iovalkey: 'latest' };
 
 /**
- * The version combinations to test, listed in docs/compatibility.md. Each row covers many components, because testing every combination
- * would take hours.
+ * The version combinations to test, listed in docs/internals/guarantees.md. Each row covers many components, because testing every
+ * combination would take hours.
  */
 export const ROWS: readonly Row[] = [
   {

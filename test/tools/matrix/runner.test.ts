@@ -93,10 +93,12 @@ describe('a row', () => {
   });
 });
 
-it('docs/compatibility.md lists exactly the versions that the rows pin', () => {
+it('docs/internals/guarantees.md lists exactly the versions that the rows pin', () => {
   const nameOf = (component: string): string => component.replace(/`| \d+$/g, '');
   const pinned = ROWS.flatMap(({ versions }) => Object.entries(versions) as [Component, string][]);
-  const [head, ...rows] = readPage('docs/compatibility.md').tables[0]!.rows;
+  const [head, ...rows] = readPage('docs/internals/guarantees.md').tables.find(
+    ({ rows }) => rows[0]![0] === 'Component',
+  )!.rows;
   const column = head!.findIndex((title) => title.includes('test:matrix'));
   const listed = rows.flatMap((cells) =>
     (cells[column]!.match(/\d+(\.\d+)+|latest/g) ?? []).map((version) => `${nameOf(cells[0]!)} ${version}`),

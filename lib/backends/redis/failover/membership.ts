@@ -53,7 +53,7 @@ interface MembershipSettings {
  * locks wait until all processes (the members) have restored their locks, or `grace` has passed.
  *
  * On each new connection, a process restores its locks and joins the registry (the list of members in Redis) before it sends anything
- * else. Acquiring a lock therefore needs no extra commands. For the rules and assumptions, see docs/internals/decisions/0019-redis-failovers.md.
+ * else. Acquiring a lock therefore needs no extra commands. For the rules, see docs/internals/decisions/0019-redis-failovers.md.
  */
 export class Membership {
   /**

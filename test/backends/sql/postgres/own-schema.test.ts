@@ -106,7 +106,7 @@ describe('the place of the lock table in PostgreSQL', () => {
   it.each(EXCLUSIVE)('can change while a lock is held, and a view stays in the old place (%s)', async (strategy) => {
     const [one, other] = [await on().service({ strategy }), await on().service({ strategy })];
     const lock = await one.acquire('held');
-    const { blocks } = readPage('docs/guide/lock-table.md');
+    const { blocks } = readPage('docs/sql.md');
     const moving = on().query(blocks.find(({ notes }) => notes.get('run') === 'move the table')!.text);
     if (strategy === 'transaction') await lock.release(); // the migration waits for the lock's transaction
     await moving;

@@ -1,0 +1,47 @@
+import diagnostics from 'node:diagnostics_channel';
+import { TerminusModule } from '@nestjs/terminus';
+import { LockLostError, LockService, LockTimeoutError, LockUnavailableError } from 'nestlock';
+import { LockTestingModule, TestLockBackend } from 'nestlock/testing';
+import { serve } from '../nest/support';
+import { readPage } from './pages';
+import { expectAllToHaveRun, run } from './run';
+
+// Records subscriptions for cleanup: diagnostics channels are global to the process, which also runs other test files.
+const subscribe = jest.spyOn(diagnostics, 'subscribe');
+afterAll(() => subscribe.mock.calls.forEach(([name, listener]) => diagnostics.unsubscribe(name, listener)));
+
+it('the metrics route reports waits, timeouts, outages and lost locks, each with a name', async () => {
+  const { MetricsController } = await run(readPage('docs/guide/prometheus.md').blocks[0]!);
+  const { HealthController } = await run(readPage('docs/guide/health.md').blocks[0]!);
+  const { app, url } = await serve({
+    imports: [LockTestingModule.forRoot({ waitTimeout: 0 }), TerminusModule.forRoot({ logger: false })],
+    controllers: [MetricsController, HealthController],
+  });
+  const [locks, backend] = [app.get(LockService), app.get(TestLockBackend)];
+  const scrape = async () => (await (await fetch(`${url}/metrics`)).text()).split('\n');
+  const report = (work: () => unknown = () => 1) => locks.run('report', work, { label: 'report' });
+  expect(await scrape()).toContain('nestlock_lost_total 0');
+
+  await fetch(`${url}/health/ready`);
+  await locks.run('anonymous', () => 1);
+  await expect(report(() => backend.lose('report'))).rejects.toThrow(LockLostError);
+  const release = await backend.holdElsewhere('report');
+  await expect(report()).rejects.toThrow(LockTimeoutError);
+  await locks.tryRun('report', () => 1, { label: 'attempt' });
+  await release();
+  backend.goDown();
+  await expect(report()).rejects.toThrow(LockUnavailableError);
+  backend.comeUp();
+
+  expect((await scrape()).filter((line) => /^nestlock_\w+_(count|total)/.test(line)).sort()).toEqual([
+    'nestlock_failures_total{name="attempt",code="LOCK_TIMEOUT"} 1',
+    'nestlock_failures_total{name="report",code="LOCK_TIMEOUT"} 1',
+    'nestlock_failures_total{name="report",code="LOCK_UNAVAILABLE"} 1',
+    'nestlock_lost_total 1',
+    'nestlock_wait_seconds_count{name="health"} 1',
+    'nestlock_wait_seconds_count{name="report"} 1',
+    'nestlock_wait_seconds_count{name="unnamed"} 1',
+  ]);
+});
+
+expectAllToHaveRun('prometheus');
