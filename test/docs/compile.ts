@@ -22,8 +22,6 @@ function compilerOptions({ template, strict }: Project): ts.CompilerOptions {
     types: ['node', 'jest'],
     paths: {
       ...Object.fromEntries([...entryFiles()].map(([name, entry]) => [name, [entry]])),
-      // Points directly to redlock's types, because the package's `exports` field hides them from the compiler.
-      redlock: [join(dirname(require.resolve('redlock')), '../index.d.ts')],
       // Maps the OpenTelemetry SDK to a stub, because the real package would install 70 packages.
       '@opentelemetry/sdk-node': [join(__dirname, 'context/telemetry.ts')],
     },

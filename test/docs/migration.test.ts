@@ -4,7 +4,6 @@ import { FakeClock, TestLockBackend, attachLocks } from 'nestlock/testing';
 import { Redis } from 'ioredis';
 import { Pool } from 'pg';
 import { Mutex } from 'redis-semaphore';
-import Redlock from 'redlock';
 import { type PostgresServer, startPostgres } from '../support/servers/postgres';
 import { type RedisServer, startRedis } from '../support/servers/redis';
 import { until } from '../support/servers/until';
@@ -86,6 +85,8 @@ function newService(): LockService {
   return service;
 }
 
+/** Loaded without types, because the `exports` field of redlock hides them from the compiler. */
+const { default: Redlock } = jest.requireActual('redlock');
 const withRedlock = (key: string, work: Use) => new Redlock([client], { retryCount: -1 }).using([key], 60_000, work);
 
 const OLD_LOCKS: Record<string, (id: string, work: Use) => Promise<unknown>> = {

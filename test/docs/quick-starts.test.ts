@@ -207,7 +207,7 @@ describe('a section that writes through the transaction of its lock', () => {
   const databases = [
     {
       name: 'postgres',
-      replace: {},
+      replace: {} as Record<string, string>,
       query: (sql: string): Promise<object[]> => postgres.query(sql),
       backend: () => postgresBackend({ url: postgres.url, strategy: 'transaction', commandTimeout: '10s' }),
     },
