@@ -1,10 +1,10 @@
 import { spawn } from 'node:child_process';
-import diagnostics, { subscribe, unsubscribe } from 'node:diagnostics_channel';
+import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { createServer, get } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
-import { join, posix } from 'node:path';
+import { join } from 'node:path';
 import { format } from 'node:util';
 import { createInterface } from 'node:readline';
 import { Controller, Get, Module, type ModuleMetadata, type Type } from '@nestjs/common';
@@ -31,8 +31,9 @@ import { type RedisServer, startRedis } from '../support/servers/redis';
 import { until } from '../support/servers/until';
 import { nonEmpty } from '../support/non-empty';
 import { LocksStorage } from './context/nestjs-locks';
-import { type Block, readPage } from './pages';
+import { type Block, blockWith, readPage } from './pages';
 import { codeOf, expectAllToHaveRun, run, runSync } from './run';
+import { recordSubscriptions } from './subscriptions';
 
 let redis: RedisServer;
 let postgres: PostgresServer;
@@ -55,14 +56,7 @@ afterEach(async () => {
 });
 afterAll(() => Promise.all([redis, postgres].map((server) => server?.stop())));
 
-/** Returns the only TypeScript block of a guide that contains `text`. */
-function example(page: string, text: string): Block {
-  const found = readPage(posix.join('docs/guide', `${page}.md`)).blocks.filter(
-    (block) => block.lang === 'ts' && block.text.includes(text),
-  );
-  if (found.length !== 1) throw new Error(`Expected one block of ${page}.md to have ${text}, got ${found.length}`);
-  return found[0]!;
-}
+const example = (guide: string, text: string): Block => blockWith(`docs/guide/${guide}.md`, text);
 
 /** Returns replacements that point the example's URLs at the test servers, with a longer timeout for busy machines. */
 function stores({ text }: Block): Record<string, string> {
@@ -312,7 +306,7 @@ describe('leadership.md', () => {
 });
 
 it('sql.md: locks are in the table that the migration has created', async () => {
-  const { LockTable1700000000000: LockTable } = await load(example('../sql', 'LockTable'));
+  const { LockTable1700000000000: LockTable } = await load(blockWith('docs/sql.md', 'LockTable'));
   const dataSource = new DataSource({ type: 'postgres', url: postgres.url, migrations: [LockTable] });
   toClose.push(() => dataSource.destroy());
   await (await dataSource.initialize()).runMigrations();
@@ -377,9 +371,7 @@ describe('set-up.md and events.md', () => {
   });
 
   it('events can be logged', async () => {
-    const { mock } = jest.spyOn(diagnostics, 'subscribe');
-    // Removes the example's subscribers after the test. Otherwise they would also log the lock events of other test files.
-    toClose.push(() => mock.calls.forEach(([name, listener]) => unsubscribe(name, listener)));
+    toClose.push(recordSubscriptions());
     await load(example('events', 'subscribe('));
     await service().run('k', () => undefined);
     expect(printed).toEqual([expect.stringMatching(/^nestlock:k \(exclusive\) after [\d.]+ ms$/)]);

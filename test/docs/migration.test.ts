@@ -8,8 +8,10 @@ import { type PostgresServer, startPostgres } from '../support/servers/postgres'
 import { type RedisServer, startRedis } from '../support/servers/redis';
 import { until } from '../support/servers/until';
 import { oldLock } from './context/old-module';
-import { type Block, readPage } from './pages';
+import { blockWith } from './pages';
 import { expectAllToHaveRun, run } from './run';
+
+const GUIDE = 'docs/guide/migrating-from-other-libraries.md';
 
 let redis: RedisServer;
 let postgres: PostgresServer;
@@ -67,14 +69,6 @@ async function mostInside(section: CriticalSection, first: Use, second: Use): Pr
   return section.most;
 }
 
-function blockWith(text: string): Block {
-  const block = readPage('docs/guide/migrating-from-other-libraries.md').blocks.find((each) =>
-    each.text.includes(text),
-  );
-  if (!block) throw new Error(`Expected the guide to have a block with ${text}`);
-  return block;
-}
-
 function newService(): LockService {
   const service = new LockService({
     backend: redisBackend({ url: redis.url, commandTimeout: '10s' }),
@@ -120,7 +114,7 @@ describe.each(Object.entries(OLD_LOCKS))('%s', (_, withOldLock) => {
   });
 
   it('the release with both locks excludes the releases before and after it', async () => {
-    const { ship } = await run(blockWith('withOldLock'), {
+    const { ship } = await run(blockWith(GUIDE, 'withOldLock'), {
       context: { locks: newService(), withOldLock, send: section.work },
     });
     const inBoth = () => ship('7');
@@ -144,7 +138,7 @@ it('a cooldown ends after minHold, whereas an unreleased lock is renewed', async
   const backend = new TestLockBackend({ clock });
   const [locks, elsewhere] = [new LockService({ backend }), new LockService({ backend })];
   const load = (service: LockService) =>
-    run(blockWith('minHold'), { context: { locks: service, send: async () => 'sent' } });
+    run(blockWith(GUIDE, 'minHold'), { context: { locks: service, send: async () => 'sent' } });
   const [one, other] = [await load(locks), await load(elsewhere)];
   const unreleased = await locks.tryAcquire('unreleased', { ttl: '1m' });
   expect(await one.remind('7')).toBe(true);
@@ -157,7 +151,7 @@ it('a cooldown ends after minHold, whereas an unreleased lock is renewed', async
 });
 
 it('another module for Nest: both decorators work on one method, nestlock outside', async () => {
-  const block = blockWith('@OldLock');
+  const block = blockWith(GUIDE, '@OldLock');
   const { AccountService } = await run(block);
   const locks = newService();
   const seen: [string, Lock | undefined][] = [];

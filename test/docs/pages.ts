@@ -51,6 +51,13 @@ export function readPage(path: string): Page {
   return parsePage(relative(root, join(root, path)).split(sep).join('/'), readFileSync(join(root, path), 'utf8'));
 }
 
+/** Returns the only TypeScript block of a page that contains `text`. */
+export function blockWith(path: string, text: string): Block {
+  const found = readPage(path).blocks.filter((block) => block.lang === 'ts' && block.text.includes(text));
+  if (found.length !== 1) throw new Error(`Expected one block of ${path} to have ${text}, got ${found.length}`);
+  return found[0]!;
+}
+
 export function parsePage(path: string, text: string): Page {
   const blocks: Block[] = [];
   const tables: { rows: string[][]; notes: ReadonlyMap<string, string>; where: string }[] = [];

@@ -1,14 +1,12 @@
-import diagnostics from 'node:diagnostics_channel';
 import { TerminusModule } from '@nestjs/terminus';
 import { LockLostError, LockService, LockTimeoutError, LockUnavailableError } from 'nestlock';
 import { LockTestingModule, TestLockBackend } from 'nestlock/testing';
 import { serve } from '../nest/support';
 import { readPage } from './pages';
 import { expectAllToHaveRun, run } from './run';
+import { recordSubscriptions } from './subscriptions';
 
-// Records subscriptions for cleanup: diagnostics channels are global to the process, which also runs other test files.
-const subscribe = jest.spyOn(diagnostics, 'subscribe');
-afterAll(() => subscribe.mock.calls.forEach(([name, listener]) => diagnostics.unsubscribe(name, listener)));
+afterAll(recordSubscriptions());
 
 it('the metrics route reports waits, timeouts, outages and lost locks, each with a name', async () => {
   const { MetricsController } = await run(readPage('docs/guide/prometheus.md').blocks[0]!);

@@ -14,6 +14,7 @@ import diagnostics, { type TracingChannel } from 'node:diagnostics_channel';
 import { until } from '../support/servers/until';
 import { readPage } from './pages';
 import { expectAllToHaveRun, run } from './run';
+import { recordSubscriptions } from './subscriptions';
 
 const [traceFile, metricsFile, start] = readPage('docs/guide/tracing.md').blocks.filter(({ lang }) => lang === 'ts');
 const traceExporter = new InMemorySpanExporter();
@@ -66,8 +67,8 @@ async function reports(name: string) {
   return metric!.dataPoints.filter(isReport).map(({ attributes, value }) => ({ ...attributes, value }));
 }
 
-// Records subscriptions for cleanup: diagnostics channels are global to the process, which also runs other test files.
-const subscribe = jest.spyOn(diagnostics, 'subscribe');
+const unsubscribe = recordSubscriptions();
+// Records the subscriptions to tracing channels too.
 const subscribeAll = jest.spyOn(
   Object.getPrototypeOf(diagnostics.tracingChannel('any')) as TracingChannel,
   'subscribe',
@@ -87,7 +88,7 @@ beforeAll(async () => {
 });
 afterEach(() => traceExporter.reset());
 afterAll(async () => {
-  for (const [name, listener] of subscribe.mock.calls) diagnostics.unsubscribe(name, listener);
+  unsubscribe();
   subscribeAll.mock.calls.forEach(([all], i) => subscribeAll.mock.contexts[i]!.unsubscribe(all));
   await reader.shutdown();
   await locks.close();
