@@ -24,10 +24,10 @@ it('docs/guide/health.md: up, down while the store is down, and up again', async
     const response = await fetch(`${url}/health/ready`);
     return [response.status, await response.json()] as const;
   };
-  expect(await ask()).toEqual([200, expect.objectContaining({ details: { locks: { status: 'up' } } })]);
+  expect(await ask()).toEqual([200, expect.objectContaining({ status: 'ok', details: { locks: { status: 'up' } } })]);
   await redis.kill();
   const details = { locks: { status: 'down', message: 'LOCK_UNAVAILABLE' } };
-  expect(await ask()).toEqual([503, expect.objectContaining({ details })]);
+  expect(await ask()).toEqual([503, expect.objectContaining({ status: 'error', info: {}, error: details, details })]);
   await redis.start();
   await until('it is up again', async () => (await ask())[0] === 200);
   await app.close();

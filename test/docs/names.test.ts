@@ -78,7 +78,8 @@ describe('the reference', () => {
 
   it.each([...entries.keys()])('lists every export of %s', (entry) => {
     // The guide to errors lists the error classes, which the main entry points export.
-    const errors = pages.flatMap(({ tables }) => marked('errors', tables));
+    const exportsErrors = entry === 'nestlock' || entry === 'nestlock/core';
+    const errors = exportsErrors ? pages.flatMap(({ tables }) => marked('errors', tables)) : [];
     const tables = marked('exports').filter((table) => valuesOf(table, 'exports').includes(entry));
     const listed = [...tables, ...errors].flatMap(listedIn);
     const names = exportsOf(entry).map(({ name }) => name);
