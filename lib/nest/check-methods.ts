@@ -2,7 +2,7 @@ import 'reflect-metadata';
 import { types } from 'node:util';
 import type { ApplicationConfig, ModulesContainer } from '@nestjs/core';
 import type { LockBackend } from '../core/backend';
-import { checkCall } from '../core/capabilities';
+import { checkCall, ONCE_ADVICE } from '../core/capabilities';
 import { defaultsOf } from '../core/input/checks';
 import { resolveCall, SERVICE_OPTIONS } from '../core/input/options';
 import { LockConfigError } from '../core/errors';
@@ -77,7 +77,7 @@ export function warnIfOnceUnsupported(modules: ModulesContainer, ref: LockServic
   if (names.size === 0) return;
   loggerOf('LockModule').warn(
     `${[...names].join(' and ')} cannot run: "once" needs a backend that remembers what was done, and "${backend.name}" does not. ` +
-      "Use Redis, MongoDB, SQLite, or a SQL backend with the strategy 'lease' or 'transaction'.",
+      ONCE_ADVICE,
   );
 }
 
