@@ -18,7 +18,9 @@ export interface Call {
   since: number;
   /** The time since which other calls of this process have continuously awaited or used one of this call's keys. Infinity if none did. */
   queuedSince: number;
-  hasLock?: true;
+  abortedAt?: number;
+  /** The locks of the call, from the start of its critical section. */
+  holds?: readonly Hold[];
   /** The `reason` or `code` of the error with which the call has failed. */
   error?: string;
 }
@@ -31,6 +33,8 @@ export interface Use {
   missingSince?: number | undefined;
 }
 
+const isShared = ({ spec }: Pick<Call, 'spec'>): boolean => 'mode' in spec.options || 'permits' in spec.options;
+
 export class Calls {
   /** The calls that have no lock yet, oldest first. */
   readonly waiting = new Set<Call>();
@@ -40,14 +44,20 @@ export class Calls {
   readonly keeping = new Set<Call>();
   /** For each key, the time until which the application has used the lock, or may have left the lock in the store. */
   readonly #usedUntil = new Map<string, number>();
-  /** For each key, when a call last stopped waiting (`#awaitedAt`), and when the store last had a holder or waiter (`storedAt`). */
+  /** For each key, when a call last stopped waiting (`#awaitedAt`), and when the store last had a holder or waiter (`#storedAt`). */
   readonly #awaitedAt = new Map<string, number>();
-  readonly storedAt = new Map<string, number>();
+  readonly #storedAt = new Map<string, number>();
 
   constructor(private readonly system: System) {}
 
   markUsed(key: string, ms = 0): void {
     this.#usedUntil.set(key, Math.max(this.#usedUntil.get(key) ?? 0, this.system.world.now + ms));
+  }
+
+  /** Records that the store has a holder or a waiter for the key. The lock of a killed process counts as used until it expires. */
+  observe(key: string, isHeld: boolean): void {
+    this.#storedAt.set(key, this.system.world.now);
+    if (isHeld && this.system.hasOnlyExits && !this.system.isCalm) this.markUsed(key);
   }
 
   /** Reports a violation, unless the call runs on the previous release, which has known bugs and must only keep mutual exclusion. */
@@ -68,21 +78,24 @@ export class Calls {
     world.log?.(`${call.name} calls ${spec.keys.join()} ${JSON.stringify(spec.options)}`);
     try {
       const result = await work();
-      if (!call.hasLock && (spec.op === 'tryRun' || result === null)) this.#checkBusy(call);
+      if (!call.holds && (spec.op === 'tryRun' || result === null)) this.#checkBusy(call);
       return result;
     } catch (error: any) {
       const kind = (call.error = error === OWN_ERROR ? 'own' : String(error.reason ?? error.code));
       world.log?.(`${call.name} rejects: ${kind}: ${error.message}`);
+      // Until `shutdownTimeout` has passed, a shutdown must serve the calls that a running critical section awaits.
+      const isAwaited = call.parent?.spec.op === 'run' && call.parent.spec.awaitsInner;
+      const refusedFrom = owner.closingSince + (isAwaited ? this.system.shutdownTimeout * 0.99 : 0);
       const isExpected =
         ['own', 'LOCK_TIMEOUT', 'maxHold'].includes(kind) ||
         (spec.options.maxHold && /lost before the work began/.test(error.message)) ||
         (call.parent && ['LOCK_REENTRY', 'released'].includes(kind)) ||
-        (owner.closingSince <= world.now && /shutdown|NOT_READY/.test(kind) && !(isCalm && spec.op === 'free')) ||
+        (refusedFrom <= world.now && /shutdown|NOT_READY/.test(kind) && !(isCalm && spec.op === 'free')) ||
         (kind === 'stolen' && (call.ticket || this.system.uses('free'))) ||
         (!isCalm &&
-          !(this.system.isBrief && /could not be acquired/.test(error.message)) &&
+          !(this.system.isBrief && (kind === 'stolen' || /could not be acquired/.test(error.message))) &&
           /^LOCK_(LOST|UNAVAILABLE)$/.test(error.code) &&
-          !(spec.op === 'free' && /backend was closed/.test(error.message)));
+          !/backend was closed/.test(error.message));
       if (!isExpected) this.fail(call, 'unexpected error', `${kind}: ${error.message}`);
       if (kind === 'LOCK_TIMEOUT') this.#checkBusy(call);
       return undefined;
@@ -116,7 +129,6 @@ export class Calls {
     const { world, isCalm, slack, program } = this.system;
     const isPlain = ({ parent, spec }: Call) =>
       !parent && spec.keys.length === 1 && /^(try)?(run|acquire)$/i.test(spec.op);
-    const isShared = ({ spec }: Call) => 'mode' in spec.options || 'permits' in spec.options;
     if (!isPlain(call) || !isCalm || this.system.isUnprotected(hold.lease.claim.holder)) return;
     const { claim } = hold.lease;
     for (const other of this.waiting) {
@@ -138,18 +150,23 @@ export class Calls {
   /** Checks that no call waits for a lock that nobody uses. */
   check(): void {
     const { world, isCalm, slack, program } = this.system;
+    for (const call of this.waiting) if (call.owner.isDead) this.waiting.delete(call);
     // A critical section keeps all its keys until its re-entrant calls have settled.
-    for (const { spec, parent } of [...this.keeping, ...[...this.uses].map(({ call }) => call)])
-      for (const key of [...spec.keys, ...(parent?.spec.keys ?? [])]) this.markUsed(key);
-    if (!isCalm || program.isMixed) return;
+    for (const { spec, parent, owner } of [...this.keeping, ...[...this.uses].map(({ call }) => call)])
+      for (const key of owner.isDead ? [] : [...spec.keys, ...(parent?.spec.keys ?? [])]) this.markUsed(key);
+    if (!this.system.hasOnlyExits || program.isMixed) return;
     // Count the keys of a waiting multi-key call as used, because the call may already hold some of them.
     for (const { spec } of this.waiting) if (spec.keys.length > 1) for (const key of spec.keys) this.markUsed(key);
     // A shutdown, a ticket or a tick can shorten a lease. PostgreSQL and MongoDB do not announce this, so waiters may notice it 2 s late.
     const mayShorten = program.faults.length > 0 || this.system.uses('ticket', 'tick');
     const limit = slack + (mayShorten && /^(postgres|mongodb)$/.test(program.store) ? 2_000 : 0);
+    // A killed waiter may keep its turn for 500 ms. A reader waits until that waiter's mark has expired.
+    const turns =
+      program.faults.filter(({ kind }) => kind === 'kill').length *
+      (program.calls.some((spec) => isShared({ spec }) || spec.inner) ? 5_000 : 600);
     for (const call of this.waiting) {
       const since = Math.max(call.since, this.#usedUntil.get(call.spec.keys[0]!) ?? 0);
-      if (world.now - since > limit)
+      if (world.now - since > limit + turns)
         this.fail(call, 'idle lock', `waits for a lock that is unused since ${since.toFixed(0)}`);
     }
   }
@@ -158,13 +175,13 @@ export class Calls {
   #checkBusy(call: Call): void {
     const { world, isCalm, slack, program } = this.system;
     if (world.now - call.since < (call.spec.options.waitTimeout ?? 0) * 0.99 - 2) this.fail(call, 'early timeout');
-    // Skip the check, because `storedAt` is incomplete in these cases.
+    // Skip the check, because `#storedAt` is incomplete in these cases.
     if (!isCalm && (program.store === 'memory' || this.system.has('split'))) return;
     // During an outage, a lock may be reported as busy because of a reply to an earlier call of the same process, so look back to
     // `queuedSince`. Other waiters are then no evidence that the lock was busy.
     const since = (isCalm ? call.since : Math.min(call.since, call.queuedSince)) - slack;
-    const records = [this.#usedUntil, isCalm ? this.#awaitedAt : this.storedAt];
-    if (program.isMixed) records.push(this.storedAt);
+    const records = [this.#usedUntil, isCalm ? this.#awaitedAt : this.#storedAt];
+    if (program.isMixed) records.push(this.#storedAt);
     const wasBusy = (key: string): boolean =>
       records.some((times) => (times.get(key) ?? -Infinity) >= since) ||
       (isCalm && [...this.waiting].some((other) => other !== call && other.spec.keys.includes(key)));

@@ -39,7 +39,8 @@ export class Holders {
     this.system.onStep(call.spec, 'begins', call.owner);
     this.calls.stopWaiting(call);
     this.sections++;
-    call.hasLock = true;
+    call.holds = holdsOf(lock);
+    if (call.abortedAt! < world.now && op !== 'once') this.calls.fail(call, 'start after the abort');
     world.log?.(`${call.name} begins with the tokens ${[...lock.fencingTokens.values()].join()}`);
     const permits = options.permits ?? (options['mode'] ? Infinity : 1);
     const uses = holdsOf(lock).map((hold) => ({ call, hold }));
@@ -74,7 +75,7 @@ export class Holders {
     const { system } = this;
     const { world, losesData } = system;
     const locks = system.store.locks();
-    for (const key of locks?.keys() ?? []) this.calls.storedAt.set(key, world.now);
+    for (const [key, holders] of locks ?? []) this.calls.observe(key, holders.size > 0);
     // Ignore tickets with overlapping attempts: `resume` takes over the lock, and the earlier attempt notices only at its next renewal.
     const held = [...this.calls.uses].filter(
       ({ call: { owner, ticket }, hold }) => !owner.isDead && !ticket?.hasOverlap && this.#isHeld(hold),
@@ -87,8 +88,11 @@ export class Holders {
       hasOverlap ||= !fits(rivals) && [use, ...rivals].every(({ call }) => call.owner.pausedUntil <= world.now);
       if (!this.#isUnprotected(hold) && !fits(rivals.filter((other) => !this.#isUnprotected(other.hold))))
         world.fail('two holders', `${call.name} and ${rivals.map((other) => other.call.name).join()} hold ${hold.key}`);
-      if (!locks || call.ticket || locks.get(hold.key)?.holders.includes(hold.lease.claim.holder))
-        use.missingSince = undefined;
+      // Compare the deadlines at once, because a late deadline leads to two holders only if the following renewals fail.
+      const left = locks?.get(hold.key)?.get(hold.lease.claim.holder);
+      const excess = (hold.lease.validUntil - hold.context.clock.now()) / call.owner.rate - (left ?? Infinity);
+      if (excess > 0 && !losesData && !this.#isUnprotected(hold)) this.calls.fail(call, 'deadline after the expiry');
+      if (!locks || call.ticket || left !== undefined) use.missingSince = undefined;
       else if (!losesData && !this.#isUnprotected(hold))
         world.fail('held, but not in the store', `${call.name} ${hold.key}`);
       else if (world.now - (use.missingSince ??= world.now) > this.#detectionTime(hold))
@@ -110,8 +114,8 @@ export class Holders {
   }
 
   checkClosed(instance: Instance): void {
-    const { world, program, isCalm, slack, longest } = this.system;
-    const [took, timeout = 10_000] = [world.now - instance.closingSince, program.settings.shutdownTimeout];
+    const { world, program, isCalm, slack, longest, shutdownTimeout: timeout } = this.system;
+    const took = world.now - instance.closingSince;
     if (isCalm && took > timeout * 1.01 + 1_010 + slack) world.fail('slow shutdown', instance.name);
     // If the shutdown has timed out, count all keys as used, because abandoned locks stay in the store until they expire.
     if (took > timeout * 0.99)
@@ -127,9 +131,11 @@ export class Holders {
     const { key, fencingToken, mode } = hold;
     const last = this.#lastTokens.get(key);
     const isSameTicket = (other: Use): boolean => call.ticket !== undefined && other.call.ticket === call.ticket;
-    // A fencing token may decrease in the cases that docs/safety.md lists, and between concurrent attempts to resume the same ticket.
+    // An attempt to resume may start with a stale lock, because a concurrent attempt has taken the lock over before the reply arrived.
+    const mayBeStale = this.#isUnprotected(hold) || call.ticket?.hasOverlap;
+    // A fencing token may also decrease in the cases that docs/safety.md lists.
     const isAhead = system.has('clock-back') || (last?.call.ticket && last.call.spec.keys.length > 1);
-    const mayDecrease = this.#isUnprotected(hold) || (system.losesData && isAhead) || (last && isSameTicket(last));
+    const mayDecrease = mayBeStale || (system.losesData && isAhead);
     if (last && fencingToken <= last.hold.fencingToken) {
       if (!mayDecrease)
         system.world.fail('token order', `${call.name} has ${fencingToken} for ${key}, after ${last.call.name}`);
@@ -137,7 +143,7 @@ export class Holders {
     const { world, isCalm } = system;
     for (const each of this.#reservations) {
       if (each.hold.key !== key || world.now >= each.until || isSameTicket(each) || each.isVoid()) continue;
-      if (!this.#isUnprotected(each.hold) && !this.#isUnprotected(hold))
+      if (!this.#isUnprotected(each.hold) && !mayBeStale)
         world.fail(each.invariant, `${call.name} has ${key}, which ${each.call.name} keeps`);
     }
     const { minHold = 0, maxHold } = call.spec.options;

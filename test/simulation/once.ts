@@ -1,6 +1,6 @@
 // Makes the calls of `once` and of `@OncePerTick`, and checks that work is neither repeated nor skipped.
 import type { Lock } from '../../lib/core/lock';
-import type { Tick } from '../../lib/core/locked-body';
+import type { LockedBody, Tick } from '../../lib/core/locked-body';
 import type { Call, Calls } from './calls';
 import { type Holders, holdsOf } from './holders';
 import { START, type System } from './system';
@@ -45,9 +45,9 @@ export class Once {
       if (!takeover && isFlawless)
         this.holders.reserve({ call, hold }, 'short run', (time + next) / 2 - call.owner.unixTime, () => false);
     };
-    const result = await calls.track(call, () =>
-      call.owner.locks.once(key, Object.assign(work, { tick }), { ...options, remember: '1d' }),
-    );
+    const once = (body: LockedBody) =>
+      call.owner.locks.once(key, Object.assign(work, body), { ...options, remember: '1d' });
+    const result = await calls.track(call, () => (call.spec.keeps ? this.#inRequest(call, once) : once({ tick })));
     world.log?.(`${call.name} returns ${JSON.stringify(result)}`);
     calls.markUsed(key, call.spec.options.minHold); // `minHold` also applies to a call that acquires the lock and then skips its work
     if (result?.ran) this.#done.add(time);
@@ -55,6 +55,15 @@ export class Once {
     // these two steps also justifies a skipped call.
     const isExplained = takeover ? this.#endedAt.has(key) : this.#started.size > 0 || program.faults.length > 0;
     if (result?.ran === false && !isExplained) calls.fail(call, 'skipped work');
+  }
+
+  /** Calls `once` as a request handler does: the success is recorded after the interceptors, outside the critical section. */
+  async #inRequest<T>({ owner, spec }: Call, once: (body: LockedBody) => Promise<T>): Promise<T> {
+    let record: (() => Promise<void>) | undefined;
+    const deferRecord = (each: typeof record) => (record = each);
+    const [retained, result] = owner.handleRequest(() => once({ retains: true, isHandler: true, deferRecord }));
+    const intercepted = result.then(async () => record && owner.sleep(spec.keeps!).then(record));
+    return intercepted.finally(() => retained.release()).then(() => result);
   }
 
   /** Computes the tick as lib/nest/schedule.ts does. */

@@ -52,7 +52,7 @@ async function runToEnd(system: System): Promise<void> {
         : Math.max(2_600, ...program.calls.map(({ options }) => (options.minHold ?? 0) * 1.01))) +
       slack,
   );
-  for (const [key, { holders }] of store.locks() ?? []) if (holders.length > 0) world.fail('leaked lock', key);
+  for (const [key, holders] of store.locks() ?? []) if (holders.size > 0) world.fail('leaked lock', key);
   for (const instance of system.instances)
     if (!instance.isDead && instance.closingSince === Infinity) system.close(instance);
   await world.run(world.now + 120_000, system.isIdle);

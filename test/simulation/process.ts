@@ -26,6 +26,8 @@ export class Process {
   readonly random: Random;
   readonly copy: Copy;
   readonly clock: Clock;
+  /** The speed of the process's clock, relative to the store's clock. */
+  readonly rate: number;
   isDead = false;
   pausedUntil = 0;
   /**
@@ -46,7 +48,7 @@ export class Process {
     this.name = `${options.isOld ? 'old' : 'p'}${index}`;
     this.random = seeded(options.seed * 16 + index + 1);
     const origin = options.hasOwnClock ? this.fraction() * 1e6 : 0;
-    const rate = options.hasOwnClock ? 1 + (this.fraction() - 0.5) * 0.008 : 1;
+    const rate = (this.rate = options.hasOwnClock ? 1 + (this.fraction() - 0.5) * 0.008 : 1);
     this.copy = copyFor(this, index);
     const create = this.copy.get<typeof createClock>('core/runtime/clock', 'createClock');
     const read = (clock: 'monotonic' | 'wall') => () =>

@@ -29,6 +29,7 @@ export interface CallSpec {
    * - `resume`: any positive value makes the call detach the lock again
    * - `lead`: the time until `stop` is called
    * - `request`: the timeout of the simulated request
+   * - `once`: the call is a request handler, whose interceptors run for this long before the success is recorded
    */
   keeps?: number;
 }
@@ -48,6 +49,20 @@ const SAFE = [
   'clock-back',
 ] as const;
 const UNSAFE = ['failover', 'wipe', 'clock-forward', 'freeze'] as const;
+
+/**
+ * Half of the seeds have one of these themes. A theme combines features with the faults that threaten them, because independent choices
+ * rarely produce such a combination. Its faults follow one of the `steps` of a call, and last for one of the durations `ms`.
+ */
+const THEMES: readonly { features: string[]; faults: Fault['kind'][]; steps?: Step[]; ms?: number[] }[] = [
+  { features: ['long', 'free'], faults: ['suspend', 'wipe', 'mute'], steps: ['begins'] },
+  { features: ['once', 'maxHold'], faults: ['pause', 'mute', 'slow'], steps: ['calls'] },
+  { features: ['ticket', 'keys'], faults: ['slow', 'cut', 'refuse'], steps: ['calls', 'begins'], ms: [2_500] },
+  { features: ['minHold'], faults: ['kill'] },
+  { features: ['nested', 'request', 'abort', 'once', 'free'], faults: ['close', 'close', 'cut'] },
+  { features: ['loop', 'tryRun', 'abort'], faults: [] },
+  { features: ['loop'], faults: ['drop', 'refuse', 'restart'], ms: [20, 100] },
+];
 
 export type Step = 'calls' | 'begins' | 'ends';
 
@@ -80,10 +95,11 @@ export function generate(seed: number): Program {
   const pick = <const T>(...items: T[]): T => random.pick(items);
   const list = <T>(from: number, to: number, make: (_: unknown, i: number) => T): T[] =>
     Array.from({ length: random.between(from, to) }, make);
-  const features = new Map<string, number>();
+  const theme = THEMES[Math.floor(seed / STORE_NAMES.length) % (2 * THEMES.length)];
+  const features = new Map<string, number>(theme?.features.map((feature) => [feature, pick(1, 2, 3)]));
   const maybe = (feature: string, percent = 35): boolean => {
     // The feature's weight for this seed: absent (0), normal (1) or dominant (3).
-    if (!features.has(feature)) features.set(feature, pick(0, 0, 0, 0, 0, 1, 1, 3));
+    if (!features.has(feature)) features.set(feature, theme ? pick(0, 0, 0, 0, 0, 1) : pick(0, 0, 0, 0, 0, 1, 1, 3));
     return random.chance(percent * features.get(feature)!);
   };
   const flag = <K extends string>(name: K, percent: number) =>
@@ -123,6 +139,7 @@ export function generate(seed: number): Program {
     if (maybe('loop') && op !== 'ticket') Object.assign(spec, { times: pick(3, 12), lasts: Math.min(spec.lasts, 200) });
     if (op === 'run' && maybe('unconfirmed')) options['confirmRelease'] = false;
     if (op === 'acquire' && random.chance(30)) options['onShutdown'] = 'release';
+    if (op === 'once' && random.chance(40)) spec.keeps = pick(1, 100);
     if (op === 'ticket') {
       const resume = () => ({ ...base('resume', pick(0, 5, 300, ttl * 1.5), keys), ...pick({}, {}, { keeps: 1 }) });
       return { ...spec, keeps: pick(ttl / 4, ttl / 2, ttl * 4), inner: list(0, 3, resume) };
@@ -158,23 +175,26 @@ export function generate(seed: number): Program {
     }
 
   let kinds: Fault['kind'][] = [...SAFE.filter(() => random.chance(30)), ...UNSAFE.filter(() => random.chance(10))];
-  if (hasGrace && random.chance(80))
+  if (theme) kinds = theme.faults.length > 0 ? list(1, 2, () => random.pick(theme.faults)) : [];
+  else if (hasGrace && random.chance(80))
     kinds.push(...Array(1 + (kinds.length >> 1)).fill(pick('failover', 'failover', 'wipe')));
   if (store === 'redis-sentinel')
     kinds = kinds.map((kind) => (kind === 'failover' || kind === 'wipe' ? pick('failover', 'split') : kind));
   if (store.startsWith('mongodb')) kinds = kinds.filter((kind) => kind !== 'failover'); // majority writes survive a failover
   if (store === 'memory') kinds = kinds.filter((kind) => kind === 'pause' || kind === 'close');
-  if (random.chance(hasGrace ? 10 : 30)) kinds = pick([], ['close']);
+  if (!theme && random.chance(hasGrace ? 10 : 30)) kinds = pick([], ['close']);
   const [latency, shutdownTimeout] = [pick(0.2, 1, 1, 15), pick(500, 10_000)];
   let previous: Fault | undefined;
   const fault = (): Fault => {
-    const what = { kind: random.pick(kinds), by: by(), ms: pick(20, 300, 1_200, 2_500, ttl * 0.8, longest) };
+    const durations = theme?.ms ?? [20, 300, 1_200, 2_500, ttl * 0.8, longest];
+    const what = { kind: random.pick(kinds), by: by(), ms: random.pick(durations) };
     if (previous && random.chance(40)) return { ...previous, ...what, at: previous.at + latency * pick(0, 1, 3, 100) };
     if (random.chance(30)) return { ...what, at: random.between(0, span + ttl) };
     // Time most faults to hit while a store request is in flight. Prefer calls other than `run`, because those calls are rarer.
     const [one, other] = [random.pick(all), random.pick(all)];
     const at = pick(0, 0, 0, ttl / 3) + (latency * random.between(0, pick(20, 60))) / 10;
-    return { ...what, at, after: `${(one.op === 'run' ? other : one).id!} ${pick('calls', 'begins', 'ends')}` };
+    const step = random.pick(theme?.steps ?? (['calls', 'begins', 'ends'] as const));
+    return { ...what, at, after: `${(one.op === 'run' ? other : one).id!} ${step}` };
   };
   return {
     ...{ seed, store, processes, latency, ...flag('isMixed', store === 'memory' ? 0 : 20) },

@@ -1,4 +1,5 @@
 import type { LockService } from '../../lib/core/lock-service';
+import type { RetainedLocks } from '../../lib/core/sections/retained-locks';
 import { Process } from './process';
 import type { CallSpec, Fault, Program, Step } from './program';
 import { MemoryStore, STORES } from './stores';
@@ -15,6 +16,12 @@ export class Instance extends Process {
   locks!: LockService;
   closingSince = Infinity;
   isClosed = false;
+
+  /** Starts `handle` as a request handler. Returns the locks that the request keeps, and the result of `handle`. */
+  handleRequest<T>(handle: () => Promise<T>): [RetainedLocks, Promise<T>] {
+    const retained = new (this.copy.get('core/sections/retained-locks', 'RetainedLocks'))(() => undefined);
+    return [retained, this.copy.get('core/sections/sections', 'runWithRetained')(retained, handle)];
+  }
 }
 
 /** The instances and the store of one run, and the faults that affect them. */
@@ -26,9 +33,12 @@ export class System {
   readonly current: Instance[];
   /** Whether the only faults are graceful shutdowns. */
   readonly isCalm: boolean;
+  /** Whether the only faults are graceful shutdowns and kills. */
+  readonly hasOnlyExits: boolean;
   /** Whether the only faults are outages that are too brief to fail a call or a release. */
   readonly isBrief: boolean;
   readonly losesData: boolean;
+  readonly shutdownTimeout: number;
   /** The tolerance of timing checks, in ms: enough for several round trips and one polling interval. */
   readonly slack: number;
   /** The longest ttl, `minHold` or ticket ttl, in ms. */
@@ -56,6 +66,8 @@ export class System {
     this.longest = Math.max(settings.ttl, ...ttls, ...minHolds);
     this.store = STORES[program.store](world, this.longest);
     this.isCalm = faults.every(({ kind }) => kind === 'close');
+    this.hasOnlyExits = faults.every(({ kind }) => kind === 'close' || kind === 'kill');
+    this.shutdownTimeout = settings.shutdownTimeout ?? 10_000;
     this.isBrief = faults.every(
       ({ kind, ms }) => kind === 'drop' || (/refuse|restart/.test(kind) && ms * faults.length < 700),
     );

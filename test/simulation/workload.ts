@@ -1,7 +1,6 @@
 // Makes the calls of a program, and checks the guarantees of each feature.
 import { getEventListeners } from 'node:events';
 import type { Lock } from '../../lib/core/lock';
-import type { RetainedLocks } from '../../lib/core/sections/retained-locks';
 import { type Call, type Calls, OWN_ERROR } from './calls';
 import { type Holders, holdsOf } from './holders';
 import { Once } from './once';
@@ -38,7 +37,7 @@ export class Workload {
    */
   schedule(spec: CallSpec, time: number, perform = (owner: Instance) => this.#repeat(spec, owner)): void {
     const { current } = this.system;
-    const isNew = spec.inner || spec.op === 'tick' || (spec.op === 'resume' && spec.keeps);
+    const isNew = spec.inner || spec.op === 'tick' || (/resume|once/.test(spec.op) && spec.keeps);
     this.system.schedule(time, () => current[isNew && current[spec.by]!.options.isOld ? 0 : spec.by]!, perform);
   }
 
@@ -59,11 +58,12 @@ export class Workload {
     const abort = async (): Promise<void> => {
       for (let i = 0; i > abortAfter!; i--) await Promise.resolve();
       if (abortAfter! > 0) await owner.sleep(abortAfter!);
+      call.abortedAt = owner.world.now;
       controller.abort(OWN_ERROR);
     };
     if (abortAfter) void abort();
     if (spec.op === 'run' || spec.op === 'tryRun') await this.#run(call, options);
-    else if (spec.op === 'request') await this.#request(call, options);
+    else if (spec.op === 'request') await this.#request(call, controller.signal);
     else if (spec.op === 'once' || spec.op === 'tick') await this.#once.perform(call, options);
     else if (spec.op === 'lead') await this.#lead(call, options);
     else if (spec.op === 'free') await this.#free(call);
@@ -90,19 +90,26 @@ export class Workload {
     const { spec, owner } = call;
     const perform = async (inner: CallSpec): Promise<void> => {
       if (spec.op === 'request') await owner.sleep(inner.at);
-      await this.#perform(this.#callOf(inner, owner, call));
+      const innerCall = this.#callOf(inner, owner, call);
+      await this.#perform(innerCall);
+      // A call of an interceptor must reuse the locks that its request keeps, instead of waiting for them.
+      const isKept = (key: string) => call.holds?.some((hold) => hold.key === key && !hold.hasEnded && !hold.isLost);
+      const needsOnlyKept = spec.op === 'request' && spec.inner!.every(({ keys }) => keys.every(isKept));
+      const hasOutlasted = spec.inner!.every(({ lasts }) => lasts * 1.01 + 250 < inner.options.waitTimeout!);
+      if (innerCall.error === 'LOCK_TIMEOUT' && needsOnlyKept && hasOutlasted && this.system.isCalm)
+        this.calls.fail(innerCall, 'wait for its own request');
     };
     return Promise.all((spec.inner ?? []).map(perform));
   }
 
   /** Checks that `run` delivers the result or error of its function, and reports a lost lock. */
-  async #run(call: Call, options: object, properties = {}): Promise<Lock | undefined> {
+  async #run(call: Call, options: object, properties = {}): Promise<void> {
     const { op, keys, fails } = call.spec;
-    let [used, wasLost] = [undefined as Lock | undefined, false];
+    let wasLost = false;
     const body = (lock: Lock) =>
-      this.#section(call, (used = lock), async () => (wasLost = holdsOf(lock).some((hold) => hold.lease.isGivenUp)));
+      this.#section(call, lock, async () => (wasLost = holdsOf(lock).some((hold) => hold.lease.isGivenUp)));
     Object.assign(body, properties);
-    const check = (isRight: boolean) => !used || isRight || this.calls.fail(call, 'wrong outcome');
+    const check = (isRight: boolean) => !call.holds || isRight || this.calls.fail(call, 'wrong outcome');
     await this.calls.track(call, async () => {
       try {
         const value: any = await call.owner.locks[op === 'tryRun' ? op : 'run'](keys, body, options);
@@ -112,23 +119,19 @@ export class Workload {
         throw error;
       }
     });
-    return used;
   }
 
   /** Simulates an incoming request whose handler's locks stay held while interceptors run. A timeout may end it before the handler ends. */
-  async #request(call: Call, options: object): Promise<void> {
+  async #request(call: Call, goneSignal: AbortSignal): Promise<void> {
     const { spec, owner } = call;
-    const Retained = owner.copy.get<typeof RetainedLocks>('core/sections/retained-locks', 'RetainedLocks');
-    const retained = new Retained(() => undefined);
-    let lock: Lock | undefined;
-    const runWithRetained = owner.copy.get('core/sections/sections', 'runWithRetained');
-    const handling: Promise<unknown> = runWithRetained(retained, async () => {
-      lock = await this.#run(call, options, { retains: true, isHandler: true });
-      if (lock) this.calls.keeping.add(call);
+    const requester = Object.defineProperty({ goneSignal }, 'isGone', { get: () => goneSignal.aborted });
+    const [retained, handling] = owner.handleRequest(async () => {
+      await this.#run(call, spec.options, { retains: true, isHandler: true, requester });
+      if (call.holds) this.calls.keeping.add(call);
       await this.#performInner(call);
     });
     await Promise.race([handling, ...(spec.keeps ? [owner.sleep(spec.keeps)] : [])]);
-    const isLost = !spec.keeps && lock && holdsOf(lock).some((hold) => !hold.hasEnded && hold.isLost);
+    const isLost = !spec.keeps && call.holds?.some((hold) => !hold.hasEnded && hold.isLost);
     const error = await retained.release().catch((reason: unknown) => reason);
     if (isLost && !error) this.calls.fail(call, 'wrong outcome', 'has not reported its loss');
     await handling;

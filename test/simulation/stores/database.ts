@@ -14,11 +14,11 @@ export abstract class Database<R extends Partial<Row>> extends Store {
     const [locks, now] = [new Map<string, StoredLock>(), this.micros];
     for (const [name, { holder, expiresAt = 0, shared = {} }] of this.rows) {
       const entries = Object.entries(shared);
-      const readers = entries.filter(([, [ends, permits]]) => permits > 0 && ends > now).map(([id]) => id);
-      const holders = expiresAt <= now ? [] : holder ? [holder] : readers;
+      const leases = holder ? [[holder, [expiresAt, 1]] as const] : entries;
+      const live = leases.filter(([, [ends, permits]]) => permits > 0 && Math.min(ends, expiresAt) > now);
       const hasWaiters = entries.some(([, entry]) => entry[1] < 0 && Math.max(entry[0], entry[3] ?? 0) > now);
-      if (name.startsWith('lease:') && (hasWaiters || holders.length > 0))
-        locks.set(keyOfRow(name), { holders, hasWaiters });
+      if (name.startsWith('lease:') && (hasWaiters || live.length > 0))
+        locks.set(keyOfRow(name), new Map(live.map(([id, [ends]]) => [id, (ends - now) / 1_000])));
     }
     return locks;
   }

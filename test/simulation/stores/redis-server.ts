@@ -37,15 +37,15 @@ export class RedisServer {
   }
 
   locks(): ReadonlyMap<string, StoredLock> {
-    const locks = new Map<string, { holders: string[]; hasWaiters: boolean }>();
+    const locks = new Map<string, Map<string, number>>();
     for (const [name, { value, expires }] of this.data) {
       const key = expires < this.#ms || name.endsWith(':fence') ? undefined : lockKeyIn(name);
       if (key === undefined) continue;
-      const lock = locks.get(key) ?? { holders: [], hasWaiters: false };
-      if (name.endsWith(':queue')) lock.hasWaiters = true;
-      else if (typeof value === 'string') lock.holders.push(value.slice(0, 36));
-      else for (const [id, expiry] of value) if (Number(expiry) > this.#ms) lock.holders.push(id.slice(0, 36));
-      if (lock.hasWaiters || lock.holders.length > 0) locks.set(key, lock);
+      const [lock, hasWaiters] = [locks.get(key) ?? new Map<string, number>(), name.endsWith(':queue')];
+      if (typeof value === 'string') lock.set(value.slice(0, 36), expires - this.#ms);
+      else if (!hasWaiters)
+        for (const [id, end] of value) if (+end > this.#ms) lock.set(id.slice(0, 36), +end - this.#ms);
+      if (hasWaiters || lock.size > 0) locks.set(key, lock);
     }
     return locks;
   }

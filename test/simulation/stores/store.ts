@@ -3,12 +3,8 @@ import type { ConnectingBackend, LockStore } from '../../../lib/backends/kit/con
 import type { Process } from '../process';
 import { EPOCH, type World } from '../world';
 
-/** What a store has recorded about one lock. */
-export interface StoredLock {
-  /** The IDs of the holders whose leases have not expired. */
-  readonly holders: readonly string[];
-  readonly hasWaiters: boolean;
-}
+/** The unexpired holders of one lock: for each holder ID, the remaining time of its lease in ms. Empty if the lock has only waiters. */
+export type StoredLock = ReadonlyMap<string, number>;
 
 /** A simulated store. */
 export abstract class Store {
