@@ -363,6 +363,9 @@ local function createSlowPath()
     redis.call('PEXPIRE', fence, 86400000) -- first, as in renewShared
     if permits and last < (tonumber(redis.call('HGET', claims, 'freed')) or 0) then return 0 end
     local holder, known = redis.call('GET', lock), tonumber(redis.call('GET', fence)) or 0
+    -- Never shorten the lease, because the reply to a renewal may still be on its way to the holder.
+    local readerEnd = tonumber(redis.call('ZSCORE', shared, id)) or 0
+    ttl = math.max(ttl, holder == id and redis.call('PTTL', lock) or readerEnd - now)
     if known <= last then -- all other recorded holders are older, and have lost the lock
       redis.call('SET', fence, int(last), 'EX', 86400)
       redis.call('DEL', lock)
@@ -370,7 +373,6 @@ local function createSlowPath()
     elseif holder ~= id and (holder or not permits) then
       return 0
     end
-    if holder == id then ttl = math.max(ttl, redis.call('PTTL', lock)) end
     removeWaiter(id)
     addHolder(id, permits and 's' or 'x', permits or 0, ttl)
     return 1

@@ -130,6 +130,24 @@ describe('a server that has lost its latest writes', () => {
     await server.command('del', '{nestlock:}:missing');
   });
 
+  it('gets a lock back with its renewed deadline after a failed detach', async () => {
+    const { server } = redis;
+    const proxy = await proxyOf(server);
+    const holder = await serviceWithGrace(proxy.url, 20_000);
+    const lock = await holder.acquire('k');
+    proxy.hold('both');
+    await expect(holder.detach(lock)).rejects.toThrow(LockUnavailableError);
+    await proxy.restore();
+    for (let renewal = 0; renewal < 2; renewal++) await untilRenewed(lock);
+    await server.restartEmpty();
+    await until('the restored lock', async () => (await server.command('exists', '{nestlock:k}')) === 1);
+    const deadline = performance.now() + lock.remainingTime();
+    expect(Number(await server.command('pttl', '{nestlock:k}')) + performance.now()).toBeGreaterThan(deadline);
+    expect(lock.held).toBe(true);
+    await lock.release();
+    await server.command('del', '{nestlock:}:missing');
+  });
+
   it('keeps shared locks and their limits', async () => {
     const { server } = redis;
     const [a, b] = [await serviceWithGrace(server.url), await serviceWithGrace(server.url)];
@@ -197,6 +215,20 @@ it('a server whose data is old, or whose clock is ahead, waits for all members t
     return granted;
   });
   await expectCompatible(lock, other, () => proxy.restore());
+});
+
+it.each(['exclusive', 'shared'] as const)('a reconnection does not undo the renewal of a lock: %s', async (mode) => {
+  const { server } = redis;
+  const holder = await serviceWithGrace(server.url, 600_000);
+  const lock = await holder.acquire('k', { mode });
+  // Extend the lease in the server only, as a renewal does before its reply arrives.
+  const [shared, end] = ['{nestlock:k}:shared', Date.now() + 3_600_000];
+  const [id] = (await server.command('zrange', shared, 0, -1)) as string[];
+  await (id ? server.command('zadd', shared, end, id) : server.command('pexpireat', '{nestlock:k}', end));
+  await server.command('client', 'kill', 'type', 'normal');
+  await until('the reconnection', () => holder.run('other', () => true).catch(() => false));
+  expect((await holder.inspect('k')).holders[0]!.remainingTime).toBeGreaterThan(3_000_000);
+  await lock.release();
 });
 
 it('an empty server gives no held lock to the first process that comes back', async () => {

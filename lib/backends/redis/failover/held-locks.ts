@@ -21,8 +21,14 @@ export class HeldLocks {
   }
 
   add(attempt: Attempt, fence: number, validUntil: number): RedisGrant {
+    // `detach` sets a new ttl for the same holder. Keep tracking that holder's grant, which is renewed again if `detach` fails.
+    for (const each of attempt.resumes ? this.#grants : []) {
+      if (each.attempt.id !== attempt.id) continue;
+      each.heldUntil = validUntil;
+      each.hasTicket = true;
+      return new RedisGrant(attempt, fence, validUntil);
+    }
     const grant = new HeldGrant(attempt, fence, validUntil, this.#grants);
-    if (attempt.resumes) for (const each of this.#grants) if (each.attempt.id === attempt.id) this.#grants.delete(each);
     this.#grants.add(grant);
     if (++this.#added % 1_000 === 0) this.#valid();
     return grant;
@@ -44,7 +50,7 @@ export class HeldLocks {
   async forgetResumed(
     inspect: (key: string) => Promise<{ readonly isHeld: boolean; readonly last: bigint }>,
   ): Promise<void> {
-    const all = this.#valid().filter(({ attempt }) => attempt.resumes);
+    const all = this.#valid().filter(({ hasTicket }) => hasTicket);
     const from = this.#nextToInspect < all.length ? this.#nextToInspect : 0;
     this.#nextToInspect = from + MAX_INSPECTIONS;
     const forget = async (grant: HeldGrant): Promise<void> => {
@@ -65,6 +71,8 @@ export class HeldLocks {
 class HeldGrant extends RedisGrant implements Indexed {
   setIndex = -1;
   heldUntil: number;
+  /** Whether the lock went through `detach` or `resume`, so that another process may take it over. */
+  hasTicket = this.attempt.resumes;
   #onLoss: ((loss: Loss) => void) | undefined;
 
   constructor(
