@@ -1,6 +1,7 @@
 // The invariants of waiting calls: their order, their deadlines and their errors.
 import type { Hold } from '../../lib/core/holding/hold';
 import type { CallSpec } from './program';
+import type { StoredLock } from './stores/store';
 import type { Instance, System } from './system';
 
 /** The error that simulated application code throws from a critical section, and uses as its abort reason. */
@@ -55,9 +56,12 @@ export class Calls {
   }
 
   /** Records that the store has a holder or a waiter for the key. The lock of a killed process counts as used until it expires. */
-  observe(key: string, isHeld: boolean): void {
-    this.#storedAt.set(key, this.system.world.now);
-    if (isHeld && this.system.hasOnlyExits && !this.system.isCalm) this.markUsed(key);
+  observe(key: string, holders: StoredLock): void {
+    const { world, hasOnlyExits, isCalm } = this.system;
+    this.#storedAt.set(key, world.now);
+    const untilNextEvent = (world.events.at(-1)?.time ?? Infinity) - world.now;
+    if (hasOnlyExits && !isCalm)
+      for (const left of holders.values()) this.markUsed(key, Math.min(left, untilNextEvent));
   }
 
   /** Reports a violation, unless the call runs on the previous release, which has known bugs and must only keep mutual exclusion. */
@@ -95,7 +99,7 @@ export class Calls {
         (!isCalm &&
           !(this.system.isBrief && (kind === 'stolen' || /could not be acquired/.test(error.message))) &&
           /^LOCK_(LOST|UNAVAILABLE)$/.test(error.code) &&
-          !/backend was closed/.test(error.message));
+          !(/^(free|once|tick)$/.test(spec.op) && error.message.startsWith('The backend was closed')));
       if (!isExpected) this.fail(call, 'unexpected error', `${kind}: ${error.message}`);
       if (kind === 'LOCK_TIMEOUT') this.#checkBusy(call);
       return undefined;

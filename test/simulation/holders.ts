@@ -75,7 +75,9 @@ export class Holders {
     const { system } = this;
     const { world, losesData } = system;
     const locks = system.store.locks();
-    for (const [key, holders] of locks ?? []) this.calls.observe(key, holders.size > 0);
+    for (const [key, holders] of locks ?? []) this.calls.observe(key, holders);
+    for (const each of locks && !losesData ? this.#reservations : [])
+      if (this.#isInForce(each) && !locks!.get(each.hold.key)?.size) world.fail(each.invariant, each.call.name);
     // Ignore tickets with overlapping attempts: `resume` takes over the lock, and the earlier attempt notices only at its next renewal.
     const held = [...this.calls.uses].filter(
       ({ call: { owner, ticket }, hold }) => !owner.isDead && !ticket?.hasOverlap && this.#isHeld(hold),
@@ -92,6 +94,8 @@ export class Holders {
       const left = locks?.get(hold.key)?.get(hold.lease.claim.holder);
       const excess = (hold.lease.validUntil - hold.context.clock.now()) / call.owner.rate - (left ?? Infinity);
       if (excess > 0 && !losesData && !this.#isUnprotected(hold)) this.calls.fail(call, 'deadline after the expiry');
+      if (left && use.missingSince && !losesData && !system.has('clock-forward', 'freeze'))
+        this.calls.fail(call, 'restored after a force-release');
       if (!locks || call.ticket || left !== undefined) use.missingSince = undefined;
       else if (!losesData && !this.#isUnprotected(hold))
         world.fail('held, but not in the store', `${call.name} ${hold.key}`);
@@ -141,11 +145,9 @@ export class Holders {
         system.world.fail('token order', `${call.name} has ${fencingToken} for ${key}, after ${last.call.name}`);
     } else if (mode === 'exclusive') this.#lastTokens.set(key, use);
     const { world, isCalm } = system;
-    for (const each of this.#reservations) {
-      if (each.hold.key !== key || world.now >= each.until || isSameTicket(each) || each.isVoid()) continue;
-      if (!this.#isUnprotected(each.hold) && !mayBeStale)
+    for (const each of mayBeStale ? [] : this.#reservations)
+      if (each.hold.key === key && !isSameTicket(each) && this.#isInForce(each))
         world.fail(each.invariant, `${call.name} has ${key}, which ${each.call.name} keeps`);
-    }
     const { minHold = 0, maxHold } = call.spec.options;
     this.calls.markUsed(key, (call.spec.op === 'tick' ? 2_500 : minHold) * 1.01);
     if (mode !== 'exclusive' || call.owner.options.isOld) return;
@@ -178,6 +180,10 @@ export class Holders {
     // After a partition, a replaced Redis primary may confirm renewals for up to 8 s: see docs/internals/decisions/0019-redis-failovers.md.
     const delays = system.durationOf('freeze') + (system.has('split') ? 8_000 : 0);
     return system.slack + (isResponsive ? ttl * 0.34 : ttl * 1.01 + delays);
+  }
+
+  #isInForce({ until, isVoid, hold }: Reservation): boolean {
+    return this.system.world.now < until && !isVoid() && !this.#isUnprotected(hold);
   }
 
   #isUnprotected(hold: Hold): boolean {

@@ -50,14 +50,26 @@ const SAFE = [
 ] as const;
 const UNSAFE = ['failover', 'wipe', 'clock-forward', 'freeze'] as const;
 
-/**
- * Half of the seeds have one of these themes. A theme combines features with the faults that threaten them, because independent choices
- * rarely produce such a combination. Its faults follow one of the `steps` of a call, and last for one of the durations `ms`.
- */
-const THEMES: readonly { features: string[]; faults: Fault['kind'][]; steps?: Step[]; ms?: number[] }[] = [
-  { features: ['long', 'free'], faults: ['suspend', 'wipe', 'mute'], steps: ['begins'] },
-  { features: ['once', 'maxHold'], faults: ['pause', 'mute', 'slow'], steps: ['calls'] },
-  { features: ['ticket', 'keys'], faults: ['slow', 'cut', 'refuse'], steps: ['calls', 'begins'], ms: [2_500] },
+/** A combination of features and of the faults that threaten them. Independent choices would rarely produce such a combination. */
+interface Theme {
+  features: string[];
+  faults: Fault['kind'][];
+  /** The steps that the faults follow. */
+  after?: `${CallSpec['op']} ${Step}`[];
+  /** The durations of the faults. */
+  ms?: number[];
+}
+
+/** Half of the seeds have one of these themes. */
+const THEMES: readonly Theme[] = [
+  { features: ['long', 'free'], faults: ['suspend', 'wipe', 'mute', 'refuse'], after: ['run begins'] },
+  { features: ['once', 'maxHold'], faults: ['pause', 'mute', 'slow'], after: ['once calls'] },
+  {
+    features: ['ticket', 'keys'],
+    faults: ['slow', 'cut', 'refuse'],
+    after: ['ticket begins', 'resume calls'],
+    ms: [2_500],
+  },
   { features: ['minHold'], faults: ['kill'] },
   { features: ['nested', 'request', 'abort', 'once', 'free'], faults: ['close', 'close', 'cut'] },
   { features: ['loop', 'tryRun', 'abort'], faults: [] },
@@ -126,7 +138,7 @@ export function generate(seed: number): Program {
     const hasOtherKeys = op !== 'lead' && op !== 'once' && (maybe('keys') || (op === 'ticket' && random.chance(30)));
     const keys = hasOtherKeys ? pick<string[]>(['a', 'b'], ['b', 'c'], ['b']) : [op === 'lead' ? 'leader' : 'a'];
     const spec = base(op, random.between(0, span * 10) / 10, keys);
-    if (maybe('free', 5)) return { ...spec, op: 'free', keys: ['a'] };
+    if (maybe('free', theme ? 12 : 5)) return { ...spec, op: 'free', keys: ['a'] };
     const { options } = spec;
     if (maybe('ttl')) options.ttl = pick(ttl / 2, ttl * 2);
     if (maybe('label')) options['label'] = pick('x', 'y');
@@ -152,7 +164,7 @@ export function generate(seed: number): Program {
     if (op === 'request' && random.chance(30)) spec.keeps = pick(3, 100, ttl);
     return { ...spec, inner: list(1, 2, inner), ...flag('awaitsInner', 70) };
   };
-  const calls = list(2, pick(5, 13, 30), call);
+  const calls = list(2, theme?.after ? pick(2, 3, 8) : pick(5, 13, 30), call); // fewer calls concentrate the faults
   // Add bursts of simultaneous calls on different keys, which the PostgreSQL backend batches into one statement. Other stores get no
   // bursts, because the extra calls would draw faults away from the remaining calls.
   for (let burst = store === 'postgres' ? pick(0, 0, 1, 3) : 0; burst > 0; burst--) {
@@ -191,9 +203,10 @@ export function generate(seed: number): Program {
     if (previous && random.chance(40)) return { ...previous, ...what, at: previous.at + latency * pick(0, 1, 3, 100) };
     if (random.chance(30)) return { ...what, at: random.between(0, span + ttl) };
     // Time most faults to hit while a store request is in flight. Prefer calls other than `run`, because those calls are rarer.
-    const [one, other] = [random.pick(all), random.pick(all)];
+    const [op, step] = random.pick(theme?.after ?? [' calls', ' begins', ' ends']).split(' ') as [string, Step];
+    const targets = all.some((spec) => spec.op === op) ? all.filter((spec) => spec.op === op) : all;
+    const [one, other] = [random.pick(targets), random.pick(targets)];
     const at = pick(0, 0, 0, ttl / 3) + (latency * random.between(0, pick(20, 60))) / 10;
-    const step = random.pick(theme?.steps ?? (['calls', 'begins', 'ends'] as const));
     return { ...what, at, after: `${(one.op === 'run' ? other : one).id!} ${step}` };
   };
   return {
