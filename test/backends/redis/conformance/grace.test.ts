@@ -1,6 +1,7 @@
 import { lockBackendCases } from '../../../../lib/testing';
 import { essentials } from '../../../support/conformance/case-samples';
-import { ALL_CAPABILITIES, onOneServer } from './harness';
+import { ALL_CAPABILITIES } from '../../memory/harness';
+import { onOneServer } from './harness';
 import { describeStandalone } from './suites';
 
 describe('redis with "grace"', () =>

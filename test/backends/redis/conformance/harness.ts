@@ -5,7 +5,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { type RedisAddress, redisBackend, type RedisBackendOptions } from '../../../../lib/backends/redis';
 import { keysOf } from '../../../../lib/backends/redis/keys';
 import type { LockBackend } from '../../../../lib/core/backend';
-import type { LockBackendCapability, LockBackendCase, LockBackendHarness } from '../../../../lib/testing';
+import type { LockBackendCase, LockBackendHarness } from '../../../../lib/testing';
 import type { RedisCluster } from '../../../support/servers/cluster';
 import { HOST } from '../../../support/servers/ports';
 import { startProxy, type Target, type TcpProxy } from '../../../support/servers/proxy';
@@ -13,17 +13,6 @@ import type { RedisServer } from '../../../support/servers/redis';
 import type { SentinelGroup } from '../../../support/servers/sentinel';
 import { until } from '../../../support/servers/until';
 import { PARTITION_TIMEOUT, LONG_TIMEOUT, UNREACHABLE_TIMEOUT } from '../../../support/conformance/command-timeouts';
-
-export const ALL_CAPABILITIES: readonly LockBackendCapability[] = [
-  'acquire',
-  'shared',
-  'permits',
-  'fifo',
-  'handoff',
-  'leases',
-  'fair',
-  'reacquire',
-];
 
 /** Returns the address that a client uses for a server: the real address, a proxy's, or an unreachable one. */
 export type At = (server: RedisServer) => Readonly<RedisAddress>;

@@ -2,7 +2,7 @@ import * as redis from 'redis';
 import * as redis5 from 'redis5';
 import { lockBackendCases } from '../../../../lib/testing';
 import { clusterBy, oneServerBy, sentinelBy } from './node-redis-targets';
-import { ALL_CAPABILITIES } from './harness';
+import { ALL_CAPABILITIES } from '../../memory/harness';
 import { describeCluster, describeStandalone, describeSentinel } from './suites';
 import { every } from '../../../support/conformance/case-samples';
 

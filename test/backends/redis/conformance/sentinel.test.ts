@@ -1,5 +1,5 @@
 import { lockBackendCases } from '../../../../lib/testing';
-import { ALL_CAPABILITIES } from './harness';
+import { ALL_CAPABILITIES } from '../../memory/harness';
 import { describeSentinel } from './suites';
 import { essentials } from '../../../support/conformance/case-samples';
 

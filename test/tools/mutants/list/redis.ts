@@ -26,6 +26,14 @@ export const redis: readonly Mutant[] = [
     suspects: ['backends/redis/grace.test.ts'],
   },
   {
+    name: 'redis-reclaim-shortens',
+    breaks: 'Restoring a lock does not undo a renewal.',
+    file: 'backends/redis/script.ts',
+    from: "holder == id and redis.call('PTTL', lock) or readerEnd - now",
+    to: '0',
+    suspects: ['backends/redis/grace.test.ts'],
+  },
+  {
     name: 'redis-ignores-holders-permits',
     breaks: 'The lowest `permits` value among the holders and the new claim applies.',
     file: 'backends/redis/script.ts',
