@@ -123,7 +123,8 @@ export class Calls {
     const requests =
       keys.length + ({ once: 2, tick: 3, free: 1 }[op as string] ?? (call.ticket || call.parent ? 1 : 0));
     const pauses = system.durationOf('pause', 'suspend', 'freeze');
-    const delay = isCalm ? 0 : (requests + (pauses && system.program.faults.length)) * timeout + pauses;
+    const retries = op === 'tick' ? system.program.settings.ttl : 0; // recording a tick is retried for up to one ttl
+    const delay = isCalm ? 0 : (requests + (pauses && system.program.faults.length)) * timeout + pauses + retries;
     const limit = ((options.waitTimeout ?? 0) + delay) * 1.01 + slack + 200;
     if (world.now - call.since > limit) this.fail(call, 'late result', `has exceeded ${limit.toFixed(0)} ms`);
   }
@@ -179,8 +180,8 @@ export class Calls {
   #checkBusy(call: Call): void {
     const { world, isCalm, slack, program } = this.system;
     if (world.now - call.since < (call.spec.options.waitTimeout ?? 0) * 0.99 - 2) this.fail(call, 'early timeout');
-    // Skip the check, because `#storedAt` is incomplete in these cases.
-    if (!isCalm && (program.store === 'memory' || this.system.has('split'))) return;
+    // Skip the check if `#storedAt` is incomplete, or if a frozen process may count its own expired lock as held.
+    if (!isCalm && (program.store === 'memory' || this.system.has('split', 'freeze'))) return;
     // During an outage, a lock may be reported as busy because of a reply to an earlier call of the same process, so look back to
     // `queuedSince`. Other waiters are then no evidence that the lock was busy.
     const since = (isCalm ? call.since : Math.min(call.since, call.queuedSince)) - slack;

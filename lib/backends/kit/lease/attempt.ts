@@ -233,6 +233,7 @@ export class LeaseAttempt implements RowWaiter {
   }
 
   #cancel(): void {
+    if (this.claim.isRepeated) return; // the lock stays held for its `minHold`
     const { commandTimeout } = this.strategy.context;
     this.strategy.releases.cancel(this.rowClaim, this.#sentAt + this.claim.ttl + commandTimeout);
   }
