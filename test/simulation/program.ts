@@ -60,7 +60,7 @@ interface Theme {
   ms?: number[];
 }
 
-/** Half of the seeds have one of these themes. */
+/** Most seeds have one of these themes. */
 const THEMES: readonly Theme[] = [
   { features: ['long', 'free'], faults: ['suspend', 'wipe', 'mute', 'refuse'], after: ['run begins'] },
   { features: ['once', 'maxHold'], faults: ['pause', 'mute', 'slow'], after: ['once calls'] },
@@ -74,6 +74,7 @@ const THEMES: readonly Theme[] = [
   { features: ['nested', 'request', 'abort', 'once', 'free'], faults: ['close', 'close', 'cut'] },
   { features: ['loop', 'tryRun', 'abort'], faults: [] },
   { features: ['loop'], faults: ['drop', 'refuse', 'restart'], ms: [20, 100] },
+  { features: ['minHold'], faults: ['close', 'mute'], after: ['run ends'], ms: [1_200, 2_500] },
 ];
 
 export type Step = 'calls' | 'begins' | 'ends';
@@ -107,7 +108,7 @@ export function generate(seed: number): Program {
   const pick = <const T>(...items: T[]): T => random.pick(items);
   const list = <T>(from: number, to: number, make: (_: unknown, i: number) => T): T[] =>
     Array.from({ length: random.between(from, to) }, make);
-  const theme = THEMES[Math.floor(seed / STORE_NAMES.length) % (2 * THEMES.length)];
+  const theme = THEMES[Math.floor(seed / STORE_NAMES.length) % (THEMES.length + 6)];
   const features = new Map<string, number>(theme?.features.map((feature) => [feature, pick(1, 2, 3)]));
   const maybe = (feature: string, percent = 35): boolean => {
     // The feature's weight for this seed: absent (0), normal (1) or dominant (3).
