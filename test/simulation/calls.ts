@@ -154,7 +154,7 @@ export class Calls {
 
   /** Checks that no call waits for a lock that nobody uses. */
   check(): void {
-    const { world, isCalm, slack, program } = this.system;
+    const { world, slack, program } = this.system;
     for (const call of this.waiting) if (call.owner.isDead) this.waiting.delete(call);
     // A critical section keeps all its keys until its re-entrant calls have settled.
     for (const { spec, parent, owner } of [...this.keeping, ...[...this.uses].map(({ call }) => call)])
