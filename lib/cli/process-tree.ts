@@ -23,7 +23,7 @@ export class ProcessTree {
   #members: readonly Process[] = [];
   /** The pid of the command. It is cleared when the command's session or process group is empty, because the pid can then be reused. */
   #rootPid: number | undefined;
-  /** Caches the ids of processes that are known to be outside the tree. */
+  /** Caches the ids of processes whose environment lacks the id of this run. */
   readonly #unrelated = new Set<string>();
 
   /** @param run - the id of this run, as listed in the command's {@link RUNS} variable */
@@ -39,10 +39,10 @@ export class ProcessTree {
   find(): readonly Process[] {
     const all = processes();
     const known = new Set(this.#members.map(idOf));
-    const members = new Map<number, Process>();
-    // One pass finds the descendants, since parents are listed before their children (unless pids have wrapped around).
-    for (const each of all) if (known.has(idOf(each)) || this.#isMember(each, members)) members.set(each.pid, each);
-    this.#members = [...members.values()];
+    const members = new Set(all.filter((each) => known.has(idOf(each)) || this.#isMember(each)));
+    // A child can be listed before its parent. The outer loop also visits the members that it adds.
+    for (const { pid } of members) for (const each of all) if (each.parent === pid) members.add(each);
+    this.#members = [...members];
     if (!IS_WINDOWS && !this.#members.some(({ session }) => session === this.#rootPid)) this.#rootPid = undefined; // the pid can be reused
     return this.#members;
   }
@@ -54,8 +54,9 @@ export class ProcessTree {
     return isRunning ? this.#members : this.find();
   }
 
-  #isMember(each: Process, members: ReadonlyMap<number, Process>): boolean {
-    if (each.session === this.#rootPid || members.has(each.parent)) return true;
+  /** Whether the session or the environment of a process shows that it belongs to the tree. */
+  #isMember(each: Process): boolean {
+    if (each.session === this.#rootPid) return true;
     if (this.#unrelated.has(idOf(each))) return false;
     const environment = environmentOf(each.pid);
     const isMember = environment.includes(this.run);

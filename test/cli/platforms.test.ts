@@ -99,6 +99,18 @@ describe('on macOS', () => {
     await run.ended;
   });
 
+  test('signals reach a descendant that is listed before its parent, as after the pids have wrapped around', async () => {
+    const ps = `${await program('ps', 'procps')} "$@" | sort -rn`;
+    const job = new Job(folder, 'order');
+    const script = `PATH=/usr/bin:/bin; setsid ${job.words(500).join(' ')} & wait`;
+    const run = runOn('darwin', { ps }, 'order', '--', '/bin/sh', '-c', script);
+    await job.waitUntilRunning();
+    run.signal('SIGTERM');
+    expect(await job.linesWhileLocked(locks, 'order')).toBe(0);
+    expect(job.signals).toEqual(['SIGTERM']);
+    await run.ended;
+  });
+
   test.each([
     ['is missing', {}, 'ENOENT'],
     ['prints an unknown format', { ps: 'echo PID COMMAND' }, 'does not list the running processes'],

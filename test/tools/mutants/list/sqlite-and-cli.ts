@@ -242,6 +242,14 @@ export const sqliteAndCli: readonly Mutant[] = [
     suspects: ['cli/platforms.test.ts'],
   },
   {
+    name: 'cli-expects-parents-first',
+    breaks: 'The guard finds a descendant that is listed before its parent.',
+    file: 'cli/process-tree.ts',
+    from: 'for (const { pid } of members) for (const each of all) if (each.parent === pid)',
+    to: 'for (const each of all) if ([...members].some(({ pid }) => each.parent === pid))',
+    suspects: ['cli/platforms.test.ts'],
+  },
+  {
     name: 'cli-starts-without-process-list',
     breaks: 'No command starts if the guard cannot list processes.',
     file: 'cli/guard-process.ts',
