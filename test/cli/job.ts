@@ -7,6 +7,12 @@ import { ROOT } from './command';
 
 const PROGRAM = [join(ROOT, 'scripts/typescript.cjs'), join(__dirname, 'job.fixture.ts')];
 
+/**
+ * The `--ttl` for tests in which the watchdog must kill the command before the lock expires. With a shorter ttl, the watchdog has less
+ * than its full margin of one second, which a busy machine can exceed.
+ */
+export const EXPIRING_TTL = '7s';
+
 /** A program that appends lines to a file for as long as it runs. */
 export class Job {
   private readonly file: string;

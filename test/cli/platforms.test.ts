@@ -8,7 +8,7 @@ import { program } from '../support/servers/program';
 import { type RedisServer, startRedis } from '../support/servers/redis';
 import { until } from '../support/servers/until';
 import { Command, MAIN } from './command';
-import { Job } from './job';
+import { EXPIRING_TTL, Job } from './job';
 
 const folder = mkdtempSync(join(tmpdir(), 'nestlock-platforms-'));
 let redis: RedisServer;
@@ -76,7 +76,7 @@ describe('on Windows', () => {
 
   test('without taskkill, the command itself is terminated before the lock of a suspended CLI expires', async () => {
     const job = new Job(folder, 'suspended');
-    const run = runOn('win32', {}, 'suspended', '--ttl', '3s', '--', ...job.words('never'));
+    const run = runOn('win32', {}, 'suspended', '--ttl', EXPIRING_TTL, '--', ...job.words('never'));
     await job.waitUntilRunning();
     run.signal('SIGSTOP');
     const overlap = await job.linesWhileLocked(locks, 'suspended');

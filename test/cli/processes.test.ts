@@ -10,7 +10,7 @@ import { startProxy } from '../support/servers/proxy';
 import { type RedisServer, startRedis } from '../support/servers/redis';
 import { until } from '../support/servers/until';
 import { Command, MAIN, ROOT } from './command';
-import { Job } from './job';
+import { EXPIRING_TTL, Job } from './job';
 import { Terminal } from './terminal';
 
 const folder = mkdtempSync(join(tmpdir(), 'nestlock-processes-'));
@@ -43,7 +43,10 @@ const WAYS: Readonly<Record<string, (words: readonly string[]) => string[]>> = {
 let count = 0;
 
 describe.each(Object.keys(WAYS))('with a %s', (way) => {
-  const start = async (exitDelay: number | 'never', ttl = '3s'): Promise<{ key: string; run: Command; job: Job }> => {
+  const start = async (
+    exitDelay: number | 'never',
+    ttl = EXPIRING_TTL,
+  ): Promise<{ key: string; run: Command; job: Job }> => {
     const key = `job-${++count}`;
     const job = new Job(folder, key);
     const run = begin('run', key, '--ttl', ttl, ...WAYS[way]!(job.words(exitDelay)));
@@ -80,7 +83,9 @@ test('while the store is away, the command is told to end in time, and killed wh
   const proxy = await startProxy(redis);
   try {
     const job = new Job(folder, 'away');
-    const run = new Command(['run', 'away', '--ttl', '3s', '--', ...job.words('never')], { NESTLOCK_URL: proxy.url });
+    const run = new Command(['run', 'away', '--ttl', EXPIRING_TTL, '--', ...job.words('never')], {
+      NESTLOCK_URL: proxy.url,
+    });
     await job.waitUntilRunning();
     proxy.cut();
     expect(await job.linesWhileLocked(locks, 'away')).toBe(0);
@@ -217,7 +222,7 @@ describe('in a terminal', () => {
 
   test('Ctrl+Z stops the command, too, and the lock ends; fg finds it ended', async () => {
     const job = new Job(folder, 'ctrl-z');
-    terminal.type(`echo data | nestlock run ctrl-z --ttl 3s -- ${job.words('never').join(' ')}\n`);
+    terminal.type(`echo data | nestlock run ctrl-z --ttl ${EXPIRING_TTL} -- ${job.words('never').join(' ')}\n`);
     await job.waitUntilRunning();
     terminal.type('\x1a');
     await terminal.shows(/Stopped/);

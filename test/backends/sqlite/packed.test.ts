@@ -4,7 +4,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { redisBackend } from '../../../lib/backends/redis';
 import { LockService } from '../../../lib/core/lock-service';
 import { Command } from '../../cli/command';
-import { Job } from '../../cli/job';
+import { EXPIRING_TTL, Job } from '../../cli/job';
 import { startRedis } from '../../support/servers/redis';
 import { bun, nodeOf } from '../../package/node-versions';
 import { makeProject, type Project } from '../../package/project';
@@ -60,7 +60,7 @@ describe('on Bun', () => {
     const locks = new LockService({ backend: redisBackend({ url: redis.url, commandTimeout: '15s' }) });
     const job = new Job(project.dir, 'job');
     const lock = await locks.acquire('k');
-    const run = cliOn(await bun(), redis.url, 'run', 'k', '--ttl', '3s', '--', ...job.words('never'));
+    const run = cliOn(await bun(), redis.url, 'run', 'k', '--ttl', EXPIRING_TTL, '--', ...job.words('never'));
     try {
       await run.waitForOutput('waiting for the lock');
       await sleep(3_000);
