@@ -48,8 +48,18 @@ export class Calls {
   /** For each key, when a call last stopped waiting (`#awaitedAt`), and when the store last had a holder or waiter (`#storedAt`). */
   readonly #awaitedAt = new Map<string, number>();
   readonly #storedAt = new Map<string, number>();
+  /** How long a call may wait for a lock that nobody uses, in ms. */
+  readonly #idleLimit: number;
 
-  constructor(private readonly system: System) {}
+  constructor(private readonly system: System) {
+    const { faults, calls, store } = system.program;
+    // A shutdown, a ticket or a tick can shorten a lease. PostgreSQL and MongoDB do not announce this, so waiters may notice it 2 s late.
+    const mayShorten = (faults.length > 0 || system.uses('ticket', 'tick')) && /^(postgres|mongodb)$/.test(store);
+    // A killed waiter may keep its turn for 500 ms. A reader waits until that waiter's mark has expired.
+    const turn = calls.some((spec) => isShared({ spec }) || spec.inner) ? 5_000 : 600;
+    const kills = faults.filter(({ kind }) => kind === 'kill').length;
+    this.#idleLimit = system.slack + (mayShorten ? 2_000 : 0) + kills * turn;
+  }
 
   markUsed(key: string, ms = 0): void {
     this.#usedUntil.set(key, Math.max(this.#usedUntil.get(key) ?? 0, this.system.world.now + ms));
@@ -152,9 +162,20 @@ export class Calls {
     }
   }
 
+  /** Checks that a call of an interceptor has reused the exclusive locks that its request keeps, instead of waiting for them. */
+  checkReuse(call: Call): void {
+    const { spec, holds } = call.parent!;
+    const kept = holds?.filter(({ mode, hasEnded, isLost }) => mode === 'exclusive' && !hasEnded && !isLost);
+    const isKept = (key: string) => kept?.some((hold) => hold.key === key);
+    const needsOnlyKept = spec.op === 'request' && spec.inner!.every(({ keys }) => keys.every(isKept));
+    const hasOutlasted = spec.inner!.every(({ lasts }) => lasts * 1.01 + 250 < call.spec.options.waitTimeout!);
+    if (call.error === 'LOCK_TIMEOUT' && needsOnlyKept && hasOutlasted && this.system.isCalm)
+      this.fail(call, 'wait for its own request');
+  }
+
   /** Checks that no call waits for a lock that nobody uses. */
   check(): void {
-    const { world, slack, program } = this.system;
+    const { world, program } = this.system;
     for (const call of this.waiting) if (call.owner.isDead) this.waiting.delete(call);
     // A critical section keeps all its keys until its re-entrant calls have settled.
     for (const { spec, parent, owner } of [...this.keeping, ...[...this.uses].map(({ call }) => call)])
@@ -162,16 +183,9 @@ export class Calls {
     if (!this.system.hasOnlyExits || program.isMixed) return;
     // Count the keys of a waiting multi-key call as used, because the call may already hold some of them.
     for (const { spec } of this.waiting) if (spec.keys.length > 1) for (const key of spec.keys) this.markUsed(key);
-    // A shutdown, a ticket or a tick can shorten a lease. PostgreSQL and MongoDB do not announce this, so waiters may notice it 2 s late.
-    const mayShorten = program.faults.length > 0 || this.system.uses('ticket', 'tick');
-    const limit = slack + (mayShorten && /^(postgres|mongodb)$/.test(program.store) ? 2_000 : 0);
-    // A killed waiter may keep its turn for 500 ms. A reader waits until that waiter's mark has expired.
-    const turns =
-      program.faults.filter(({ kind }) => kind === 'kill').length *
-      (program.calls.some((spec) => isShared({ spec }) || spec.inner) ? 5_000 : 600);
     for (const call of this.waiting) {
       const since = Math.max(call.since, this.#usedUntil.get(call.spec.keys[0]!) ?? 0);
-      if (world.now - since > limit + turns)
+      if (world.now - since > this.#idleLimit)
         this.fail(call, 'idle lock', `waits for a lock that is unused since ${since.toFixed(0)}`);
     }
   }

@@ -35,15 +35,16 @@ export class Holders {
   begin(call: Call, lock: Lock): () => void {
     const { world } = this.system;
     const { options, op } = call.spec;
-    this.calls.checkOrder(call, holdsOf(lock)[0]!);
+    const holds = holdsOf(lock);
+    this.calls.checkOrder(call, holds[0]!);
     this.system.onStep(call.spec, 'begins', call.owner);
     this.calls.stopWaiting(call);
     this.sections++;
-    call.holds = holdsOf(lock);
+    call.holds = holds;
     if (call.abortedAt! < world.now && op !== 'once') this.calls.fail(call, 'start after the abort');
     world.log?.(`${call.name} begins with the tokens ${[...lock.fencingTokens.values()].join()}`);
     const permits = options.permits ?? (options['mode'] ? Infinity : 1);
-    const uses = holdsOf(lock).map((hold) => ({ call, hold }));
+    const uses = holds.map((hold) => ({ call, hold }));
     for (const use of uses) {
       const { hold } = use;
       const isNew = !this.#limits.has(hold);

@@ -55,26 +55,29 @@ interface Theme {
   features: string[];
   faults: Fault['kind'][];
   /** The steps that the faults follow. */
-  after?: `${CallSpec['op']} ${Step}`[];
+  after?: [CallSpec['op'], Step][];
   /** The durations of the faults. */
   ms?: number[];
 }
 
 /** Most seeds have one of these themes. */
 const THEMES: readonly Theme[] = [
-  { features: ['long', 'free'], faults: ['suspend', 'wipe', 'mute', 'refuse'], after: ['run begins'] },
-  { features: ['once', 'maxHold'], faults: ['pause', 'mute', 'slow'], after: ['once calls'] },
+  { features: ['long', 'free'], faults: ['suspend', 'wipe', 'mute', 'refuse'], after: [['run', 'begins']] },
+  { features: ['once', 'maxHold'], faults: ['pause', 'mute', 'slow'], after: [['once', 'calls']] },
   {
     features: ['ticket', 'keys'],
     faults: ['slow', 'cut', 'refuse'],
-    after: ['ticket begins', 'resume calls'],
+    after: [
+      ['ticket', 'begins'],
+      ['resume', 'calls'],
+    ],
     ms: [2_500],
   },
   { features: ['minHold'], faults: ['kill'] },
   { features: ['nested', 'request', 'abort', 'once', 'free'], faults: ['close', 'close', 'cut'] },
   { features: ['loop', 'tryRun', 'abort'], faults: [] },
   { features: ['loop'], faults: ['drop', 'refuse', 'restart'], ms: [20, 100] },
-  { features: ['minHold'], faults: ['close', 'mute'], after: ['run ends'], ms: [1_200, 2_500] },
+  { features: ['minHold'], faults: ['close', 'mute'], after: [['run', 'ends']], ms: [1_200, 2_500] },
 ];
 
 export type Step = 'calls' | 'begins' | 'ends';
@@ -204,7 +207,7 @@ export function generate(seed: number): Program {
     if (previous && random.chance(40)) return { ...previous, ...what, at: previous.at + latency * pick(0, 1, 3, 100) };
     if (random.chance(30)) return { ...what, at: random.between(0, span + ttl) };
     // Time most faults to hit while a store request is in flight. Prefer calls other than `run`, because those calls are rarer.
-    const [op, step] = random.pick(theme?.after ?? [' calls', ' begins', ' ends']).split(' ') as [string, Step];
+    const [op, step] = theme?.after ? random.pick(theme.after) : [undefined, pick('calls', 'begins', 'ends')];
     const targets = all.some((spec) => spec.op === op) ? all.filter((spec) => spec.op === op) : all;
     const [one, other] = [random.pick(targets), random.pick(targets)];
     const at = pick(0, 0, 0, ttl / 3) + (latency * random.between(0, pick(20, 60))) / 10;

@@ -92,13 +92,7 @@ export class Workload {
       if (spec.op === 'request') await owner.sleep(inner.at);
       const innerCall = this.#callOf(inner, owner, call);
       await this.#perform(innerCall);
-      // A call of an interceptor must reuse the exclusive locks that its request keeps, instead of waiting for them.
-      const kept = call.holds?.filter(({ mode, hasEnded, isLost }) => mode === 'exclusive' && !hasEnded && !isLost);
-      const isKept = (key: string) => kept?.some((hold) => hold.key === key);
-      const needsOnlyKept = spec.op === 'request' && spec.inner!.every(({ keys }) => keys.every(isKept));
-      const hasOutlasted = spec.inner!.every(({ lasts }) => lasts * 1.01 + 250 < inner.options.waitTimeout!);
-      if (innerCall.error === 'LOCK_TIMEOUT' && needsOnlyKept && hasOutlasted && this.system.isCalm)
-        this.calls.fail(innerCall, 'wait for its own request');
+      this.calls.checkReuse(innerCall);
     };
     return Promise.all((spec.inner ?? []).map(perform));
   }
