@@ -102,7 +102,7 @@ describe('on macOS', () => {
   test('signals reach a descendant that is listed before its parent, as after the pids have wrapped around', async () => {
     const ps = `${await program('ps', 'procps')} "$@" | sort -rn`;
     const job = new Job(folder, 'order');
-    const script = `PATH=/usr/bin:/bin; setsid ${job.words(500).join(' ')} & wait`;
+    const script = `PATH=/usr/bin:/bin; setsid sh -c 'setsid ${job.words(500).join(' ')} & wait' & wait`;
     const run = runOn('darwin', { ps }, 'order', '--', '/bin/sh', '-c', script);
     await job.waitUntilRunning();
     run.signal('SIGTERM');
