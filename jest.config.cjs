@@ -1,4 +1,5 @@
 const { exports: entries } = require('./package.json');
+const releaseTests = require('./scripts/release-tests.cjs');
 const swc = require('./scripts/swc.cjs');
 
 /** Maps each entry point, such as `nestlock/redis`, to its source in lib/ instead of the build output. */
@@ -30,7 +31,11 @@ module.exports = {
   testEnvironment: '<rootDir>/test/support/jest-environment.ts',
   testSequencer: '<rootDir>/scripts/test-order.cjs',
   testMatch: ['<rootDir>/test/**/*.test.ts'],
-  testPathIgnorePatterns: ['/node_modules/', ...omitted],
+  testPathIgnorePatterns: [
+    '/node_modules/',
+    ...omitted,
+    ...(process.env.NESTLOCK_TEST_TIER === 'ci' ? releaseTests : []),
+  ],
   modulePathIgnorePatterns: ['<rootDir>/dist/', '<rootDir>/dist-sample/'],
   setupFiles: ['reflect-metadata'],
   moduleNameMapper,

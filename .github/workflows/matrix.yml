@@ -9,6 +9,21 @@ permissions:
   contents: read
 
 jobs:
+  all-tests:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 90
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - uses: actions/setup-node@v5
+        with:
+          node-version: 20
+      - uses: mamba-org/setup-micromamba@v3
+        with:
+          init-shell: none
+      - run: .ci/run --all
+
   matrix:
     runs-on: ubuntu-24.04
     timeout-minutes: 90

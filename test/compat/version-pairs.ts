@@ -1,6 +1,6 @@
 import { nonEmpty } from '../support/non-empty';
 import { closeAll } from './service';
-import { present, releases, type Version } from './versions';
+import { present, releases, testedOf, type Version } from './versions';
 
 /**
  * Declares tests that run a scenario with each release and the present version, in both orders. A failure is ignored
@@ -30,7 +30,7 @@ export function testVersionPairs(
     }
     return false;
   };
-  for (const release of nonEmpty(testedReleases, 'a release')) {
+  for (const release of nonEmpty(testedOf(testedReleases), 'a release')) {
     for (const [first, second] of [
       [release, present],
       [present, release],

@@ -29,6 +29,10 @@ export const releases: readonly Version[] = readdirSync(RELEASES)
     return { name, project: () => makeProject(name, (folder) => unpack(join(RELEASES, file), folder, name)) };
   });
 
+/** Returns the items to test, given one item per release. `npm run test:ci` tests only the last release. */
+export const testedOf = <T>(items: readonly T[]): readonly T[] =>
+  process.env['NESTLOCK_TEST_TIER'] === 'ci' ? items.slice(-1) : items;
+
 /** The working tree's sources, used without a build. */
 export const present: Version = {
   name: 'present',

@@ -6,7 +6,7 @@ import { startMariaDb, type MariaDbServer } from '../../support/servers/mariadb'
 import { startPostgres, type PostgresServer } from '../../support/servers/postgres';
 import { startRedis, type RedisServer } from '../../support/servers/redis';
 import { startZooKeeper, type ZooKeeperServer } from '../../support/servers/zookeeper';
-import { present, releases, type Version } from '../versions';
+import { present, releases, testedOf, type Version } from '../versions';
 import { Member } from './member';
 import type { StoreAddresses, HeldInterval } from './member.fixture';
 import { SECTIONS } from './section-count';
@@ -85,7 +85,7 @@ const orders = releases.map((release) =>
 );
 
 describe('a fleet of two versions on all stores', () => {
-  it.each(orders.map(([a, b]) => [a.name, b.name, [a, b, b, a]] as const))(
+  it.each(testedOf(orders).map(([a, b]) => [a.name, b.name, [a, b, b, a]] as const))(
     '%s, then %s: no holders overlap, tokens increase, and no update is lost',
     async (_first, _second, versions) => {
       const places = await newPlaces();
