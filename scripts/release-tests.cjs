@@ -19,6 +19,4 @@ module.exports = [
   'backends/sql/(postgres/pgbouncer-conformance|orms|transactions/(calls-[\\w-]+|decorators))\\.test',
   // Earlier releases. Each change still runs the `earlier-releases` test of every store against the last release.
   'compat/(mixed-versions/starvation|types)\\.test',
-  // The test tools' own tests.
-  'support/servers/',
 ].map((pattern) => `/test/${pattern}`);

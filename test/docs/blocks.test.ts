@@ -40,7 +40,7 @@ it('every block has a language that is checked', () => {
 
 /** For each `<!-- run: NAME -->` marker, the test files that run the marked block. */
 const RUN = {
-  readme: 'quick-starts.test.ts, test/package/readme.test.ts and test/package/pm2.test.ts',
+  readme: 'quick-starts.test.ts and test/package/readme.test.ts',
   'quick start': 'quick-starts.test.ts',
   transaction: 'quick-starts.test.ts',
   versioned: 'quick-starts.test.ts',
