@@ -172,7 +172,10 @@ export const renewalCases: readonly CaseDefinition[] = [
         await t.until(() => held !== undefined, 'the section to begin');
         for (let i = 0; i < 6 && held!.held; i++) {
           await t.harness.advance(ttl / 4);
-          if (i % 2 === 0 && held!.held) assert.equal(await t.settle(b.tryAcquire(t.key)), null);
+          const other = i % 2 === 0 ? await t.settle(b.tryAcquire(t.key)) : null;
+          // Read `held` after the attempt, because a stall during the attempt lets the lock expire.
+          assert.ok(!other || !held!.held, 'expected the lock to be refused while it is held');
+          if (other) await t.settle(other.release());
         }
         const wasHeld = held!.held;
         end();
