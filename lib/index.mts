@@ -2,7 +2,7 @@
 // of a cycle, as @nestjs/common and @nestjs/core are. These imports load them fully before nestlock calls require().
 import { Logger } from '@nestjs/common';
 import { ApplicationConfig, HttpAdapterHost, ModulesContainer } from '@nestjs/core';
-import { addNest } from './nest/nest-copies.js';
+import { addNest } from './nest/container/nest-copies.js';
 
 addNest({ ApplicationConfig, HttpAdapterHost, ModulesContainer }, { Logger });
 export * from './index.js';

@@ -1,9 +1,9 @@
 export * from './without-nest';
-export { DistributedLock } from './nest/distributed-lock.decorator';
-export { Leader } from './nest/leader.decorator';
-export type { LeaderOptions } from './nest/leader.decorator';
-export { OncePerTick } from './nest/once-per-tick.decorator';
-export type { OncePerTickOptions } from './nest/once-per-tick.decorator';
+export { DistributedLock } from './nest/decorators/distributed-lock.decorator';
+export { Leader } from './nest/decorators/leader.decorator';
+export type { LeaderOptions } from './nest/decorators/leader.decorator';
+export { OncePerTick } from './nest/decorators/once-per-tick.decorator';
+export type { OncePerTickOptions } from './nest/decorators/once-per-tick.decorator';
 export { LockExceptionFilter } from './nest/lock-exception.filter';
 export type { LockModuleExtras, LockModuleOptions, LockOptionsFactory } from './nest/lock-module.options';
 export type {
@@ -12,8 +12,8 @@ export type {
   KeyFunction,
   LockDecorator,
   LockedKey,
-} from './nest/distributed-lock.options';
-export { LockInterceptor } from './nest/lock.interceptor';
+} from './nest/methods/distributed-lock.options';
+export { LockInterceptor } from './nest/handlers/lock.interceptor';
 export { LockModule } from './nest/lock.module';
 export type { LockModuleAsyncOptions } from './nest/lock.module-definition';
-export { InjectLockService, getLockBackendToken, getLockServiceToken } from './nest/lock.tokens';
+export { InjectLockService, getLockBackendToken, getLockServiceToken } from './nest/container/lock.tokens';

@@ -3,7 +3,7 @@ import { Catch, Inject, Injectable, Optional } from '@nestjs/common';
 import { HttpAdapterHost } from '@nestjs/core';
 import { throwError } from 'rxjs';
 import { LockConflictError, LockShutdownError, LockTimeoutError, LockUnavailableError } from '../core/errors';
-import { logUnhandled } from './log-unhandled';
+import { logUnhandled } from './requests/log-unhandled';
 
 /** Errors after which the client can retry. */
 type TemporaryError = LockTimeoutError | LockUnavailableError | LockConflictError | LockShutdownError;

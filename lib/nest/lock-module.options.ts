@@ -4,7 +4,7 @@ import { LockConfigError } from '../core/errors';
 import type { LockServiceOptions, OrUndefined } from '../core/options';
 import { SERVICE_OPTIONS, resolveSettings } from '../core/input/options';
 import { checkBackend, checkNamesBesideBackend } from '../core/input/check-backend';
-import { checkInstance } from './lock.tokens';
+import { checkInstance } from './container/lock.tokens';
 
 /** Options of `LockModule.forRoot()`, and the result of a `forRootAsync()` factory. */
 export interface LockModuleOptions extends Omit<LockServiceOptions, 'busyStatus'> {

@@ -12,18 +12,18 @@ import type { ApplicationConfig, HttpAdapterHost, ModulesContainer } from '@nest
 import { warnOfExtraArguments } from '../core/input/checks';
 import { LockConfigError } from '../core/errors';
 import type { OrUndefined } from '../core/options';
-import { closeRef, type Locks, LockServiceRef, openRef } from './lock-service-ref';
+import { closeRef, type Locks, LockServiceRef, openRef } from './container/lock-service-ref';
 import type { LockModuleExtras, LockModuleOptions } from './lock-module.options';
 import { checkAsyncOptions, checkModuleOptions } from './lock-module.options';
 import type { LockModuleAsyncOptions } from './lock.module-definition';
-import { getServiceRefToken } from './lock.tokens';
-import { ADAPTER_HOST, APP_CONFIG, MODULES } from './nest-copies';
+import { getServiceRefToken } from './container/lock.tokens';
+import { ADAPTER_HOST, APP_CONFIG, MODULES } from './container/nest-copies';
 import { ConfigurableModuleClass, INTERCEPTOR, OWN_REF, OWN_SERVICE } from './lock.module-definition';
-import { checkMethods, warnIfOnceUnsupported } from './check-methods';
-import { startElections } from './leader.decorator';
-import { attachProvided, warnOfUnlockedOverrides } from './provided-instances';
-import { useGuardForRoutes } from './route-guard';
-import { warnOfSameKeys } from './same-keys';
+import { checkMethods, warnIfOnceUnsupported } from './checks/check-methods';
+import { startElections } from './decorators/leader.decorator';
+import { attachProvided, warnOfUnlockedOverrides } from './container/provided-instances';
+import { useGuardForRoutes } from './requests/route-guard';
+import { warnOfSameKeys } from './checks/same-keys';
 
 /**
  * Provides `LockService`, and enables `@DistributedLock` in every class that Nest creates. Import it in the root module:

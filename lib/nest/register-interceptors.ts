@@ -2,12 +2,12 @@ import 'reflect-metadata';
 import { UseInterceptors } from '@nestjs/common';
 import type { ApplicationConfig, ModulesContainer } from '@nestjs/core';
 import { LockConfigError } from '../core/errors';
-import { LockInterceptor } from './lock.interceptor';
+import { LockInterceptor } from './handlers/lock.interceptor';
 import type { LockModuleOptions } from './lock-module.options';
-import { addRef, type LockServiceRef } from './lock-service-ref';
-import { lockedMethodsOf, setLocksOn } from './method-locks';
-import { classesWith } from './provided-instances';
-import { SETUP_CHECK } from './setup-check';
+import { addRef, type LockServiceRef } from './container/lock-service-ref';
+import { lockedMethodsOf, setLocksOn } from './methods/method-locks';
+import { classesWith } from './container/provided-instances';
+import { SETUP_CHECK } from './handlers/setup-check';
 
 /** Nest's metadata key of `@UseInterceptors`. */
 const INTERCEPTORS = '__interceptors__';

@@ -1,6 +1,6 @@
 import { expected, warnOfExtraArguments } from '../core/input/checks';
-import { checkInstance } from '../nest/lock.tokens';
-import { attachRef, type Locks, LockServiceRef } from '../nest/lock-service-ref';
+import { checkInstance } from '../nest/container/lock.tokens';
+import { attachRef, type Locks, LockServiceRef } from '../nest/container/lock-service-ref';
 
 /**
  * Attaches a `LockService` to an object that Nest did not create, so that its decorated methods work, for example in a unit test.

@@ -1,4 +1,4 @@
-import { declaredParametersOf, parametersOf } from '../../lib/nest/parameter-names';
+import { declaredParametersOf, parametersOf } from '../../lib/nest/keys/parameter-names';
 
 /** Returns the method `name` of a class with this body. The source is evaluated as is, without transpilation. */
 function method(source: string, name: PropertyKey = 'm'): (...args: never[]) => unknown {

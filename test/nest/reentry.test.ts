@@ -6,7 +6,7 @@ import { Cron, Interval, Timeout } from '@nestjs/schedule';
 import { DistributedLock, LockReentryError, LockService } from 'nestlock';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Observable, firstValueFrom, from, map } from 'rxjs';
-import { isCalledByNest } from '../../lib/nest/called-by-nest';
+import { isCalledByNest } from '../../lib/nest/methods/called-by-nest';
 import { POSITIONS, arrange, boot, errorOf, log, until, withBackend } from './support';
 
 class Shipped {

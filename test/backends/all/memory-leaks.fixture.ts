@@ -4,7 +4,7 @@ import { AsyncLocalStorage } from 'node:async_hooks';
 import { of, lastValueFrom, type Observable } from 'rxjs';
 import { memoryBackend } from '../../../lib/backends/memory/memory.backend';
 import { LockService } from '../../../lib/core/lock-service';
-import { DistributedLock } from '../../../lib/nest/distributed-lock.decorator';
+import { DistributedLock } from '../../../lib/nest/decorators/distributed-lock.decorator';
 import { attachLocks } from '../../../lib/testing';
 
 const LOCKS = 30_000;

@@ -4,7 +4,7 @@ export const nest: readonly Mutant[] = [
   {
     name: 'on-busy-hides-inner-timeout',
     breaks: 'onBusy does not apply to the timeout of another lock inside the method.',
-    file: 'nest/locked-method.ts',
+    file: 'nest/methods/locked-method.ts',
     from: 'if (hasStarted || !(error',
     to: 'if (!(error',
     suspects: ['nest/on-busy.test.ts'],
@@ -12,7 +12,7 @@ export const nest: readonly Mutant[] = [
   {
     name: 'super-of-other-instance',
     breaks: 'Only a call of super on the same instance joins the lock of an override.',
-    file: 'nest/locked-method.ts',
+    file: 'nest/methods/locked-method.ts',
     from: 'body.self === self && ',
     to: '',
     suspects: ['nest/reentry.test.ts'],
@@ -20,7 +20,7 @@ export const nest: readonly Mutant[] = [
   {
     name: 'stream-outlives-lock',
     breaks: 'An Observable ends as soon as its lock is lost.',
-    file: 'nest/locked-stream.ts',
+    file: 'nest/methods/locked-stream.ts',
     from: "lock?.signal.addEventListener('abort', () => stop.next(), { once: true });",
     to: '',
     suspects: ['nest/observables.test.ts'],
@@ -28,7 +28,7 @@ export const nest: readonly Mutant[] = [
   {
     name: 'second-subscription',
     breaks: 'The Observable of an async method runs only once, under its lock.',
-    file: 'nest/locked-stream.ts',
+    file: 'nest/methods/locked-stream.ts',
     from: "state = 'subscribed';",
     to: '',
     suspects: ['nest/observables.test.ts'],
@@ -36,7 +36,7 @@ export const nest: readonly Mutant[] = [
   {
     name: 'lock-of-any-application',
     breaks: 'A manually created instance is rejected if it could belong to several applications.',
-    file: 'nest/lock-service-ref.ts',
+    file: 'nest/container/lock-service-ref.ts',
     from: 'only?.service && others.length === 0',
     to: 'only?.service',
     suspects: ['nest/not-ready.test.ts'],
@@ -44,7 +44,7 @@ export const nest: readonly Mutant[] = [
   {
     name: 'empty-key-part',
     breaks: 'An empty value for a placeholder is refused, since unrelated calls would share a lock.',
-    file: 'nest/method-key.ts',
+    file: 'nest/keys/method-key.ts',
     from: "typeof value === 'string' && value !== ''",
     to: "typeof value === 'string'",
     suspects: ['nest/keys.test.ts'],
@@ -52,7 +52,7 @@ export const nest: readonly Mutant[] = [
   {
     name: 'handler-releases-before-commit',
     breaks: 'A handler holds its lock until its interceptors have finished.',
-    file: 'nest/locked-method.ts',
+    file: 'nest/methods/locked-method.ts',
     from: 'handler?.outlasting.includes(method) ?? false',
     to: 'false',
     suspects: ['nest/scope.test.ts'],
@@ -84,7 +84,7 @@ export const nest: readonly Mutant[] = [
   {
     name: 'handler-loses-async-context',
     breaks: 'The lock of a handler covers an interceptor that loses the async context.',
-    file: 'nest/locked-handler.ts',
+    file: 'nest/handlers/locked-handler.ts',
     from: '    running.set(execution, context);\n',
     to: '',
     suspects: ['nest/scope.test.ts'],
@@ -116,7 +116,7 @@ export const nest: readonly Mutant[] = [
   {
     name: 'handler-lock-lent-to-background',
     breaks: 'Work that a handler has started waits for the commit.',
-    file: 'nest/locked-method.ts',
+    file: 'nest/methods/locked-method.ts',
     from: 'handler?.locks.at(-1) === method',
     to: 'false',
     suspects: ['nest/scope.test.ts'],
@@ -140,7 +140,7 @@ export const nest: readonly Mutant[] = [
   {
     name: 'handler-runs-on-stale-pipes',
     breaks: "With scope: 'request', the method does not run if the lock has ended since the pipes.",
-    file: 'nest/locked-method.ts',
+    file: 'nest/methods/locked-method.ts',
     from: 'handler?.acquired ?? []',
     to: '[] as Lock[]',
     suspects: ['nest/scope.test.ts'],
@@ -148,7 +148,7 @@ export const nest: readonly Mutant[] = [
   {
     name: 'handler-disconnect-ends-services',
     breaks: 'A disconnect does not end the wait of a service that the handler calls.',
-    file: 'nest/locked-method.ts',
+    file: 'nest/methods/locked-method.ts',
     from: 'request?.waitSignal',
     to: 'RequestContext.current()?.waitSignal',
     suspects: ['nest/interceptor.test.ts'],
@@ -156,7 +156,7 @@ export const nest: readonly Mutant[] = [
   {
     name: 'bare-cron-lock-is-silent',
     breaks: 'A scheduled method with a bare lock causes a warning.',
-    file: 'nest/check-jobs.ts',
+    file: 'nest/checks/check-jobs.ts',
     from: '!isRepeated(method) ||',
     to: 'true ||',
     suspects: ['nest/jobs.test.ts'],
@@ -172,7 +172,7 @@ export const nest: readonly Mutant[] = [
   {
     name: 'private-api-early-instances',
     breaks: 'Locks cover class interceptors even if Nest has no instances yet when factories run.',
-    file: 'nest/provided-instances.ts',
+    file: 'nest/container/provided-instances.ts',
     from: 'metatype?.prototype',
     to: 'metatype?.name',
     suspects: ['nest/private-api.test.ts'],
@@ -180,7 +180,7 @@ export const nest: readonly Mutant[] = [
   {
     name: 'private-api-execution-context',
     breaks: 'Locks cover interceptors even if each interceptor gets its own ExecutionContext.',
-    file: 'nest/locked-handler.ts',
+    file: 'nest/handlers/locked-handler.ts',
     from: 'if (outer === inner) return true;',
     to: 'if (outer) return outer === inner;',
     suspects: ['nest/private-api.test.ts'],
@@ -188,7 +188,7 @@ export const nest: readonly Mutant[] = [
   {
     name: 'private-api-global-order',
     breaks: 'The boot warns if a global interceptor runs outside the locks.',
-    file: 'nest/check-methods.ts',
+    file: 'nest/checks/check-methods.ts',
     from: '!(outermost instanceof LockInterceptor)',
     to: '!globals.some((each) => each instanceof LockInterceptor)',
     suspects: ['nest/private-api.test.ts'],
@@ -204,7 +204,7 @@ export const nest: readonly Mutant[] = [
   {
     name: 'late-result-commits',
     breaks: 'A result that arrives after the release reaches the interceptors as an error.',
-    file: 'nest/locked-handler.ts',
+    file: 'nest/handlers/locked-handler.ts',
     from: 'if (!retained.hasEnded || !retained.isRequested || subscriber.closed) return;',
     to: 'if (retained) return;',
     suspects: ['nest/commit.test.ts'],
@@ -212,7 +212,7 @@ export const nest: readonly Mutant[] = [
   {
     name: 'timeout-releases-during-commit',
     breaks: 'A commit that has begun keeps the lock after a timeout.',
-    file: 'nest/locked-handler.ts',
+    file: 'nest/handlers/locked-handler.ts',
     from: 'hasInnerEnded || !progress?.isCommitting',
     to: 'hasInnerEnded || progress',
     suspects: ['nest/commit.test.ts'],
@@ -220,7 +220,7 @@ export const nest: readonly Mutant[] = [
   {
     name: 'disconnect-releases-during-commit',
     breaks: 'A commit that has begun keeps the lock after Nest has unsubscribed.',
-    file: 'nest/locked-handler.ts',
+    file: 'nest/handlers/locked-handler.ts',
     from: '(isOneWay || progress.isCommitting)',
     to: 'isOneWay',
     suspects: ['nest/commit.test.ts'],
@@ -228,7 +228,7 @@ export const nest: readonly Mutant[] = [
   {
     name: 'promise-value-not-awaited',
     breaks: 'A promise value is awaited before the release.',
-    file: 'nest/request-progress.ts',
+    file: 'nest/requests/request-progress.ts',
     from: 'for (const commit of this.#commits) await commit;',
     to: '',
     suspects: ['nest/commit.test.ts'],
@@ -236,7 +236,7 @@ export const nest: readonly Mutant[] = [
   {
     name: 'once-recorded-before-commit',
     breaks: 'A handler with `once` is recorded as done only after the request has succeeded.',
-    file: 'nest/locked-method.ts',
+    file: 'nest/methods/locked-method.ts',
     from: 'body.retains ? handler!.progress?.deferRecord : undefined',
     to: 'undefined',
     suspects: ['nest/commit.test.ts'],
@@ -244,7 +244,7 @@ export const nest: readonly Mutant[] = [
   {
     name: 'once-recorded-after-hidden-error',
     breaks: 'A failed commit discards the record of once, even if an interceptor hides the error.',
-    file: 'nest/request-progress.ts',
+    file: 'nest/requests/request-progress.ts',
     from: 'this.#records.length = 0;',
     to: '',
     suspects: ['nest/commit.test.ts'],
@@ -252,7 +252,7 @@ export const nest: readonly Mutant[] = [
   {
     name: 'once-recorded-with-error-status',
     breaks: 'A response with an error status is not recorded as done for `once`.',
-    file: 'nest/locked-handler.ts',
+    file: 'nest/handlers/locked-handler.ts',
     from: '!context.hasErrorStatus',
     to: 'true',
     suspects: ['nest/commit.test.ts'],
@@ -260,7 +260,7 @@ export const nest: readonly Mutant[] = [
   {
     name: 'pool-deadlock-unreported',
     breaks: 'Waiters that fail behind slow interceptors cause a warning.',
-    file: 'nest/request-progress.ts',
+    file: 'nest/requests/request-progress.ts',
     from: 'holder!.warn(SLOW_RELEASE)',
     to: 'void holder',
     suspects: ['nest/commit.test.ts'],
@@ -268,7 +268,7 @@ export const nest: readonly Mutant[] = [
   {
     name: 'cancelled-upload-keeps-lock',
     breaks: "A lock with scope: 'request' is released if the client leaves before the method.",
-    file: 'nest/locked-handler.ts',
+    file: 'nest/handlers/locked-handler.ts',
     from: '.pipe(takeUntil(leftEarly(context)))',
     to: '',
     suspects: ['nest/commit.test.ts'],
@@ -276,7 +276,7 @@ export const nest: readonly Mutant[] = [
   {
     name: 'disconnect-aborts-running-method',
     breaks: 'A disconnect does not release the lock of a method that has started.',
-    file: 'nest/locked-handler.ts',
+    file: 'nest/handlers/locked-handler.ts',
     from: '!handler!.progress!.hasStarted && ',
     to: '',
     suspects: ['nest/commit.test.ts'],
@@ -284,7 +284,7 @@ export const nest: readonly Mutant[] = [
   {
     name: 'event-dropped-silently',
     breaks: 'An event that does not get its lock is logged with its handler.',
-    file: 'nest/locked-handler.ts',
+    file: 'nest/handlers/locked-handler.ts',
     from: 'logUnhandled(error, execution, subscriber.closed);',
     to: '',
     suspects: ['nest/lost-messages.test.ts'],
@@ -292,7 +292,7 @@ export const nest: readonly Mutant[] = [
   {
     name: 'unlocked-event-dropped-silently',
     breaks: 'A lock error of a service is logged with the handler that called it.',
-    file: 'nest/lock.interceptor.ts',
+    file: 'nest/handlers/lock.interceptor.ts',
     from: 'logUnhandled(error, execution)',
     to: 'void error',
     suspects: ['nest/lost-messages.test.ts'],
@@ -308,7 +308,7 @@ export const nest: readonly Mutant[] = [
   {
     name: 'missing-ack-unreported',
     breaks: 'A RabbitMQ handler that does not run causes a warning.',
-    file: 'nest/locked-method.ts',
+    file: 'nest/methods/locked-method.ts',
     from: 'warnIfUnacknowledged(request.execution)',
     to: 'void request',
     suspects: ['nest/lost-messages.test.ts'],
@@ -316,7 +316,7 @@ export const nest: readonly Mutant[] = [
   {
     name: 'message-dies-with-sender',
     breaks: 'A WebSocket message is handled after its sender has left.',
-    file: 'nest/locked-handler.ts',
+    file: 'nest/handlers/locked-handler.ts',
     from: '(isOneWay || progress.isCommitting)',
     to: 'progress.isCommitting',
     suspects: ['nest/lost-messages.test.ts'],
@@ -324,7 +324,7 @@ export const nest: readonly Mutant[] = [
   {
     name: 'stream-outlives-sender',
     breaks: 'A stream releases its lock after its sender has left.',
-    file: 'nest/locked-method.ts',
+    file: 'nest/methods/locked-method.ts',
     from: 'request?.handler!.progress?.onStream();',
     to: '',
     suspects: ['nest/lost-messages.test.ts'],
@@ -332,7 +332,7 @@ export const nest: readonly Mutant[] = [
   {
     name: 'outer-decorator-lost',
     breaks: 'A method does not start after the lock of an outer decorator was lost.',
-    file: 'nest/locked-method.ts',
+    file: 'nest/methods/locked-method.ts',
     from: 'outer?.held ?? ',
     to: '',
     suspects: ['nest/method.test.ts'],
@@ -340,7 +340,7 @@ export const nest: readonly Mutant[] = [
   {
     name: 'route-guard-is-last',
     breaks: 'An unlocked handler behind an async guard still has its request context.',
-    file: 'nest/route-guard.ts',
+    file: 'nest/requests/route-guard.ts',
     from: 'config.getGlobalGuards().unshift(guard);\n  if (config.getGlobalGuards()[0] !== guard) return undefined;',
     to: 'config.addGlobalGuard(guard);',
     suspects: ['nest/route-guard.test.ts'],
@@ -348,7 +348,7 @@ export const nest: readonly Mutant[] = [
   {
     name: 'route-guard-leaks-request',
     breaks: 'A request does not see the previous request of its connection (before Node.js 24).',
-    file: 'nest/route-guard.ts',
+    file: 'nest/requests/route-guard.ts',
     from: "server?.prependListener?.('request',",
     to: "server?.prependListener?.('unused',",
     suspects: ['nest/route-guard.test.ts'],
@@ -356,7 +356,7 @@ export const nest: readonly Mutant[] = [
   {
     name: 'route-guard-beside-interceptors',
     breaks: 'A lock covers the global interceptors.',
-    file: 'nest/route-guard.ts',
+    file: 'nest/requests/route-guard.ts',
     from: ' || others.length > 0',
     to: '',
     suspects: ['nest/scope.test.ts'],
@@ -364,7 +364,7 @@ export const nest: readonly Mutant[] = [
   {
     name: 'unlocked-route-has-interceptor',
     breaks: 'An unlocked route has no interceptor.',
-    file: 'nest/route-guard.ts',
+    file: 'nest/requests/route-guard.ts',
     from: 'config.getGlobalInterceptors().shift();',
     to: '',
     suspects: ['nest/route-guard.test.ts'],

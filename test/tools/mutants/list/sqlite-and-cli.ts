@@ -220,7 +220,7 @@ export const sqliteAndCli: readonly Mutant[] = [
   {
     name: 'nest-log-not-escaped',
     breaks: 'The log of a skipped call escapes control characters.',
-    file: 'nest/nest-copies.ts',
+    file: 'nest/container/nest-copies.ts',
     from: '(escape(text))',
     to: '(text)',
     suspects: ['nest/log.test.ts'],

@@ -1,9 +1,9 @@
-import { checkNames, expected, flag } from '../core/input/checks';
-import { oncePeriod } from '../core/input/options';
-import type { Duration, OrUndefined } from '../core/options';
+import { checkNames, expected, flag } from '../../core/input/checks';
+import { oncePeriod } from '../../core/input/options';
+import type { Duration, OrUndefined } from '../../core/options';
 import { checkCalled } from './decorated-method';
 import { lockDecorator } from './distributed-lock.decorator';
-import type { DistributedLockOptions, KeyFunction, LockDecorator } from './distributed-lock.options';
+import type { DistributedLockOptions, KeyFunction, LockDecorator } from '../methods/distributed-lock.options';
 
 /** Options of `@OncePerTick`. */
 export interface OncePerTickOptions extends Pick<DistributedLockOptions, 'ttl' | 'maxHold' | 'label' | 'instance'> {

@@ -1,9 +1,9 @@
 import { AsyncResource } from 'node:async_hooks';
 import { isObservable, Observable, Subject, type Subscriber, takeUntil } from 'rxjs';
-import { Alarm } from '../core/runtime/alarm';
-import type { Clock } from '../core/runtime/clock';
-import { LockConfigError } from '../core/errors';
-import type { Lock } from '../core/lock';
+import { Alarm } from '../../core/runtime/alarm';
+import type { Clock } from '../../core/runtime/clock';
+import { LockConfigError } from '../../core/errors';
+import type { Lock } from '../../core/lock';
 
 /** How long the lock waits for a subscriber after the client has disconnected, in ms. It is short, since Nest no longer subscribes. */
 const DISCONNECT_TIMEOUT = 500;

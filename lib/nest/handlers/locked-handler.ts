@@ -1,16 +1,16 @@
 import { Readable } from 'node:stream';
 import type { CallHandler, ExecutionContext } from '@nestjs/common';
 import { concatMap, filter, from, fromEvent, isObservable, Observable, of, takeUntil, throwError } from 'rxjs';
-import { LockLostError } from '../core/errors';
-import { setImmediate } from '../core/runtime/clock';
-import { RetainedLocks } from '../core/sections/retained-locks';
-import { currentRetained, runWithRetained } from '../core/sections/sections';
-import { type LockedMethod, lockRequest } from './locked-method';
-import { isEventHandler, logUnhandled } from './log-unhandled';
-import { loggerOf, warnOnce } from './nest-copies';
-import { isSse, RequestContext } from './request-context';
-import { RequestProgress, USE_METHOD_SCOPE } from './request-progress';
-import { replacedInterceptor } from './route-guard';
+import { LockLostError } from '../../core/errors';
+import { setImmediate } from '../../core/runtime/clock';
+import { RetainedLocks } from '../../core/sections/retained-locks';
+import { currentRetained, runWithRetained } from '../../core/sections/sections';
+import { type LockedMethod, lockRequest } from '../methods/locked-method';
+import { isEventHandler, logUnhandled } from '../requests/log-unhandled';
+import { loggerOf, warnOnce } from '../container/nest-copies';
+import { isSse, RequestContext } from '../requests/request-context';
+import { RequestProgress, USE_METHOD_SCOPE } from '../requests/request-progress';
+import { replacedInterceptor } from '../requests/route-guard';
 
 /**
  * Returns the locks that stay held until the interceptors have finished. By default, an `@Sse` handler has none, because its interceptors

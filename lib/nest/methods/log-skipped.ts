@@ -1,7 +1,7 @@
-import { forgetCommand } from '../core/input/command-advice';
-import { inAllCopies } from '../core/runtime/copies';
-import type { Locks } from './lock-service-ref';
-import { isDebugEnabled, loggerOf } from './nest-copies';
+import { forgetCommand } from '../../core/input/command-advice';
+import { inAllCopies } from '../../core/runtime/copies';
+import type { Locks } from '../container/lock-service-ref';
+import { isDebugEnabled, loggerOf } from '../container/nest-copies';
 
 /** The maximum number of keys in `loggedKeys` for each service. */
 const MAX_LOGGED_KEYS = 10_000;

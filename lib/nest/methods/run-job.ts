@@ -1,11 +1,11 @@
-import type { Lock } from '../core/lock';
-import type { LockedBody } from '../core/locked-body';
-import type { RunOptions } from '../core/options';
-import { MAX_TIMER_MS, scheduleNow } from '../core/runtime/clock';
-import { MAX_SKEW } from '../core/ticks';
-import type { Locks } from './lock-service-ref';
+import type { Lock } from '../../core/lock';
+import type { LockedBody } from '../../core/locked-body';
+import type { RunOptions } from '../../core/options';
+import { MAX_TIMER_MS, scheduleNow } from '../../core/runtime/clock';
+import { MAX_SKEW } from '../../core/ticks';
+import type { Locks } from '../container/lock-service-ref';
 import { logSkipped } from './log-skipped';
-import { loggerOf } from './nest-copies';
+import { loggerOf } from '../container/nest-copies';
 import { scheduleOf } from './schedule';
 
 /** The options that only `@OncePerTick` has. `period` is in ms. */

@@ -1,8 +1,8 @@
 import 'reflect-metadata';
 import { createRequire } from 'node:module';
-import { LockConfigError } from '../core/errors';
-import type { Tick } from '../core/locked-body';
-import { MAX_SKEW } from '../core/ticks';
+import { LockConfigError } from '../../core/errors';
+import type { Tick } from '../../core/locked-body';
+import { MAX_SKEW } from '../../core/ticks';
 
 /** When a job is due. */
 export interface Schedule {

@@ -1,7 +1,7 @@
 import { Inject } from '@nestjs/common';
-import { nonEmptyString, warnOfExtraArguments } from '../core/input/checks';
-import { inAllCopies } from '../core/runtime/copies';
-import { LockService } from '../core/lock-service';
+import { nonEmptyString, warnOfExtraArguments } from '../../core/input/checks';
+import { inAllCopies } from '../../core/runtime/copies';
+import { LockService } from '../../core/lock-service';
 
 /** @internal Checks the `instance` option, which names a `LockModule` registration. @throws LockConfigError */
 export function checkInstance(instance: unknown): void {

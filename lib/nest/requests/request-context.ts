@@ -1,10 +1,10 @@
 import 'reflect-metadata';
 import { type ExecutionContext, HttpException } from '@nestjs/common';
-import { contextOf } from '../core/sections/contexts';
-import { LockKeyError } from '../core/errors';
-import type { Requester } from '../core/locked-body';
-import type { Lock } from '../core/lock';
-import type { RetainedLocks } from '../core/sections/retained-locks';
+import { contextOf } from '../../core/sections/contexts';
+import { LockKeyError } from '../../core/errors';
+import type { Requester } from '../../core/locked-body';
+import type { Lock } from '../../core/lock';
+import type { RetainedLocks } from '../../core/sections/retained-locks';
 import type { RequestProgress } from './request-progress';
 
 /** The part of Node's `ServerResponse` that shows whether the client has disconnected. */

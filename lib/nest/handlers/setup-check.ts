@@ -1,8 +1,8 @@
 import { Inject, Injectable, type OnModuleInit, Optional, UseInterceptors } from '@nestjs/common';
-import { LockNotReadyError } from '../core/errors';
+import { LockNotReadyError } from '../../core/errors';
 import { LockInterceptor } from './lock.interceptor';
-import { injectRef, providedLocks } from './lock-service-ref';
-import { getServiceRefToken, importAdvice } from './lock.tokens';
+import { injectRef, providedLocks } from '../container/lock-service-ref';
+import { getServiceRefToken, importAdvice } from '../container/lock.tokens';
 
 /** Marks the interceptor classes that `checkSetup` creates, in all copies of nestlock. */
 export const SETUP_CHECK = Symbol.for('nestlock: setup check');

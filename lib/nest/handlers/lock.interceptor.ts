@@ -2,9 +2,9 @@ import type { CallHandler, ExecutionContext, NestInterceptor } from '@nestjs/com
 import { Injectable } from '@nestjs/common';
 import { type Observable, tap } from 'rxjs';
 import { interceptLocked } from './locked-handler';
-import { logUnhandled } from './log-unhandled';
-import { locksOn } from './method-locks';
-import { RequestContext } from './request-context';
+import { logUnhandled } from '../requests/log-unhandled';
+import { locksOn } from '../methods/method-locks';
+import { RequestContext } from '../requests/request-context';
 
 /**
  * Holds the lock of a handler with `@DistributedLock` until the other interceptors have finished. With `scope: 'request'`, also acquires

@@ -1,11 +1,11 @@
 import 'reflect-metadata';
 import { types } from 'node:util';
 import { Observable } from 'rxjs';
-import { LockConfigError } from '../core/errors';
-import { checkNames, defaultsOf, expected } from '../core/input/checks';
-import { CALL_OPTIONS, oncePeriod, resolveCall, SERVICE_OPTIONS } from '../core/input/options';
-import { LOCKED_BY, checkInstance, getServiceRefKey } from './lock.tokens';
-import { injectRef } from './lock-service-ref';
+import { LockConfigError } from '../../core/errors';
+import { checkNames, defaultsOf, expected } from '../../core/input/checks';
+import { CALL_OPTIONS, oncePeriod, resolveCall, SERVICE_OPTIONS } from '../../core/input/options';
+import { LOCKED_BY, checkInstance, getServiceRefKey } from '../container/lock.tokens';
+import { injectRef } from '../container/lock-service-ref';
 import type {
   AnyOptions,
   BusyAnswer,
@@ -13,12 +13,12 @@ import type {
   DistributedLockOptions,
   LockDecorator,
   LockedKey,
-} from './distributed-lock.options';
-import { type LockedMethod, lockMethod, rejectStream } from './locked-method';
+} from '../methods/distributed-lock.options';
+import { type LockedMethod, lockMethod, rejectStream } from '../methods/locked-method';
 import { checkCalled, methodOf } from './decorated-method';
-import { type AnyMethod, compileKey, compileRequestKey } from './method-key';
-import { addLock } from './method-locks';
-import { checkSetup } from './setup-check';
+import { type AnyMethod, compileKey, compileRequestKey } from '../keys/method-key';
+import { addLock } from '../methods/method-locks';
+import { checkSetup } from '../handlers/setup-check';
 
 const { signal: _, ...RUN_OPTIONS } = CALL_OPTIONS.run;
 

@@ -1,10 +1,10 @@
 import type { ModulesContainer } from '@nestjs/core';
-import { LockConfigError } from '../core/errors';
-import { leaderMethodsOf } from './leader.decorator';
-import type { LockServiceRef } from './lock-service-ref';
-import { lockedMethodsOf } from './method-locks';
-import { loggerOf } from './nest-copies';
-import { classesWith, nameOf } from './provided-instances';
+import { LockConfigError } from '../../core/errors';
+import { leaderMethodsOf } from '../decorators/leader.decorator';
+import type { LockServiceRef } from '../container/lock-service-ref';
+import { lockedMethodsOf } from '../methods/method-locks';
+import { loggerOf } from '../container/nest-copies';
+import { classesWith, nameOf } from '../container/provided-instances';
 
 /** The methods with `once` or `@OncePerTick` that use the same key. */
 interface KeyUsers {

@@ -1,9 +1,9 @@
 import { Inject, Optional } from '@nestjs/common';
 import { ModuleRef } from '@nestjs/core';
-import { memoryBackend } from '../backends/memory/memory.backend';
-import { sameInAllCopies, inAllCopies } from '../core/runtime/copies';
-import { LockNotReadyError } from '../core/errors';
-import { LockService } from '../core/lock-service';
+import { memoryBackend } from '../../backends/memory/memory.backend';
+import { sameInAllCopies, inAllCopies } from '../../core/runtime/copies';
+import { LockNotReadyError } from '../../core/errors';
+import { LockService } from '../../core/lock-service';
 import { getLockServiceToken, getServiceRefKey, getServiceRefToken, importAdvice } from './lock.tokens';
 
 /** The part of `LockService` that locked methods and the module use. A mock only needs `run`. */

@@ -1,7 +1,7 @@
 import 'reflect-metadata';
 import type { ArgumentsHost, ExecutionContext } from '@nestjs/common';
-import { LockError } from '../core/errors';
-import { loggerOf, warnOnce } from './nest-copies';
+import { LockError } from '../../core/errors';
+import { loggerOf, warnOnce } from '../container/nest-copies';
 
 /** The errors that an interceptor has logged, so that `LockExceptionFilter` does not log them again. */
 const logged = new WeakSet<object>();

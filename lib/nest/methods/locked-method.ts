@@ -1,25 +1,25 @@
 import 'reflect-metadata';
 import { types } from 'node:util';
 import { isObservable } from 'rxjs';
-import { nameInTraces, OUTERMOST } from '../core/sections/awaiting';
-import { type Clock, systemClock } from '../core/runtime/clock';
-import { LockConfigError, LockShutdownError, LockTimeoutError } from '../core/errors';
-import { currentRetained, findBody, runOutsideSection } from '../core/sections/sections';
-import { abortWith } from '../core/runtime/signals';
-import { checkKeys } from '../core/input/key';
-import type { Lock } from '../core/lock';
-import type { Duration, RunOptions } from '../core/options';
-import type { LockedBody, LockedBy } from '../core/locked-body';
-import { SERVICE_OPTIONS } from '../core/input/options';
-import { locksOf } from './lock-service-ref';
+import { nameInTraces, OUTERMOST } from '../../core/sections/awaiting';
+import { type Clock, systemClock } from '../../core/runtime/clock';
+import { LockConfigError, LockShutdownError, LockTimeoutError } from '../../core/errors';
+import { currentRetained, findBody, runOutsideSection } from '../../core/sections/sections';
+import { abortWith } from '../../core/runtime/signals';
+import { checkKeys } from '../../core/input/key';
+import type { Lock } from '../../core/lock';
+import type { Duration, RunOptions } from '../../core/options';
+import type { LockedBody, LockedBy } from '../../core/locked-body';
+import { SERVICE_OPTIONS } from '../../core/input/options';
+import { locksOf } from '../container/lock-service-ref';
 import type { DistributedLockOptions } from './distributed-lock.options';
-import type { AnyMethod, KeyOf } from './method-key';
-import { RequestContext } from './request-context';
+import type { AnyMethod, KeyOf } from '../keys/method-key';
+import { RequestContext } from '../requests/request-context';
 import { lockedStream, streamOnce } from './locked-stream';
 import { isCalledByNest, isScheduled } from './called-by-nest';
 import { logAlreadyDone, logSkipped, logSkippedBecause } from './log-skipped';
 import { type Job, runJob } from './run-job';
-import { warnIfUnacknowledged } from './log-unhandled';
+import { warnIfUnacknowledged } from '../requests/log-unhandled';
 
 /** The checked options of `@DistributedLock` or `@OncePerTick` for one method. */
 export interface LockedMethod extends LockedBy {

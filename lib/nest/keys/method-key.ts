@@ -1,9 +1,9 @@
-import { show, warnOfMistake } from '../core/input/checks';
-import { LockConfigError, LockKeyError } from '../core/errors';
-import { type LockKey, failedInterpolationIn } from '../core/input/key';
+import { show, warnOfMistake } from '../../core/input/checks';
+import { LockConfigError, LockKeyError } from '../../core/errors';
+import { type LockKey, failedInterpolationIn } from '../../core/input/key';
 import { declaredParametersOf, type Parameter, parametersOf } from './parameter-names';
 import { findForeignPlaceholder } from './foreign-placeholders';
-import { RequestContext } from './request-context';
+import { RequestContext } from '../requests/request-context';
 
 /** Computes the key, or keys, of one call. @throws LockKeyError */
 export type KeyOf = (self: unknown, args: readonly unknown[]) => LockKey;

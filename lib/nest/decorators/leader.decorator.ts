@@ -2,16 +2,16 @@ import 'reflect-metadata';
 import { types } from 'node:util';
 import type { ModulesContainer } from '@nestjs/core';
 import { isObservable } from 'rxjs';
-import { checkNames, defaultsOf, nonEmptyString, warnOfMistake } from '../core/input/checks';
-import { LockConfigError } from '../core/errors';
-import type { Lock } from '../core/lock';
-import { CALL_OPTIONS, resolveCall, SERVICE_OPTIONS } from '../core/input/options';
-import type { LeadOptions } from '../core/options';
+import { checkNames, defaultsOf, nonEmptyString, warnOfMistake } from '../../core/input/checks';
+import { LockConfigError } from '../../core/errors';
+import type { Lock } from '../../core/lock';
+import { CALL_OPTIONS, resolveCall, SERVICE_OPTIONS } from '../../core/input/options';
+import type { LeadOptions } from '../../core/options';
 import { checkCalled, methodOf } from './decorated-method';
-import { injectRef, type LockServiceRef } from './lock-service-ref';
-import { checkInstance } from './lock.tokens';
-import { instancesWith, parent } from './provided-instances';
-import { checkSetup } from './setup-check';
+import { injectRef, type LockServiceRef } from '../container/lock-service-ref';
+import { checkInstance } from '../container/lock.tokens';
+import { instancesWith, parent } from '../container/provided-instances';
+import { checkSetup } from '../handlers/setup-check';
 
 /** Options of `@Leader`. */
 export interface LeaderOptions extends LeadOptions {

@@ -1,6 +1,6 @@
 import { types } from 'node:util';
-import { systemClock } from '../core/runtime/clock';
-import type { RetainedLocks } from '../core/sections/retained-locks';
+import { systemClock } from '../../core/runtime/clock';
+import type { RetainedLocks } from '../../core/sections/retained-locks';
 
 /** If a request fails while it waits, an interceptor that has delayed a release for this many ms is reported as a possible cause. */
 const SLOW_INTERCEPTORS = 500;

@@ -1,12 +1,12 @@
-import type { LockBackend } from '../core/backend';
-import { checkCapability } from '../core/capabilities';
-import { LockConfigError } from '../core/errors';
-import { defaultsOf } from '../core/input/checks';
-import { resolveCall, SERVICE_OPTIONS } from '../core/input/options';
-import { isRepeated } from './called-by-nest';
-import type { LockedMethod } from './locked-method';
-import type { MethodLocks } from './method-locks';
-import { scheduleOf } from './schedule';
+import type { LockBackend } from '../../core/backend';
+import { checkCapability } from '../../core/capabilities';
+import { LockConfigError } from '../../core/errors';
+import { defaultsOf } from '../../core/input/checks';
+import { resolveCall, SERVICE_OPTIONS } from '../../core/input/options';
+import { isRepeated } from '../methods/called-by-nest';
+import type { LockedMethod } from '../methods/locked-method';
+import type { MethodLocks } from '../methods/method-locks';
+import { scheduleOf } from '../methods/schedule';
 
 /** Checks at boot that a method with `@OncePerTick` can run. @throws LockConfigError */
 export function checkJob(method: object, { job, template }: LockedMethod, where: string, backend?: LockBackend): void {

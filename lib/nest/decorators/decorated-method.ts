@@ -1,6 +1,6 @@
-import { show, warnOfExtraArguments } from '../core/input/checks';
-import { LockConfigError } from '../core/errors';
-import type { AnyMethod } from './method-key';
+import { show, warnOfExtraArguments } from '../../core/input/checks';
+import { LockConfigError } from '../../core/errors';
+import type { AnyMethod } from '../keys/method-key';
 
 /** Returns the decorated method, and its name for messages (`where`). @throws LockConfigError if the target is not an instance method */
 export function methodOf(

@@ -1,8 +1,8 @@
 import { Logger, type Provider } from '@nestjs/common';
 import * as core from '@nestjs/core';
-import { inAllCopies } from '../core/runtime/copies';
-import { LockConfigError } from '../core/errors';
-import { visible } from '../core/input/visible';
+import { inAllCopies } from '../../core/runtime/copies';
+import { LockConfigError } from '../../core/errors';
+import { visible } from '../../core/input/visible';
 
 /** The classes of `@nestjs/core` that are injection tokens. Older copies of nestlock in the process do not register `ApplicationConfig`. */
 type Tokens = Pick<typeof core, 'ModulesContainer' | 'HttpAdapterHost'> &

@@ -1,6 +1,6 @@
 import type { Observable } from 'rxjs';
-import type { LockKey } from '../core/input/key';
-import type { Duration, OrUndefined, RunOptions } from '../core/options';
+import type { LockKey } from '../../core/input/key';
+import type { Duration, OrUndefined, RunOptions } from '../../core/options';
 
 /** The argument of an `onBusy` function. */
 export interface BusyInfo {

@@ -1,6 +1,6 @@
 import 'reflect-metadata';
 import type { LockedMethod } from './locked-method';
-import { parent } from './provided-instances';
+import { parent } from '../container/provided-instances';
 
 /** Metadata key for a method's locks, outermost first. Set on the property as well as the function, which a decorator may replace. */
 const LOCKS = Symbol.for('nestlock: locks');
