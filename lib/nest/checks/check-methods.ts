@@ -13,7 +13,7 @@ import { adviceForJob, checkJob, useOncePerTick } from './check-jobs';
 import { LockInterceptor } from '../handlers/lock.interceptor';
 import type { LockServiceRef } from '../container/lock-service-ref';
 import { getLockBackendToken } from '../container/lock.tokens';
-import { outlastingLocks } from '../handlers/locked-handler';
+import { outlastingLocks } from '../handlers/locked-request';
 import type { LockedMethod } from '../methods/locked-method';
 import { lockedMethodsOf, type MethodLocks } from '../methods/method-locks';
 import { loggerOf } from '../container/nest-copies';

@@ -15,6 +15,7 @@ import { locksOf } from '../container/lock-service-ref';
 import type { DistributedLockOptions } from './distributed-lock.options';
 import type { AnyMethod, KeyOf } from '../keys/method-key';
 import { RequestContext } from '../requests/request-context';
+import { progressOf } from '../requests/request-progress';
 import { lockedStream, streamOnce } from './locked-stream';
 import { isCalledByNest, isScheduled } from './called-by-nest';
 import { logAlreadyDone, logSkipped, logSkippedBecause } from './log-skipped';
@@ -91,7 +92,7 @@ function runPromise(locked: LockedMethod, self: unknown, args: unknown[], call: 
     }
     if (!isObservable(result)) return result;
     rejectStream(locked, 'returned');
-    request?.handler!.progress?.onStream();
+    if (request) progressOf(request.handler!).onStream();
     const { stream, done } = streamOnce(result, {
       where: locked.where,
       clock,
@@ -147,14 +148,14 @@ async function runLocked(
     for (const each of earlier) each?.assertHeld(); // an outer or `scope: 'request'` lock may have been lost while this call waited
     held[earlier.length] = lock;
     hasStarted = true;
-    if (body.isHandler && !isAcquireOnly && handler!.progress) handler!.progress.hasStarted = true;
+    if (body.isHandler && !isAcquireOnly) progressOf(handler!).hasStarted = true;
     return section(lock, locks.clock ?? systemClock, request);
   };
   body.held = held;
   body.method = method;
   body.self = self;
   body.retains = handler?.outlasting.includes(method) ?? false;
-  body.deferRecord = body.retains ? handler!.progress?.deferRecord : undefined;
+  body.deferRecord = body.retains ? progressOf(handler!).deferRecord : undefined;
   body.isHandler = handler?.locks.at(-1) === method;
   body.isTaken = (promise && locks.watch?.(promise)) ?? (() => true); // a mock may have no watch()
   const isSuper = isCalledByOverride(method, self);

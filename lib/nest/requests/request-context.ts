@@ -64,7 +64,7 @@ export interface HandlerLocks {
   readonly retained: RetainedLocks;
   /** The locks with `scope: 'request'` that the interceptor has acquired. */
   readonly acquired: Lock[];
-  /** Absent if the outermost interceptor belongs to an older copy of nestlock. */
+  /** Read it with `progressOf`. */
   readonly progress?: RequestProgress;
 }
 

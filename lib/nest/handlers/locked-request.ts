@@ -1,0 +1,189 @@
+import { types } from 'node:util';
+import type { ExecutionContext } from '@nestjs/common';
+import type { Observable, Observer, Subscriber, Subscription } from 'rxjs';
+import { systemClock } from '../../core/runtime/clock';
+import { RetainedLocks } from '../../core/sections/retained-locks';
+import { runWithRetained } from '../../core/sections/sections';
+import { loggerOf, warnOnce } from '../container/nest-copies';
+import type { LockedMethod } from '../methods/locked-method';
+import { isEventHandler, logUnhandled } from '../requests/log-unhandled';
+import { isSse, RequestContext } from '../requests/request-context';
+import type { RequestProgress } from '../requests/request-progress';
+
+/** If a request fails while it waits, an interceptor that has delayed a release for this many ms is reported as a possible cause. */
+const SLOW_INTERCEPTORS = 500;
+
+/** The requests whose method has returned, but whose interceptors are still running, with the time of that return. Oldest first. */
+const committing = new Map<LockedRequest, number>();
+
+/**
+ * Returns the locks that stay held until the interceptors have finished. By default, an `@Sse` handler has none, because its interceptors
+ * have no transaction to commit after the event stream, and may keep the stream open for ever.
+ */
+export function outlastingLocks(handler: object, locks: readonly LockedMethod[]): readonly LockedMethod[] {
+  return locks.filter(({ scope }) => (scope ? scope !== 'method' : !isSse(handler)));
+}
+
+/**
+ * One request of a locked handler, from its outermost `LockInterceptor` to the release of its locks. Its phases are:
+ *
+ * - `open`: the method waits for its locks, or runs.
+ * - `committing`: the interceptors have the method's result.
+ * - `closing`: the response was decided during the commit, for example by a timeout. The release waits for that commit.
+ * - `closed`: the response is decided, and no further commit is awaited.
+ */
+export class LockedRequest implements RequestProgress, Observer<unknown> {
+  hasStarted = false;
+  isAbandoned = false;
+  readonly context: RequestContext;
+  #phase: 'open' | 'committing' | 'closing' | 'closed' = 'open';
+  #isStream: boolean;
+  /** Whether the sender of the message gets no reply, and so will not repeat it. */
+  readonly #isOneWay: boolean;
+  readonly #retained = new RetainedLocks(() => this.#warn(RELEASED_FOR_CALL));
+  readonly #commits = new Set<Promise<unknown>>();
+  /** The functions that record the success of `once`. */
+  readonly #records: (() => Promise<void>)[] = [];
+  /** The values of this microtask. Most handlers complete within it, so the client receives its response only after the release. */
+  readonly #pending: unknown[] = [];
+  #handling!: Subscription;
+
+  constructor(
+    private readonly execution: ExecutionContext,
+    private readonly locks: readonly LockedMethod[],
+    private readonly subscriber: Subscriber<unknown>,
+    isOutermost: boolean,
+    private readonly onStop: () => void,
+  ) {
+    const handler = execution.getHandler();
+    const outlasting = outlastingLocks(handler, locks);
+    const state = { locks, outlasting, retained: this.#retained, acquired: [], progress: this };
+    this.context = new RequestContext(execution, state, isOutermost);
+    this.#isStream = locks.some(({ returns }) => returns === 'observable');
+    this.#isOneWay = !this.context.hasResponse && (execution.getType() === 'ws' || isEventHandler(handler));
+  }
+
+  get isCommitting(): boolean {
+    return this.#phase === 'committing' || this.#phase === 'closing';
+  }
+
+  get #isEnding(): boolean {
+    return this.#phase === 'closing' || this.#phase === 'closed';
+  }
+
+  start(handle: () => Observable<unknown>): void {
+    this.#handling = this.context.run(() => runWithRetained(this.#retained, () => handle().subscribe(this)));
+  }
+
+  next(value: unknown): void {
+    this.waitFor(value);
+    if (this.#pending.push(value) > 1) return;
+    void Promise.resolve().then(() => {
+      if (this.#pending.length > 0) this.onStream();
+      this.#emit(this.#pending.splice(0));
+    });
+  }
+
+  complete(): void {
+    this.context.end();
+    const values = this.#pending.splice(0);
+    const respond = (): void => {
+      this.#emit(values);
+      this.subscriber.complete();
+    };
+    this.#end(!this.context.hasErrorStatus, values.at(-1)).then(respond, (loss) => this.subscriber.error(loss));
+  }
+
+  error(error: unknown): void {
+    this.context.cancel();
+    this.#emit(this.#pending.splice(0));
+    this.onError();
+    logUnhandled(error, this.execution, this.subscriber.closed);
+    const fail = (): void => this.subscriber.error(error); // a LockLostError never replaces the application's error
+    this.#end(false).then(fail, fail);
+  }
+
+  /** Finishes a commit, and a message that its sender will not repeat. Stops a stream, which might never finish. */
+  onUnsubscribe(): void {
+    const mustFinish = this.#phase === 'committing' || (this.#phase === 'open' && this.#isOneWay);
+    if (this.#isStream || !mustFinish) this.#stop();
+  }
+
+  onStream(): void {
+    this.#isStream = true;
+    if (this.subscriber.closed) this.#stop();
+  }
+
+  onResult(): void {
+    if (this.#isEnding) this.#phase = 'closed';
+    else if (this.#retained.isRequested) this.#phase = 'committing';
+    if (this.isCommitting && !committing.has(this)) committing.set(this, systemClock.now());
+  }
+
+  onError(): void {
+    this.#records.length = 0;
+    const [[holder, since = Infinity] = []] = committing;
+    if (!this.hasStarted && systemClock.now() - since >= SLOW_INTERCEPTORS) holder!.#warn(SLOW_RELEASE);
+  }
+
+  waitFor(value: unknown): void {
+    if (!types.isPromise(value)) return;
+    const commit = value.catch(() => this.onError()).finally(() => this.#commits.delete(commit));
+    this.#commits.add(commit);
+  }
+
+  readonly deferRecord = (record: () => Promise<void>): void => {
+    if (this.#retained.hasEnded) this.#warn(NOT_RECORDED);
+    else this.#records.push(record);
+  };
+
+  #stop(): void {
+    this.context.cancel();
+    this.onStop();
+    if (this.#isEnding) return;
+    if (this.#isOneWay && !this.hasStarted) loggerOf('DistributedLock').warn(`${this.locks[0]!.where} ${CANCELLED}`);
+    this.#phase = 'closed'; // makes the inner `LockInterceptor`s unsubscribe too
+    this.#handling.unsubscribe();
+    this.#end(false).catch(() => undefined); // a lost lock is logged where the loss is detected
+  }
+
+  /** Waits for the commits, records `once` if the request has succeeded, and releases the locks. @throws LockError */
+  #end(isSuccess: boolean, result?: unknown): Promise<void> {
+    this.#phase = this.isCommitting ? 'closing' : 'closed';
+    if (!committing.delete(this) && this.#commits.size + this.#records.length === 0)
+      return this.#retained.release(result);
+    // Wait for one microtask: RxJS may unsubscribe from an interceptor that is committing only after it has ended the request.
+    return Promise.resolve().then(() => {
+      const released = this.#commitAndRecord(isSuccess).finally(() => this.#retained.release(result));
+      return this.isAbandoned ? void released.catch(() => undefined) : released;
+    });
+  }
+
+  async #commitAndRecord(isSuccess: boolean): Promise<void> {
+    for (const commit of this.#commits) await commit;
+    for (const record of isSuccess ? this.#records : []) await record();
+  }
+
+  #emit(values: readonly unknown[]): void {
+    for (const value of values) this.subscriber.next(value);
+  }
+
+  #warn(problem: string): void {
+    warnOnce(this.execution.getHandler(), `The lock of ${this.locks[0]!.where} ${problem}`);
+  }
+}
+
+export const USE_METHOD_SCOPE = "If no interceptor needs the lock, set scope: 'method'.";
+
+const NOT_RECORDED = `has not recorded "once", because the request ended before the method returned. ${USE_METHOD_SCOPE}`;
+
+const SLOW_RELEASE =
+  'was kept for slow interceptors while a waiting request failed. If waiting requests hold all connections of a pool that those ' +
+  `interceptors need, they deadlock. Set scope: 'request', so that requests wait before they begin a transaction. ${USE_METHOD_SCOPE}`;
+
+const RELEASED_FOR_CALL =
+  'was released before its interceptors had finished, so it did not protect their commit: an interceptor or pipe needs the same key for ' +
+  `acquire(), for "minHold", or in a stronger mode. Use run() there, which borrows the lock. ${USE_METHOD_SCOPE}`;
+
+const CANCELLED =
+  'did not handle a message, because its sender disconnected, which cancels an Observable. To handle every message, return a promise.';

@@ -1,0 +1,40 @@
+// Implements `scope: 'request'`, with which the outermost `LockInterceptor` acquires a lock before the other interceptors and the pipes.
+import { Readable } from 'node:stream';
+import type { CallHandler, ExecutionContext } from '@nestjs/common';
+import { concatMap, filter, from, fromEvent, isObservable, type Observable, of, takeUntil, throwError } from 'rxjs';
+import { setImmediate } from '../../core/runtime/clock';
+import { type LockedMethod, lockRequest } from '../methods/locked-method';
+import type { LockedRequest } from './locked-request';
+
+/** Acquires the locks, and then calls the handler. If a lock is busy, emits the result of `onBusy` instead. */
+export function lockThenHandle(
+  request: LockedRequest,
+  locks: readonly LockedMethod[],
+  interceptor: object,
+  next: CallHandler,
+): Observable<unknown> {
+  return from(pausingCall(request.context.execution, lockRequest(locks, interceptor))).pipe(
+    concatMap((busy) => (busy ? of(busy.answer) : next.handle().pipe(takeUntil(leftEarly(request))))),
+  );
+}
+
+/** Fails if the client disconnects before the method starts. An interceptor that reads a cancelled upload may never finish. */
+function leftEarly(request: LockedRequest): Observable<unknown> {
+  const { goneSignal, handler } = request.context;
+  const gone: Observable<unknown> = goneSignal.aborted ? of(true) : fromEvent(goneSignal, 'abort');
+  return gone.pipe(
+    filter(() => !request.hasStarted && handler!.acquired.length > 0),
+    concatMap(() => throwError(() => goneSignal.reason as unknown)),
+  );
+}
+
+/**
+ * Pauses a gRPC client stream while waiting for the lock, since Nest 11 drops the messages if the client finishes before the handler runs.
+ * Resumes the stream after Nest has replayed its buffered messages, which Nest does in a `setImmediate` callback.
+ */
+function pausingCall<T>(execution: ExecutionContext, waiting: Promise<T>): Promise<T> {
+  const [messages, , call] = execution.getArgs<unknown[]>();
+  if (!isObservable(messages) || !(call instanceof Readable)) return waiting;
+  call.pause();
+  return waiting.finally(() => setImmediate(() => setImmediate(() => call.resume())));
+}
