@@ -1,7 +1,7 @@
 // Compares the ticks that `@OncePerTick` computes with the times at which the package `cron` fires.
 import { Cron, type CronOptions, Interval } from '@nestjs/schedule';
 import { CronTime } from 'cron';
-import { type Schedule, scheduleOf } from '../../lib/nest/methods/schedule';
+import { type Schedule, scheduleOf } from '../../lib/nest/jobs/schedule';
 
 const HOUR = 3_600_000;
 

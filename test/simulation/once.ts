@@ -66,7 +66,7 @@ export class Once {
     return intercepted.finally(() => retained.release()).then(() => result);
   }
 
-  /** Computes the tick as lib/nest/methods/schedule.ts does. */
+  /** Computes the tick as lib/nest/jobs/schedule.ts does. */
   #tickOf({ owner: { unixTime } }: Call): Tick {
     const { period, isInterval, takeover } = this.system.program.job!;
     if (isInterval) return { time: unixTime, next: unixTime + period, tolerance: 0.9 * period, period, takeover };

@@ -6,7 +6,7 @@ import { resolveCall, SERVICE_OPTIONS } from '../../core/input/options';
 import { isRepeated } from '../methods/called-by-nest';
 import type { LockedMethod } from '../methods/locked-method';
 import type { MethodLocks } from '../methods/method-locks';
-import { scheduleOf } from '../methods/schedule';
+import { scheduleOf } from '../jobs/schedule';
 
 /** Checks at boot that a method with `@OncePerTick` can run. @throws LockConfigError */
 export function checkJob(method: object, { job, template }: LockedMethod, where: string, backend?: LockBackend): void {

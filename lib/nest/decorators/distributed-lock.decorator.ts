@@ -14,7 +14,10 @@ import type {
   LockDecorator,
   LockedKey,
 } from '../methods/distributed-lock.options';
-import { type LockedMethod, lockMethod, rejectStream } from '../methods/locked-method';
+import { type LockedMethod, rejectStream } from '../methods/locked-method';
+import { lockMethod } from '../methods/run-locked';
+import { runOnce } from '../methods/skipping';
+import { runJob } from '../jobs/run-job';
 import { checkCalled, methodOf } from './decorated-method';
 import { type AnyMethod, compileKey, compileRequestKey } from '../keys/method-key';
 import { addLock } from '../methods/method-locks';
@@ -124,6 +127,7 @@ export function lockDecorator(name: string, key: unknown, options: DistributedLo
     const locked: LockedMethod = {
       ...checked,
       job,
+      runOnce: job ? runJob : checked.once === undefined ? undefined : runOnce,
       target,
       property,
       where,

@@ -3,7 +3,9 @@ import { Readable } from 'node:stream';
 import type { CallHandler, ExecutionContext } from '@nestjs/common';
 import { concatMap, filter, from, fromEvent, isObservable, type Observable, of, takeUntil, throwError } from 'rxjs';
 import { setImmediate } from '../../core/runtime/clock';
-import { type LockedMethod, lockRequest } from '../methods/locked-method';
+import { locksOf } from '../container/lock-service-ref';
+import type { LockedMethod } from '../methods/locked-method';
+import { runLocked } from '../methods/run-locked';
 import type { LockedRequest } from './locked-request';
 
 /** Acquires the locks, and then calls the handler. If a lock is busy, emits the result of `onBusy` instead. */
@@ -13,9 +15,25 @@ export function lockThenHandle(
   interceptor: object,
   next: CallHandler,
 ): Observable<unknown> {
-  return from(pausingCall(request.context.execution, lockRequest(locks, interceptor))).pipe(
+  return from(pausingCall(request.context.execution, lockRequest(request, locks, interceptor))).pipe(
     concatMap((busy) => (busy ? of(busy.answer) : next.handle().pipe(takeUntil(leftEarly(request))))),
   );
+}
+
+/** Acquires the locks with `scope: 'request'`. If a lock is busy, resolves with the result of `onBusy`. */
+async function lockRequest(
+  request: LockedRequest,
+  locks: readonly LockedMethod[],
+  self: object,
+): Promise<{ answer: unknown } | undefined> {
+  const { acquired } = request.context.handler!;
+  for (const method of locks) {
+    if (!method.requestKeyOf || !locksOf(self, method.where, method.instance).canRetain) continue; // mocks ignore `scope`
+    const count = acquired.length;
+    const answer = await runLocked(method, { self, args: [], isAcquireOnly: true }, (lock) => acquired.push(lock!));
+    if (acquired.length === count) return { answer };
+  }
+  return undefined;
 }
 
 /** Fails if the client disconnects before the method starts. An interceptor that reads a cancelled upload may never finish. */

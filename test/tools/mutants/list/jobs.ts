@@ -44,7 +44,7 @@ export const jobs: readonly Mutant[] = [
   {
     name: 'takeover-for-ever',
     breaks: 'Takeover ends at the next tick.',
-    file: 'nest/methods/run-job.ts',
+    file: 'nest/jobs/run-job.ts',
     from: 'Math.min(Math.max(0, tick.next - now), MAX_TIMER_MS)',
     to: 'MAX_TIMER_MS',
     suspects: ['nest/once-per-tick.test.ts'],
@@ -60,7 +60,7 @@ export const jobs: readonly Mutant[] = [
   {
     name: 'interval-manual-call',
     breaks: 'A manual call of an @Interval job runs, and changes no tick.',
-    file: 'nest/methods/run-job.ts',
+    file: 'nest/jobs/run-job.ts',
     from: 'return elapsed > MAX_SKEW;',
     to: 'return false;',
     suspects: ['nest/once-per-tick.test.ts'],
@@ -76,7 +76,7 @@ export const jobs: readonly Mutant[] = [
   {
     name: 'manual-call-is-tick',
     breaks: 'A manual call runs, and does not cancel a tick.',
-    file: 'nest/methods/schedule.ts',
+    file: 'nest/jobs/schedule.ts',
     from: 'if (now - time > MAX_SKEW) return undefined;',
     to: '',
     suspects: ['nest/once-per-tick.test.ts'],
@@ -84,7 +84,7 @@ export const jobs: readonly Mutant[] = [
   {
     name: 'moved-tick-missed',
     breaks: 'A tick that daylight saving has moved is recognised.',
-    file: 'nest/methods/schedule.ts',
+    file: 'nest/jobs/schedule.ts',
     from: '5 * 3_600_000',
     to: '600_000',
     suspects: ['nest/schedule.test.ts'],

@@ -1,28 +1,14 @@
-import type { Lock } from '../../core/lock';
-import type { LockedBody } from '../../core/locked-body';
-import type { RunOptions } from '../../core/options';
 import { MAX_TIMER_MS, scheduleNow } from '../../core/runtime/clock';
 import { MAX_SKEW } from '../../core/ticks';
 import type { Locks } from '../container/lock-service-ref';
-import { logSkipped } from './log-skipped';
+import type { Job, MethodCall } from '../methods/locked-method';
+import { logSkipped } from '../methods/log-skipped';
 import { loggerOf } from '../container/nest-copies';
 import { scheduleOf } from './schedule';
 
-/** The options that only `@OncePerTick` has. `period` is in ms. */
-export interface Job {
-  readonly takeover: boolean;
-  readonly period: number | undefined;
-  /** For `@Interval`: the Unix timestamp at which each application's timer last fired, or else at which the application started. */
-  readonly firedAt: WeakMap<Locks, number>;
-}
-
 /** Runs one call of a method with `@OncePerTick`, unless its tick is done. @throws the errors of `LockService.once` */
-export async function runJob(
-  { where, property, job }: { where: string; property: PropertyKey; job: Job | undefined },
-  self: object,
-  locks: Locks,
-  { key, body, options }: { key: string; body: LockedBody & ((lock: Lock) => unknown); options: RunOptions },
-): Promise<unknown> {
+export async function runJob({ method: locked, self, locks, key: given, body, options }: MethodCall): Promise<unknown> {
+  const [{ where, property, job }, key] = [locked, given as string];
   const { takeover, period } = job!;
   const now = scheduleNow();
   const method = Reflect.get(Object.getPrototypeOf(self) as object, property) as object; // with all decorators applied

@@ -1,0 +1,26 @@
+// The options with which a call may skip its method: `once` and `onBusy`.
+import { LockShutdownError, LockTimeoutError } from '../../core/errors';
+import { checkKeys } from '../../core/input/key';
+import { isScheduled } from './called-by-nest';
+import type { MethodCall } from './locked-method';
+import { logAlreadyDone, logSkipped, logSkippedBecause } from './log-skipped';
+
+/** Runs one call of a method with `once`, unless it was done before. @throws the errors of `LockService.once` */
+export async function runOnce({ method, locks, key, body, options }: MethodCall): Promise<unknown> {
+  const { ran, result } = await locks.once!(key as string, body, { ...options, remember: method.once! });
+  if (!ran) logAlreadyDone(method.where, String(key), locks);
+  return result;
+}
+
+/** Returns the result of a call that did not get its lock, according to `onBusy`. @throws the error, if the call may not be skipped */
+export function answerRefusal({ method, self, locks, key }: MethodCall, error: unknown): unknown {
+  const { where, property, once, onBusy, job } = method;
+  const maySkip = once !== undefined || onBusy === 'skip';
+  // Leave a scheduled job to another process. Throwing would log an error on every deployment.
+  if (maySkip && error instanceof LockShutdownError && (job || isScheduled(self, property)))
+    return logSkippedBecause(where, 'the application is shutting down');
+  if (!(error instanceof LockTimeoutError) || onBusy === 'throw') throw error;
+  if (onBusy !== 'skip') return onBusy({ keys: checkKeys(key), waited: error.waited });
+  void logSkipped(where, error.key, locks);
+  return undefined;
+}
