@@ -6,11 +6,26 @@ import { type EndAnswer, Hold } from '../holding/hold';
 import type { Lease } from '../holding/lease';
 import type { ResolvedOptions } from '../input/options';
 import type { Detached } from '../input/ticket';
+import type { LockEngine } from '../lock-engine';
 import type { Caller } from '../waiting/caller';
 import type { KeyQueue } from '../waiting/key-queue';
 
+/** Takes over the locks that `LockService.detach()` left in the store, all or none. @throws the errors of `LockEngine.holdAll` */
+export function resume(engine: LockEngine, locks: readonly Detached[], options: ResolvedOptions) {
+  const byKey = new Map(locks.map((each) => [each.key, each]));
+  const optionsOf = (key: string, first?: Hold): ResolvedOptions => {
+    const fence = first && tokenRelativeTo(first.fencingToken, locks[0]!, byKey.get(key)!);
+    return { ...options, detached: { ...byKey.get(key)!, fence } };
+  };
+  return engine.holdAll([...byKey.keys()], options, engine.clock.now(), optionsOf, {
+    request: (queue, caller) => resumeLease(engine.holdContext.backend, queue, caller),
+    giveBack: (queue, lease) => queue.leave(lease), // keeps the lock in the store, so that another process can resume it
+    Hold: ResumedHold,
+  });
+}
+
 /** Takes over a detached lock under a new holder id. @throws LockLostError if the lock has expired or was released */
-export async function resumeLease(backend: LockBackend, queue: KeyQueue, { key, options }: Caller): Promise<Lease> {
+async function resumeLease(backend: LockBackend, queue: KeyQueue, { key, options }: Caller): Promise<Lease> {
   const { holderPrefix, fence } = options.detached!;
   const holder = holderPrefix + randomUUID().slice(holderPrefix.length);
   const ttl = storeTtlOf(options);
@@ -31,12 +46,12 @@ export function storeTtlOf({ ttl, detached }: ResolvedOptions): number {
  * Returns the fencing token for another lock of a multi-key `resume`, given the new `token` of the first lock. Both tokens grow by the same
  * amount since `detach`. If two `resume` calls race, the call with the greater token for the first lock therefore wins all locks.
  */
-export function tokenRelativeTo(token: bigint, first: Detached, { fence }: Detached): bigint | undefined {
+function tokenRelativeTo(token: bigint, first: Detached, { fence }: Detached): bigint | undefined {
   return fence === undefined || first.fence === undefined ? undefined : token + fence - first.fence;
 }
 
 /** The `Hold` of a resumed lock. Its overrides let a retried job resume the lock until the holder releases it, but not afterwards. */
-export class ResumedHold extends Hold {
+class ResumedHold extends Hold {
   /** Leaves the lock in the store for the next `resume`. If another lock of the ticket was lost, releases it after its `minHold`. */
   override cancel(error: unknown): void {
     if (error instanceof LockLostError) void this.end({ error });

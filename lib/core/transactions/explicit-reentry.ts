@@ -1,6 +1,7 @@
 import { LockReentryError } from '../errors';
 import type { LockEngine } from '../lock-engine';
-import { type EnclosingSection, findAwaiting } from '../sections/sections';
+import { findAwaiting } from '../sections/find-awaiting';
+import type { EnclosingSection } from '../sections/sections';
 import { until } from '../waiting/turns';
 import type { Holder, NestedCall, ReentryRule } from './reentry-rule';
 

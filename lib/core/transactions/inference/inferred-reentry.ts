@@ -1,7 +1,8 @@
 import type { LockEngine } from '../../lock-engine';
 import { sleepUnref } from '../../runtime/clock';
 import { callers, type Frame, SECTION } from '../../sections/awaiting';
-import { type EnclosingSection, findAwaiting, isInSection } from '../../sections/sections';
+import { findAwaiting } from '../../sections/find-awaiting';
+import { type EnclosingSection, isInSection } from '../../sections/sections';
 import { callerFailed, type NestedCall, type ReentryRule } from '../reentry-rule';
 import { watchPromise } from './watch-promise';
 

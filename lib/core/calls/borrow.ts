@@ -1,0 +1,33 @@
+import type { Hold } from '../holding/hold';
+import type { LockEngine } from '../lock-engine';
+import type { LockedBody } from '../locked-body';
+import type { Loan, RetainedLocks } from '../sections/retained-locks';
+import { byKey } from '../sections/sections';
+import { until } from '../waiting/turns';
+import type { Call } from './call';
+
+/** Reuses the locks that the incoming request kept from earlier calls, once no other call uses them. Then acquires the other keys. */
+export async function borrow(
+  engine: LockEngine,
+  retained: RetainedLocks,
+  keys: readonly string[],
+  { fn, options, since }: Call<unknown>,
+): Promise<{ own: readonly Hold[]; loan: Loan }> {
+  const { retains = false } = fn as LockedBody;
+  const returned = (signal: AbortSignal): Promise<void> => until(retained.nextReturn(), signal);
+  while (retained.isInUse(engine, keys, options))
+    await engine.waitOutside(keys, options, since, returned, { isInside: true });
+  const loan = retained.lend(engine, keys, options, retains);
+  const own = [...loan.holds];
+  try {
+    if (loan.releases.length > 0) await Promise.all(loan.releases);
+    const others = keys.filter((key) => !own.some((hold) => hold.key === key));
+    if (others.length === 1) own.push(await engine.hold(others[0]!, options, since));
+    else own.push(...(await engine.holdAll(others, options, since)));
+    for (const hold of loan.holds) hold.assertHeld();
+    return { own: byKey(own), loan };
+  } catch (error) {
+    for (const hold of loan.end(own, { error })) void hold.end({ error });
+    throw error;
+  }
+}

@@ -1,0 +1,58 @@
+import type { LockBackend } from '../backend';
+import { LockReentryError } from '../errors';
+import type { ResolvedOptions } from '../input/options';
+import { findAwaiting } from '../sections/find-awaiting';
+import type { EnclosingSection, Sections } from '../sections/sections';
+import type { JoinTurns } from '../transactions/join-turns';
+import type { Call, Nesting } from './call';
+
+/**
+ * A nested call for a held key reuses the enclosing lock if the call has `reentrant: true`, and otherwise waits. If a stack trace shows
+ * that the critical section awaits the call, the call fails at once instead of after `waitTimeout`.
+ */
+export class NestedCalls {
+  constructor(
+    private readonly backend: LockBackend,
+    private readonly sections: Sections,
+    /** Serialises reentrant calls. Set only with `reentry: 'explicit'`. */
+    private readonly joinTurns: JoinTurns | undefined,
+  ) {}
+
+  /** Re-enters the locks that the call may reuse, and leaves the rest to `run`. @throws the errors of `LockService.run` */
+  async run<T>({ keys, options, since }: Call<T>, run: (nesting: Nesting) => Promise<T>): Promise<T> {
+    const joined = options.reentrant ? this.sections.join(keys, options.mode) : [];
+    const missing = keys.filter((key) => !joined.some((hold) => hold.key === key));
+    let endTurn: (() => void) | undefined;
+    try {
+      if (joined.length > 0 && this.joinTurns && options.mode === 'exclusive')
+        endTurn = await this.joinTurns.take(joined, options, since);
+      const around = this.around(missing, options);
+      if (around) await this.checkReentry(around, options, 'again');
+      return await run({ joined, missing, isPart: !around });
+    } finally {
+      endTurn?.();
+      for (const hold of joined) hold.leave();
+    }
+  }
+
+  /** Returns the innermost enclosing critical section that already holds one of the keys. */
+  around(keys: readonly string[], { waitTimeout }: ResolvedOptions): EnclosingSection | undefined {
+    // A call that does not wait cannot deadlock, so the enclosing critical section does not matter. An optimistic backend is the
+    // exception: it blocks no caller, so the nested call would run and then conflict with the enclosing critical section.
+    if (waitTimeout === 0 && this.backend.attempts === undefined) return undefined;
+    let innermost: EnclosingSection | undefined;
+    for (const key of keys) {
+      const around = this.sections.around(key);
+      if (around && (!innermost || around.depth < innermost.depth)) innermost = around;
+    }
+    return innermost;
+  }
+
+  /** Detects a deadlock. @throws LockReentryError if the enclosing critical section holds the key and awaits this call */
+  async checkReentry(around: EnclosingSection, { mode }: ResolvedOptions, why: 'again' | 'handle'): Promise<void> {
+    const awaiting = await findAwaiting({ otherwise: false });
+    if (!awaiting.has(around)) return;
+    const { hold } = around;
+    throw new LockReentryError(hold.key, hold.mode === 'shared' && mode === 'exclusive' ? 'upgrade' : why);
+  }
+}
