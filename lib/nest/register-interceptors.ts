@@ -1,4 +1,3 @@
-import 'reflect-metadata';
 import { UseInterceptors } from '@nestjs/common';
 import type { ApplicationConfig, ModulesContainer } from '@nestjs/core';
 import { LockConfigError } from '../core/errors';
@@ -6,11 +5,9 @@ import { LockInterceptor } from './handlers/lock.interceptor';
 import type { LockModuleOptions } from './lock-module.options';
 import { addRef, type LockServiceRef } from './container/lock-service-ref';
 import { lockedMethodsOf, setLocksOn } from './methods/method-locks';
+import { metadataOf, NEST_METADATA } from './container/nest-metadata';
 import { classesWith } from './container/provided-instances';
 import { SETUP_CHECK } from './handlers/setup-check';
-
-/** Nest's metadata key of `@UseInterceptors`. */
-const INTERCEPTORS = '__interceptors__';
 
 /** The global interceptor of each application, shared by its `LockModule` registrations. */
 const globals = new WeakMap<ApplicationConfig, LockInterceptor>();
@@ -50,16 +47,16 @@ function prependInterceptors(prototype: object): void {
     const checks = [...new Set(all.filter((each) => SETUP_CHECK in Object(each)))];
     const others = all.filter((each) => each !== fallback && !checks.includes(each));
     const own = checks.length > 0 ? checks : [fallback];
-    Reflect.defineMetadata(INTERCEPTORS, others.length > 0 ? [...own, ...others, own[0]] : own, method);
+    Reflect.defineMetadata(NEST_METADATA.interceptors, others.length > 0 ? [...own, ...others, own[0]] : own, method);
     first ??= own[0];
   }
   // Add nothing to a class without interceptors, since any interceptor changes how Nest calls the unlocked handlers of the class.
   const classInterceptors = interceptorsOf(prototype.constructor);
   if (first && classInterceptors.length > 0 && classInterceptors[0] !== first)
-    Reflect.defineMetadata(INTERCEPTORS, [first, ...classInterceptors], prototype.constructor);
+    Reflect.defineMetadata(NEST_METADATA.interceptors, [first, ...classInterceptors], prototype.constructor);
 }
 
-/** Checks that `@UseInterceptors` writes the undocumented key `INTERCEPTORS`. @throws LockConfigError */
+/** Checks that `@UseInterceptors` writes the undocumented key that nestlock reads. @throws LockConfigError */
 function checkMetadataKey(): void {
   class Probe {}
   UseInterceptors(fallback)(Probe);
@@ -68,5 +65,5 @@ function checkMetadataKey(): void {
 }
 
 function interceptorsOf(target: object): readonly unknown[] {
-  return (Reflect.getMetadata(INTERCEPTORS, target) as unknown[] | undefined) ?? [];
+  return (metadataOf(target, 'interceptors') as unknown[] | undefined) ?? [];
 }

@@ -1,4 +1,3 @@
-import 'reflect-metadata';
 import { types } from 'node:util';
 import type { ApplicationConfig, ModulesContainer } from '@nestjs/core';
 import type { LockBackend } from '../../core/backend';
@@ -17,10 +16,8 @@ import { outlastingLocks } from '../handlers/locked-request';
 import type { LockedMethod } from '../methods/locked-method';
 import { lockedMethodsOf, type MethodLocks } from '../methods/method-locks';
 import { loggerOf } from '../container/nest-copies';
+import { hasMetadata, metadataOf } from '../container/nest-metadata';
 import { classesWith, nameOf } from '../container/provided-instances';
-
-/** Nest's metadata keys of routes, GraphQL resolvers and message handlers. */
-const [ROUTE, RESOLVER, PATTERNS] = ['path', 'graphql:resolver_type', 'microservices:pattern'];
 
 /** Warns at boot about locks that would not do what their author expects. @throws LockConfigError for a scope or job that cannot work */
 export function checkMethods(modules: ModulesContainer, config: ApplicationConfig, ref: LockServiceRef): void {
@@ -43,7 +40,7 @@ export function checkMethods(modules: ModulesContainer, config: ApplicationConfi
             "use a backend with leases, such as Redis or the SQL strategy 'lease'.",
         );
       }
-      const isHandler = [ROUTE, RESOLVER, PATTERNS].some((key) => Reflect.hasMetadata(key, method));
+      const isHandler = hasMetadata(method, 'route', 'resolver', 'patterns');
       if (areGlobalsOutside && isHandler && outlasting.length > 0 && ref.service?.canRetain) uncovered.push(where);
       const own = locks.filter(({ instance }) => instance === ref.instance);
       for (const locked of own) {
@@ -104,7 +101,7 @@ function adviceForBackend(method: object, locked: LockedMethod, backend: LockBac
 
 /** Returns a warning if a `@GrpcStreamMethod` can lose messages: Nest emits them while the returned Observable still awaits the lock. */
 function adviceForClientStream({ method, locks }: MethodLocks): string | undefined {
-  const patterns = [Reflect.getMetadata(PATTERNS, method)].flat() as readonly ({ streaming?: unknown } | undefined)[];
+  const patterns = [metadataOf(method, 'patterns')].flat() as readonly ({ streaming?: unknown } | undefined)[];
   const isClientStream = patterns.some((pattern) => pattern?.streaming === 'rx_stream');
   const isLate = locks.some(({ returns, scope }) => returns === 'observable' && scope !== 'request');
   if (!isClientStream || !isLate || types.isProxy(method)) return undefined;

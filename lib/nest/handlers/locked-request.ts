@@ -5,9 +5,10 @@ import { systemClock } from '../../core/runtime/clock';
 import { RetainedLocks } from '../../core/sections/retained-locks';
 import { runWithRetained } from '../../core/sections/sections';
 import { loggerOf, warnOnce } from '../container/nest-copies';
+import { hasMetadata } from '../container/nest-metadata';
 import type { LockedMethod } from '../methods/locked-method';
 import { isEventHandler, logUnhandled } from '../requests/log-unhandled';
-import { isSse, RequestContext } from '../requests/request-context';
+import { RequestContext } from '../requests/request-context';
 import type { RequestProgress } from '../requests/request-progress';
 
 /** If a request fails while it waits, an interceptor that has delayed a release for this many ms is reported as a possible cause. */
@@ -21,7 +22,7 @@ const committing = new Map<LockedRequest, number>();
  * have no transaction to commit after the event stream, and may keep the stream open for ever.
  */
 export function outlastingLocks(handler: object, locks: readonly LockedMethod[]): readonly LockedMethod[] {
-  return locks.filter(({ scope }) => (scope ? scope !== 'method' : !isSse(handler)));
+  return locks.filter(({ scope }) => (scope ? scope !== 'method' : !hasMetadata(handler, 'sse')));
 }
 
 /**

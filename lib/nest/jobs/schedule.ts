@@ -1,8 +1,8 @@
-import 'reflect-metadata';
 import { createRequire } from 'node:module';
 import { LockConfigError } from '../../core/errors';
 import type { Tick } from '../../core/locked-body';
 import { MAX_SKEW } from '../../core/ticks';
+import { metadataOf } from '../container/nest-metadata';
 
 /** When a job is due. */
 export interface Schedule {
@@ -30,8 +30,8 @@ const MAX_LOOKBACK = 5 * 3_600_000;
 
 /** Reads the schedule of a method, unless `period` replaces it. @throws LockConfigError if the schedule cannot be read */
 export function scheduleOf(method: object, where: string, period?: number): Schedule {
-  const interval = Reflect.getMetadata('SCHEDULE_INTERVAL_OPTIONS', method) as { timeout: unknown } | undefined;
-  const cron = Reflect.getMetadata('SCHEDULE_CRON_OPTIONS', method) as Record<string, unknown> | undefined;
+  const interval = metadataOf(method, 'interval') as { timeout: unknown } | undefined;
+  const cron = metadataOf(method, 'cron') as Record<string, unknown> | undefined;
   const ms = period ?? Number(interval?.timeout);
   if (ms >= 1) {
     const tickAt = (time: number) => ({ time, next: time + ms, tolerance: 0.9 * ms, period: ms });

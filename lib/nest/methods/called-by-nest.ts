@@ -1,21 +1,4 @@
-import 'reflect-metadata';
-
-/** The metadata key that `@Cron`, `@Interval` and `@Timeout` set on a method. */
-const SCHEDULED = 'SCHEDULER_TYPE';
-
-/** The values that `@Cron` and `@Interval` store under the metadata key `SCHEDULED`. */
-const REPEATED: readonly unknown[] = [1, 3];
-
-/** Metadata keys of methods that Nest calls without awaiting them. Copied, since nestlock does not import their Nest packages. */
-const METHOD_METADATA = [
-  'EVENT_LISTENER_METADATA', // @OnEvent
-  SCHEDULED,
-  'bullmq:worker_events_metadata', // @OnWorkerEvent
-  'bull:module_on_queue_event', // @OnQueueProgress etc.
-];
-
-/** The metadata key of CQRS event handlers, whose `handle` method Nest calls without awaiting it. */
-const EVENTS_HANDLER_METADATA = '__eventsHandler__';
+import { hasMetadata, metadataOf } from '../container/nest-metadata';
 
 /** Caches the results of `isCalledByNest` by class and method, since metadata lookups are slow. */
 const cache = new WeakMap<object, Map<PropertyKey, boolean>>();
@@ -30,8 +13,8 @@ export function isCalledByNest(instance: object, property: PropertyKey): boolean
     // Read from the prototype, since a test may have put a spy on the instance.
     const method: unknown = Reflect.get(prototype, property);
     result =
-      (typeof method === 'function' && METHOD_METADATA.some((key) => Reflect.hasMetadata(key, method))) ||
-      (property === 'handle' && Reflect.hasMetadata(EVENTS_HANDLER_METADATA, prototype.constructor));
+      hasMetadata(method, 'eventListener', 'schedulerType', 'workerEvent', 'queueEvent') ||
+      (property === 'handle' && hasMetadata(prototype.constructor, 'eventsHandler'));
     classCache.set(property, result);
   }
   return result;
@@ -39,11 +22,10 @@ export function isCalledByNest(instance: object, property: PropertyKey): boolean
 
 /** Checks whether the function is a job of `@Cron` or `@Interval`. */
 export function isRepeated(method: object): boolean {
-  return REPEATED.includes(Reflect.getMetadata(SCHEDULED, method));
+  return [1, 3].includes(metadataOf(method, 'schedulerType') as number);
 }
 
 /** Checks whether the method is a scheduled job, whose result nobody reads. */
 export function isScheduled(instance: object, property: PropertyKey): boolean {
-  const method: unknown = Reflect.get(Object.getPrototypeOf(instance) as object, property);
-  return typeof method === 'function' && Reflect.hasMetadata(SCHEDULED, method);
+  return hasMetadata(Reflect.get(Object.getPrototypeOf(instance) as object, property), 'schedulerType');
 }

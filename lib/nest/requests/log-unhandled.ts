@@ -1,14 +1,14 @@
-import 'reflect-metadata';
 import type { ArgumentsHost, ExecutionContext } from '@nestjs/common';
 import { LockError } from '../../core/errors';
 import { loggerOf, warnOnce } from '../container/nest-copies';
+import { metadataOf } from '../container/nest-metadata';
 
 /** The errors that an interceptor has logged, so that `LockExceptionFilter` does not log them again. */
 const logged = new WeakSet<object>();
 
-/** Checks whether the handler has `@EventPattern`. The metadata is copied, since nestlock does not import `@nestjs/microservices`. */
+/** Checks whether the handler has `@EventPattern`. */
 export function isEventHandler(handler: object): boolean {
-  return Reflect.getMetadata('microservices:handler_type', handler) === 2;
+  return metadataOf(handler, 'handlerType') === 2;
 }
 
 /**

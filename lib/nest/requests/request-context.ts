@@ -1,10 +1,10 @@
-import 'reflect-metadata';
 import { type ExecutionContext, HttpException } from '@nestjs/common';
 import { contextOf } from '../../core/sections/contexts';
 import { LockKeyError } from '../../core/errors';
 import type { Requester } from '../../core/locked-body';
 import type { Lock } from '../../core/lock';
 import type { RetainedLocks } from '../../core/sections/retained-locks';
+import { hasMetadata } from '../container/nest-metadata';
 import type { RequestProgress } from './request-progress';
 
 /** The part of Node's `ServerResponse` that shows whether the client has disconnected. */
@@ -190,13 +190,9 @@ export class RequestContext implements Requester {
    * decorator, no interceptor calls `cancel()` when the request fails, so an error status or a closed `@Sse` stream also aborts the signal.
    */
   readonly #onClose = (): void => {
-    const { writableEnded } = this.#response!;
-    if (!writableEnded || (!this.handler && (this.hasErrorStatus || isSse(this.execution.getHandler())))) this.#abort();
+    const isOver = (): boolean => this.hasErrorStatus || hasMetadata(this.execution.getHandler(), 'sse');
+    if (!this.#response!.writableEnded || (!this.handler && isOver())) this.#abort();
   };
-}
-
-export function isSse(handler: object): boolean {
-  return Reflect.hasMetadata('__sse__', handler);
 }
 
 /** Returns Node's `ServerResponse` behind the response of the HTTP adapter, if there is one. */
