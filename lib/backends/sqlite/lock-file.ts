@@ -68,7 +68,7 @@ export class LockFile {
   #reuses = 0;
   #committedAt = -Infinity;
   /** When the first write of the current event loop iteration began. */
-  #turnStart: number | undefined;
+  #iterationStart: number | undefined;
   #lastSync = Promise.resolve();
   /** The disk flush that is queued but has not started. Callers can share it, since it will cover everything committed so far. */
   #nextSync: Promise<void> | undefined;
@@ -151,8 +151,8 @@ export class LockFile {
 
   async #write(): Promise<void> {
     while (this.#steps.length > 0) {
-      if (this.#turnStart === undefined) setImmediate(() => (this.#turnStart = undefined));
-      const mustYield = machineNow() - (this.#turnStart ??= machineNow()) >= YIELD_AFTER;
+      if (this.#iterationStart === undefined) setImmediate(() => (this.#iterationStart = undefined));
+      const mustYield = machineNow() - (this.#iterationStart ??= machineNow()) >= YIELD_AFTER;
       await new Promise<void>((resolve) => (mustYield ? setImmediate(resolve) : resolve())); // lets more steps join the batch
       let error = this.#commit();
       for (let attempts = 1; error !== undefined && this.#database && attempts < MAX_ATTEMPTS; attempts++)

@@ -2,16 +2,16 @@ import type { Hold } from '../holding/hold';
 import type { LockEngine } from '../lock-engine';
 import type { LockedBody } from '../locked-body';
 import type { Loan, RetainedLocks } from '../sections/retained-locks';
+import type { RunCall } from '../sections/run-call';
 import { byKey } from '../sections/sections';
-import { until } from '../waiting/turns';
-import type { Call } from './call';
+import { until } from '../waiting/keyed-mutex';
 
 /** Reuses the locks that the incoming request kept from earlier calls, once no other call uses them. Then acquires the other keys. */
 export async function borrow(
   engine: LockEngine,
   retained: RetainedLocks,
   keys: readonly string[],
-  { fn, options, since }: Call<unknown>,
+  { fn, options, since }: RunCall<unknown>,
 ): Promise<{ own: readonly Hold[]; loan: Loan }> {
   const { retains = false } = fn as LockedBody;
   const returned = (signal: AbortSignal): Promise<void> => until(retained.nextReturn(), signal);

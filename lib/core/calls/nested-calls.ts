@@ -1,10 +1,21 @@
 import type { LockBackend } from '../backend';
 import { LockReentryError } from '../errors';
+import type { Hold } from '../holding/hold';
 import type { ResolvedOptions } from '../input/options';
 import { findAwaiting } from '../sections/find-awaiting';
+import type { RunCall } from '../sections/run-call';
 import type { EnclosingSection, Sections } from '../sections/sections';
-import type { JoinTurns } from '../transactions/join-turns';
-import type { Call, Nesting } from './call';
+import type { ReentryMutex } from '../transactions/reentry-mutex';
+
+/** The relation of a call to its enclosing critical sections. */
+export interface Nesting {
+  /** The locks that the call has re-entered. */
+  readonly joined: readonly Hold[];
+  /** The keys that the call must acquire itself. */
+  readonly missing: readonly string[];
+  /** Whether the enclosing critical section, if any, is assumed to await the call. */
+  readonly isPart: boolean;
+}
 
 /**
  * A nested call for a held key reuses the enclosing lock if the call has `reentrant: true`, and otherwise waits. If a stack trace shows
@@ -15,22 +26,22 @@ export class NestedCalls {
     private readonly backend: LockBackend,
     private readonly sections: Sections,
     /** Serialises reentrant calls. Set only with `reentry: 'explicit'`. */
-    private readonly joinTurns: JoinTurns | undefined,
+    private readonly reentryMutex: ReentryMutex | undefined,
   ) {}
 
   /** Re-enters the locks that the call may reuse, and leaves the rest to `run`. @throws the errors of `LockService.run` */
-  async run<T>({ keys, options, since }: Call<T>, run: (nesting: Nesting) => Promise<T>): Promise<T> {
+  async run<T>({ keys, options, since }: RunCall<T>, run: (nesting: Nesting) => Promise<T>): Promise<T> {
     const joined = options.reentrant ? this.sections.join(keys, options.mode) : [];
     const missing = keys.filter((key) => !joined.some((hold) => hold.key === key));
-    let endTurn: (() => void) | undefined;
+    let unlock: (() => void) | undefined;
     try {
-      if (joined.length > 0 && this.joinTurns && options.mode === 'exclusive')
-        endTurn = await this.joinTurns.take(joined, options, since);
+      if (joined.length > 0 && this.reentryMutex && options.mode === 'exclusive')
+        unlock = await this.reentryMutex.take(joined, options, since);
       const around = this.around(missing, options);
       if (around) await this.checkReentry(around, options, 'again');
       return await run({ joined, missing, isPart: !around });
     } finally {
-      endTurn?.();
+      unlock?.();
       for (const hold of joined) hold.leave();
     }
   }

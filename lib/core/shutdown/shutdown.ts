@@ -7,7 +7,7 @@ import type { IndexedSet } from '../runtime/indexed-set';
 const GRACE_MS = 1_000;
 
 /** A call that requests a lock. */
-interface Call {
+interface PendingCall {
   /** Whether the call is made inside a running critical section, which the shutdown waits for. */
   readonly isInside: boolean;
 }
@@ -35,7 +35,7 @@ export class Shutdown {
   /** Whether `end` was called. Written only by this class. */
   hasEnded = false;
   /** The waiting calls that are not in a key's queue (`KeyQueue`), so that the shutdown must reject them itself. */
-  readonly calls = new Set<Call & { refuse(): void }>();
+  readonly calls = new Set<PendingCall & { refuse(): void }>();
   /** The number of operations that await the store's reply: lock calls, their lock requests, and releases of locks that no caller used. */
   #unanswered = 0;
   /** Fires after `shutdownTimeout`. */
@@ -51,7 +51,7 @@ export class Shutdown {
     return this.#unanswered === 0 && this.context.holds.size === 0;
   }
 
-  isRefused({ isInside }: Call): boolean {
+  isRefused({ isInside }: PendingCall): boolean {
     return this.#hasTimedOut || (this.hasEnded && !isInside);
   }
 

@@ -2,7 +2,7 @@ import { LockReentryError } from '../errors';
 import type { LockEngine } from '../lock-engine';
 import { findAwaiting } from '../sections/find-awaiting';
 import type { EnclosingSection } from '../sections/sections';
-import { until } from '../waiting/turns';
+import { until } from '../waiting/keyed-mutex';
 import type { Holder, NestedCall, ReentryRule } from './reentry-rule';
 
 /**

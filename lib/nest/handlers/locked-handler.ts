@@ -5,7 +5,6 @@ import { currentRetained, runWithRetained } from '../../core/sections/sections';
 import { warnOnce } from '../container/nest-copies';
 import type { LockedMethod } from '../methods/locked-method';
 import { RequestContext } from '../requests/request-context';
-import { progressOf } from '../requests/request-progress';
 import { replacedInterceptor } from '../requests/route-guard';
 import { LockedRequest, USE_METHOD_SCOPE } from './locked-request';
 import { lockThenHandle } from './request-scope';
@@ -56,8 +55,7 @@ function holdLocks(
 
 /** Passes the handler's result to the outer interceptors, or an error if the lock no longer protects their commit. */
 function forwardResult(outer: RequestContext, next: CallHandler): Observable<unknown> {
-  const { outlasting, retained } = outer.handler!;
-  const progress = progressOf(outer.handler!);
+  const { outlasting, retained, progress } = outer.handler!;
   return new Observable((subscriber) => {
     // Create a child context for each subscription, so that an interceptor that unsubscribes cancels only that subscription's wait for
     // the lock. Only the second-outermost `LockInterceptor` creates the child; the ones further inside reuse it.
@@ -70,8 +68,8 @@ function forwardResult(outer: RequestContext, next: CallHandler): Observable<unk
     };
     const observer = {
       next(value: unknown): void {
-        hasInnerEnded = progress.isCommitting;
-        progress.waitFor(value);
+        hasInnerEnded = progress?.isCommitting === true;
+        progress?.waitFor(value);
         if (subscriber.closed) handling.unsubscribe();
         failIfLate(value);
         // Values are emitted inside the method's critical section. Restore the request's async context, so that interceptors can share the
@@ -80,7 +78,7 @@ function forwardResult(outer: RequestContext, next: CallHandler): Observable<unk
       },
       error(error: unknown): void {
         hasInnerEnded = true;
-        progress.onError();
+        progress?.onError();
         subscriber.error(error);
       },
       complete(): void {
@@ -88,13 +86,13 @@ function forwardResult(outer: RequestContext, next: CallHandler): Observable<unk
         context?.end();
         failIfLate();
         subscriber.complete();
-        progress.onResult();
+        progress?.onResult();
       },
     };
     const handling = (context ?? outer).run(() => runWithRetained(retained, () => next.handle().subscribe(observer)));
     return () => {
       context?.cancel();
-      if (hasInnerEnded || !progress.isCommitting) return handling.unsubscribe();
+      if (hasInnerEnded || !progress?.isCommitting) return handling.unsubscribe();
       // An outer timeout has fired during the commit, which can no longer be prevented. Keep the lock until the commit has finished.
       progress.isAbandoned = true;
       progress.waitFor(new Promise((resolve) => handling.add(() => resolve(undefined))));

@@ -2,7 +2,6 @@ import { abortWith } from '../../core/runtime/signals';
 import { currentRetained } from '../../core/sections/sections';
 import { warnIfUnacknowledged } from '../requests/log-unhandled';
 import { RequestContext } from '../requests/request-context';
-import { progressOf } from '../requests/request-progress';
 import type { LockedMethod, MethodCall } from './locked-method';
 
 /** Returns the current request if Nest is calling the method as its handler. Returns `undefined` for calls that the handler has made. */
@@ -21,14 +20,14 @@ export function joinRequest(
 ): () => void {
   const { method, body } = call;
   const handler = request.handler!;
-  const progress = progressOf(handler);
+  const { progress } = handler;
   call.request = request;
   call.earlier ??= handler.acquired;
   body.retains = handler.outlasting.includes(method);
-  body.deferRecord = body.retains ? progress.deferRecord : undefined;
+  body.deferRecord = body.retains ? progress?.deferRecord : undefined;
   body.isHandler = handler.locks.at(-1) === method;
   if (isAcquireOnly) call.runOnce = undefined;
-  else if (body.isHandler) call.onStart = () => (progress.hasStarted = true);
+  else if (body.isHandler && progress) call.onStart = () => (progress.hasStarted = true);
   let stopFollowing: (() => void) | undefined;
   if (cancellation) stopFollowing = abortWith(cancellation, request.waitSignal);
   else if (call.locks.heedsRequester && !call.runOnce) body.requester = request.asRequester;

@@ -9,7 +9,6 @@ import { nameInTraces, OUTERMOST } from '../../core/sections/awaiting';
 import { isInSection, runOutsideSection } from '../../core/sections/sections';
 import type { AnyMethod } from '../keys/method-key';
 import { RequestContext } from '../requests/request-context';
-import { progressOf } from '../requests/request-progress';
 import { isCalledByNest } from './called-by-nest';
 import { joinRequest, requestHandledBy } from './handler-calls';
 import { type LockedMethod, MethodCall, rejectStream } from './locked-method';
@@ -59,7 +58,7 @@ function runPromise(locked: LockedMethod, self: unknown, args: unknown[], call: 
     }
     if (!isObservable(result)) return result;
     rejectStream(locked, 'returned');
-    if (request) progressOf(request.handler!).onStream();
+    request?.handler!.progress?.onStream();
     const { stream, done } = streamOnce(result, {
       where: locked.where,
       clock: locks.clock ?? systemClock,

@@ -64,7 +64,7 @@ export interface HandlerLocks {
   readonly retained: RetainedLocks;
   /** The locks with `scope: 'request'` that the interceptor has acquired. */
   readonly acquired: Lock[];
-  /** Read it with `progressOf`. */
+  /** Absent if the outermost interceptor belongs to a copy of nestlock 0.1.0. */
   readonly progress?: RequestProgress;
 }
 

@@ -1,7 +1,4 @@
-/**
- * What the locked method and the inner `LockInterceptor`s report to the outermost one, which implements this interface: see
- * `LockedRequest`. They may belong to different copies of nestlock, so no member can be renamed, and a new member must be optional.
- */
+/** Receives the reports of the locked method and of the inner `LockInterceptor`s. `LockedRequest` implements this interface. */
 export interface RequestProgress {
   /** Set when the method starts. */
   hasStarted: boolean;
@@ -10,7 +7,7 @@ export interface RequestProgress {
   /** Set when an outer interceptor, such as a timeout, has stopped waiting for the commit. The response then does not wait either. */
   isAbandoned: boolean;
   /** Receives the function that records the success of `once`. */
-  readonly deferRecord: ((record: () => Promise<void>) => void) | undefined;
+  readonly deferRecord: (record: () => Promise<void>) => void;
   /** Delays the release until the value has settled, if it is a promise. Other thenables are lazy queries, which would run twice. */
   waitFor(value: unknown): void;
   /** Called when the interceptors have received the method's result. */
@@ -19,13 +16,4 @@ export interface RequestProgress {
   onError(): void;
   /** Called if the handler turns out to be a stream. */
   onStream(): void;
-}
-
-const ignore = (): void => undefined;
-
-/** Returns the progress of a request. For 0.1.0: an outermost interceptor of that version has none, and the reports are dropped. */
-export function progressOf({ progress }: { readonly progress?: RequestProgress }): RequestProgress {
-  if (progress) return progress;
-  const flags = { hasStarted: false, isCommitting: false, isAbandoned: false };
-  return { ...flags, deferRecord: undefined, waitFor: ignore, onResult: ignore, onError: ignore, onStream: ignore };
 }

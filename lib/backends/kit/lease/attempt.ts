@@ -122,7 +122,7 @@ export class LeaseAttempt implements RowWaiter {
         if (fence !== undefined) return this.#grant(fence, this.#sentAt);
         if (this.#pending.isSettled) return undefined;
       }
-      return await (reason === 'new' ? this.#takeIfAvailable() : this.#takeInTurn());
+      return await (reason === 'new' ? this.#takeIfAvailable() : this.#takeUnlessReserved());
     } catch (error) {
       if (this.#pending.isSettled) this.#cancelIfSent();
       throw error;
@@ -175,7 +175,7 @@ export class LeaseAttempt implements RowWaiter {
   }
 
   /** Acquires the lock if the waiting rule allows it, or else keeps the claim's mark up to date. */
-  async #takeInTurn(): Promise<number | undefined> {
+  async #takeUnlessReserved(): Promise<number | undefined> {
     let row = await (this.#isMarked ? this.strategy.rows.read(this.rowClaim.row) : this.#mark());
     let taken = this.#taken(row);
     if (!taken && !this.#pending.isSettled && this.#place.mustMark(row))

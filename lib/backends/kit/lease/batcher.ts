@@ -15,7 +15,7 @@ export interface BatchStatements<Request, Result> {
   all(requests: readonly Request[]): Promise<ReadonlyMap<string, Result>>;
 }
 
-interface Call<Request, Result> {
+interface QueuedRequest<Request, Result> {
   readonly request: Request;
   readonly resolve: (result: Result) => void;
   readonly reject: (error: unknown) => void;
@@ -26,7 +26,7 @@ interface Call<Request, Result> {
  * fails, each of its callers receives the error, and retries or undoes its own request.
  */
 export class Batcher<Request extends { readonly row: string }, Result> {
-  #queue: Call<Request, Result>[] = [];
+  #queue: QueuedRequest<Request, Result>[] = [];
   #running = 0;
   readonly #alarm: Alarm;
 
@@ -48,8 +48,8 @@ export class Batcher<Request extends { readonly row: string }, Result> {
 
   readonly #flush = (): void => {
     this.#alarm.stop();
-    const firstByRow = new Map<string, Call<Request, Result>>();
-    const repeated: Call<Request, Result>[] = []; // one statement cannot change a row twice
+    const firstByRow = new Map<string, QueuedRequest<Request, Result>>();
+    const repeated: QueuedRequest<Request, Result>[] = []; // one statement cannot change a row twice
     for (const call of this.#queue.splice(0))
       if (firstByRow.has(call.request.row)) repeated.push(call);
       else firstByRow.set(call.request.row, call);
@@ -58,11 +58,11 @@ export class Batcher<Request extends { readonly row: string }, Result> {
     for (const call of [...calls, ...repeated]) this.#sendOne(call);
   };
 
-  #sendOne({ request, resolve, reject }: Call<Request, Result>): void {
+  #sendOne({ request, resolve, reject }: QueuedRequest<Request, Result>): void {
     this.#track(this.statements.one(request)).then(resolve, reject);
   }
 
-  #sendAll(calls: readonly Call<Request, Result>[]): void {
+  #sendAll(calls: readonly QueuedRequest<Request, Result>[]): void {
     this.#track(this.statements.all(calls.map(({ request }) => request))).then(
       (results) => {
         for (const call of calls)

@@ -2,18 +2,18 @@
 //
 // 1. A writer adds a mark when it starts to wait. A reader adds one after `POLLED.patience` ms.
 // 2. A free lock is reserved for the oldest mark, once that waiter has waited `patience` ms. Until then, any writer may take the lock,
-//    which is faster than waiting for another process. A waiter that leaves the reserved lock unused for `turn` ms loses its mark.
+//    which is faster than waiting for another process. A waiter that leaves the reserved lock unused for `reservation` ms loses its mark.
 // 3. While a lock keeps its holder, only the oldest waiter keeps its mark. The others add theirs again when the holder changes.
 // 4. A poll only reads the row. Polls are frequent at first, and become rarer while the lock keeps its holder.
 import { randomInt } from 'node:crypto';
 import type { RowClaim } from '../row-names';
-import { earlierMarks, isReaderMark, type LeaseRow, MARK_TTL, markIdOf, micros, timeLeft, TURN } from './row';
+import { earlierMarks, isReaderMark, type LeaseRow, MARK_TTL, markIdOf, micros, timeLeft, RESERVATION } from './row';
 import type { Mark } from './statements';
 import type { Wakeups } from './wakeups';
 
-/** The times of rule 2 in ms, if a release names the next waiter, and otherwise. `POLLED.turn` must outlast a poll and two round trips. */
-const NAMED = { patience: 50, turn: TURN };
-const POLLED = { patience: 500, turn: 500 };
+/** The times of rule 2 in ms, if a release names the next waiter, and otherwise. A reservation must outlast a poll and two round trips. */
+const NAMED = { patience: 50, reservation: RESERVATION };
+const POLLED = { patience: 500, reservation: 500 };
 /** The shortest interval between two polls, the range of the usual one, and the longest one, in ms. */
 const POLL = { first: 2, usual: [25, 75], last: 250 } as const;
 /** The longest wait for a notification, in ms. Notifications can be lost, and a waiter must renew its mark before it expires. */
@@ -68,18 +68,18 @@ export class PlaceInLine {
     return !this.#isStandby(row) && (row.shared[this.markId]?.[3] ?? 0) <= row.now + micros(MARK_TTL / 2);
   }
 
-  /** Returns the mark to remove from the row, if any: that of a waiter that has missed its turn, or this claim's own under rule 3. */
+  /** Returns the mark to remove from the row, if any: that of a waiter that has not used its reservation, or this claim's own under rule 3. */
   obsoleteMark(row: LeaseRow): string | undefined {
     if (row.expiresAt > row.now) return row.shared[this.markId] && this.#isStandby(row) ? this.markId : undefined;
     const id = this.claim.mode === 'shared' ? undefined : this.reservedFor(); // a reader never overtakes a writer
     const name = `${row.fence} ${id}`;
     if (this.#reservation?.name !== name) this.#reservation = { name, since: row.now };
-    return row.now - this.#reservation.since >= micros(this.#times.turn) ? id : undefined;
+    return row.now - this.#reservation.since >= micros(this.#times.reservation) ? id : undefined;
   }
 
   /** Returns the time until the claim's next attempt, unless a notification arrives earlier, in ms. */
   retryDelay(row: LeaseRow): number {
-    const limit = row.expiresAt > row.now ? timeLeft(row) + 1 : TURN;
+    const limit = row.expiresAt > row.now ? timeLeft(row) + 1 : RESERVATION;
     if (this.wakeups.hasNotifications) return Math.min(limit, MAX_INTERVAL);
     const unchanged = this.#unchangedFor(row);
     // Waiting as long again doubles the interval each time. The next waiter starts over with each holder, since the lock may be reserved.

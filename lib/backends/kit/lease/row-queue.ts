@@ -1,5 +1,5 @@
 import { Alarm } from '../../../core/runtime/alarm';
-import { TURN } from './row';
+import { RESERVATION } from './row';
 import type { LeaseContext } from './statements';
 import { NOTIFIED_WAITERS, type Wake } from './wakeups';
 
@@ -53,9 +53,9 @@ export class RowQueue {
     const [first] = this.#waiters;
     const rank = next && first?.markId !== undefined ? next.indexOf(first.markId) : 0;
     this.#isNotified ||= next !== undefined && rank === 0;
-    // Each waiter listed before `first` gets `TURN` ms to acquire the lock. A list with fewer than `NOTIFIED_WAITERS` IDs is complete, so
+    // Each waiter listed before `first` gets `RESERVATION` ms to acquire the lock. A list with fewer than `NOTIFIED_WAITERS` IDs is complete, so
     // if it omits `first`, that waiter has no entry in the row and must retry to add one.
-    if (rank > 0) this.#wakeWithin(rank * TURN);
+    if (rank > 0) this.#wakeWithin(rank * RESERVATION);
     else if (rank === 0 || next!.length < NOTIFIED_WAITERS) this.#wake();
   };
 

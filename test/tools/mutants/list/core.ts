@@ -180,7 +180,7 @@ export const core: readonly Mutant[] = [
   {
     name: 'reentry-joins-overlap',
     breaks: "With reentry: 'explicit', calls that join run one at a time.",
-    file: 'core/transactions/join-turns.ts',
+    file: 'core/transactions/reentry-mutex.ts',
     from: 'this.#turns.take(queues, signal)',
     to: 'this.#turns.take([], signal)',
     suspects: ['unit/transaction-sections.test.ts'],
@@ -188,7 +188,7 @@ export const core: readonly Mutant[] = [
   {
     name: 'reentry-joins-lost-lock',
     breaks: 'A call that has waited to join a lost lock fails before it acquires its other keys.',
-    file: 'core/transactions/join-turns.ts',
+    file: 'core/transactions/reentry-mutex.ts',
     from: 'if (!lost) return end;',
     to: 'if (end) return end;',
     suspects: ['unit/transaction-sections.test.ts'],

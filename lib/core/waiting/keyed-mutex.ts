@@ -1,5 +1,5 @@
-/** An in-process FIFO mutex per key. A turn is one caller's use of the mutex. Waiting here needs no connection to the store. */
-export class Turns {
+/** An in-process FIFO mutex per key. Waiting here needs no connection to the store. */
+export class KeyedMutex {
   /** For each key, a promise that resolves when the last queued caller has released the mutex. */
   readonly #last = new Map<string, Promise<unknown>>();
 
@@ -10,8 +10,8 @@ export class Turns {
     try {
       for (const key of keys) {
         const before = this.#last.get(key);
-        const turn = new Promise<void>((resolve) => ends.push(resolve));
-        const last = Promise.all([before, turn]).then(() => {
+        const released = new Promise<void>((resolve) => ends.push(resolve));
+        const last = Promise.all([before, released]).then(() => {
           if (this.#last.get(key) === last) this.#last.delete(key);
         });
         this.#last.set(key, last);

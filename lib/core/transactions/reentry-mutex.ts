@@ -2,12 +2,12 @@ import type { Hold } from '../holding/hold';
 import type { ResolvedOptions } from '../input/options';
 import type { LockEngine } from '../lock-engine';
 import type { Section, Sections } from '../sections/sections';
-import { Turns } from '../waiting/turns';
+import { KeyedMutex } from '../waiting/keyed-mutex';
 import { idOf } from './transaction-id';
 
 /** Serialises the reentrant calls made in one critical section, for `reentry: 'explicit'`. Used for leases and for transactions. */
-export class JoinTurns {
-  readonly #turns = new Turns();
+export class ReentryMutex {
+  readonly #mutex = new KeyedMutex();
 
   constructor(
     private readonly engine: LockEngine,
@@ -22,7 +22,7 @@ export class JoinTurns {
   async take(joined: readonly Hold[], options: ResolvedOptions, since: number): Promise<() => void> {
     const keys = joined.map(({ key }) => key);
     const queues = keys.map((key) => queueInside(this.sections.around(key)!.section, key));
-    const take = (signal: AbortSignal): Promise<() => void> => this.#turns.take(queues, signal);
+    const take = (signal: AbortSignal): Promise<() => void> => this.#mutex.take(queues, signal);
     const end = await this.engine.waitOutside(keys, options, since, take, { isInside: true });
     const lost = joined.find((hold) => !hold.held);
     if (!lost) return end;
