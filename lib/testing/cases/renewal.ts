@@ -46,8 +46,10 @@ export const renewalCases: readonly CaseDefinition[] = [
             `expected the lock to be renewed, got ${renewed}, ${left} ms early`,
           );
           assert.ok(renewed >= validUntil, `expected it to be valid until ${validUntil} at least, got ${renewed}`);
-          if (i % 3 === 0) await t.expectRefused(b!);
           validUntil = renewed;
+          const other = i % 3 === 0 ? await t.settle(t.claim(b!, { wait: false }).result) : null;
+          assert.ok(!other || t.now(a!) >= validUntil, 'expected the lock to be refused while it is held');
+          if (other) return t.release(other).then(() => false);
         }
         assert.ok(validUntil >= grant.validUntil + ttl, 'expected each renewal to prolong the lock');
         await t.release(grant);
