@@ -48,15 +48,12 @@ export class SqlStore extends Database<Row> {
         ? Promise.reject(new Error('closed'))
         : kit('requests', 'withTimeout')(context, this.request(owner, words, run));
     const retry: typeof send = (...args) => kit('requests', 'untilAvailable')(context, () => send(...args));
-    const Listener = owner.copy.get(
-      owner.options.isOld ? 'backends/sql/lease/postgres-listener' : 'backends/sql/postgres/listener',
-      'PostgresListener',
-    );
+    const Listener = owner.copy.get('backends/sql/postgres/listener', 'PostgresListener');
     const wakeups = this.isPostgres
       ? new Listener(this.#notifier(owner, send), clock, timeouts, commandTimeout)
       : kit('lease/wakeups', 'noWakeups');
     const statements: Record<string, unknown> = {};
-    for (const [name, run] of Object.entries(this.#statements(owner.options.isOld)))
+    for (const [name, run] of Object.entries(this.#statements()))
       statements[name] = (_: unknown, ...args: any[]) => send([name, ...args], (now) => run(now, ...args));
     const heldRows = async function* (this: SqlStore) {
       const rows = await retry(['list'], (now) => [...this.rows.keys()].map((name) => this.#read(now, name)));
@@ -110,8 +107,7 @@ export class SqlStore extends Database<Row> {
     return { ...row, name, now, stamp, awaited: !this.isPostgres || row.awaited, isMissing: !this.rows.has(name) };
   }
 
-  /** @param isOld - whether to use the statements of the previous release, which records waiters (marks) only in PostgreSQL */
-  #statements(isOld = false): Statements {
+  #statements(): Statements {
     const { isPostgres } = this;
     const update = (name: string, changes: Partial<Row>) =>
       this.rows.put(name, { ...(this.rows.get(name) ?? EMPTY), ...changes });
@@ -127,19 +123,17 @@ export class SqlStore extends Database<Row> {
       update(name, { awaited: isPostgres, shared: { ...row.shared, [id]: mark } });
       return isPostgres ? this.#read(now, name) : undefined;
     };
-    const oldEnqueue = (now: number, claim: RowClaim, waited: number) =>
-      enqueue(now, { ...claim, id: claim.holder, waited, isLegacy: false });
     const statements = {
-      ...(!isOld ? { enqueue } : isPostgres && { enqueue: oldEnqueue }),
+      enqueue,
       read: (now, name: string) => this.#read(now, name),
       take: (now, claim: RowClaim, yields = false) => {
         const [row, { holder }] = [this.#read(now, claim.row), claim];
         const marks = marksIn(row, holder, now);
         const isReserved = isPostgres
           ? yields && marks.some(([, entry]) => entry[1] > 50_000 - now)
-          : !isOld && row.stamp !== '[]';
+          : row.stamp !== '[]';
         if (row.holder !== holder && (row.expiresAt > now || isReserved)) return undefined;
-        const shared = isPostgres ? Object.fromEntries(marks) : isOld ? {} : row.shared;
+        const shared = isPostgres ? Object.fromEntries(marks) : row.shared;
         return grant(now, claim, { holder, shared, awaited: isPostgres && marks.length > 0 });
       },
       share: (now, claim: RowClaim) => {
@@ -178,7 +172,7 @@ export class SqlStore extends Database<Row> {
         return { renewed, unknown: new Set() };
       },
     } satisfies Statements;
-    if (isOld || !isPostgres) return statements;
+    if (!isPostgres) return statements;
     return {
       ...statements,
       takeAll: (now, takes: readonly Take[]) =>
