@@ -15,7 +15,7 @@ concurrency:
 jobs:
   check:
     runs-on: ubuntu-24.04
-    timeout-minutes: 90
+    timeout-minutes: 60
     steps:
       - uses: actions/checkout@v5
         with:
@@ -26,4 +26,4 @@ jobs:
       - uses: mamba-org/setup-micromamba@v3
         with:
           init-shell: none # the tests only need the program in PATH
-      - run: .ci/run
+      - run: sudo --preserve-env env "PATH=$PATH" .ci/run # the partition and mount tests need root

@@ -1,4 +1,4 @@
-name: Version matrix and simulation
+name: Release tests, version matrix and simulation
 
 on:
   schedule:
@@ -22,7 +22,7 @@ jobs:
       - uses: mamba-org/setup-micromamba@v3
         with:
           init-shell: none
-      - run: .ci/run --all
+      - run: sudo --preserve-env env "PATH=$PATH" .ci/run --all # the partition and mount tests need root
 
   matrix:
     runs-on: ubuntu-24.04

@@ -5,6 +5,7 @@ import type { Socket } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { closeInheritedFds } from './close-inherited-fds';
+import { skipIfDenied } from './privileges';
 
 /**
  * Builds a script that mounts a file system on `$0` in a private mount namespace. The script unmounts it and exits when stdin closes, at
@@ -66,13 +67,11 @@ export class Mount {
   }
 }
 
-/** Returns `test` if file systems can be mounted, which requires root on Linux. Otherwise prints why and returns `test.skip`. */
+/** Returns `test` if file systems can be mounted, and otherwise `test.skip`. @throws Error instead of skipping if `CI` is set */
 export function whereMountsWork<T>(test: T & { readonly skip: T }): T {
   const folder = mkdtempSync(join(tmpdir(), 'nestlock-mount-'));
   const args = ['--norc', '-c', hold(inMemory('64k')), folder];
   const { status, stderr, error } = spawnSync('/bin/bash', args, { input: '', encoding: 'utf8' });
   rmSync(folder, { recursive: true });
-  if (status === 0) return test;
-  process.stdout.write(`Tests that mount file systems are skipped: ${error?.message ?? stderr.trim()}\n`);
-  return test.skip;
+  return skipIfDenied(test, 'mount', status === 0 ? undefined : (error?.message ?? stderr.trim()));
 }

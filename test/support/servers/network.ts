@@ -5,6 +5,7 @@ import { createInterface } from 'node:readline';
 import { Duplex } from 'node:stream';
 import { text } from 'node:stream/consumers';
 import { closeInheritedFds } from './close-inherited-fds';
+import { skipIfDenied } from './privileges';
 import { program } from './program';
 import type { User } from './unprivileged-user';
 
@@ -194,7 +195,7 @@ export async function startNetwork(): Promise<Network> {
 }
 
 /** Returns why no network can be created here, or undefined if one can. It requires root on Linux, and some containers forbid it. */
-export function whyNoNetwork(): string | undefined {
+function whyNoNetwork(): string | undefined {
   const { status, stderr, error } = spawnSync('/bin/bash', ['--norc', '-c', NAMESPACE_SCRIPT], {
     input: REQUIRED_COMMANDS,
     encoding: 'utf8',
@@ -202,10 +203,7 @@ export function whyNoNetwork(): string | undefined {
   return status === 0 ? undefined : (error?.message ?? stderr.trim());
 }
 
-/** Returns `test` if a network can be created. Otherwise prints the reason and returns `test.skip`. */
+/** Returns `test` if a network can be created, and otherwise `test.skip`. @throws Error instead of skipping if `CI` is set */
 export function whereNetworksWork<T>(test: T & { readonly skip: T }): T {
-  const reason = whyNoNetwork();
-  if (reason === undefined) return test;
-  process.stdout.write(`Tests that cut networks are skipped: ${reason}\n`);
-  return test.skip;
+  return skipIfDenied(test, 'network partition', whyNoNetwork());
 }
