@@ -11,9 +11,13 @@ const STARVATION_LIMIT = 200;
 /**
  * Declares the tests in which two versions share the leases of one store.
  *
- * @param withBackend - the releases that have the store's backend
+ * @param options.withBackend - the releases that have the store's backend
+ * @param options.starvedRounds - in how many of five rounds the writers may starve a reader
  */
-export function describeLeases(start: (version: Version) => Promise<Member>, withBackend = releases): void {
+export function describeLeases(
+  start: (version: Version) => Promise<Member>,
+  { withBackend = releases, starvedRounds = 0 } = {},
+): void {
   // The releases from the third one on, which support lock tickets (`detach()` and `resume()`) and `once()`.
   const withTickets = withBackend.filter((release) => releases.indexOf(release) >= 2);
   const testVersionPairs: typeof testPairsOf = (scene, play, tested = withBackend) => testPairsOf(scene, play, tested);
@@ -96,9 +100,8 @@ export function describeLeases(start: (version: Version) => Promise<Member>, wit
         await writing;
       }
     };
-    // Tolerates one starved round: a MySQL reader polls for the lock, and on a busy machine can miss every gap between the writers.
     let starved = 0;
     for (let round = 0; round < 5; round++) if (await isStarved()) starved++;
-    expect(starved).toBeLessThanOrEqual(1);
+    expect(starved).toBeLessThanOrEqual(starvedRounds);
   });
 }

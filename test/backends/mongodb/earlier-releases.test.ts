@@ -235,5 +235,5 @@ whereMongoRuns(describe)('MongoDB', () => {
     });
   });
 
-  describeLeases(start, releases.slice(4)); // the first four releases have no MongoDB backend
+  describeLeases(start, { withBackend: releases.slice(4) }); // the first four releases have no MongoDB backend
 });

@@ -163,7 +163,8 @@ describe('a primary that needs replicas', () => {
   it('gives locks to a new process while one of them hangs', async () => {
     replicas[0]!.pause();
     const locks = await serviceWithGrace(redis.server.url);
-    expect(await timed(() => locks.tryRun('k', () => undefined))).toBeLessThan(3_000);
+    const attempt = () => expect(locks.tryRun('k', () => 'done')).resolves.toEqual({ ran: true, result: 'done' });
+    expect(await timed(attempt)).toBeLessThan(3_000);
   });
 });
 

@@ -1,3 +1,4 @@
+import { spawnSync } from 'node:child_process';
 import { inspect } from 'node:util';
 import { Redis, type RedisOptions as ClientOptions } from 'ioredis';
 import { Redis as Redis5 } from 'ioredis5';
@@ -5,11 +6,15 @@ import { Redis as Valkey } from 'iovalkey';
 import { createSentinel } from 'redis';
 import type { RedisBackendOptions } from '../../../lib/backends/redis';
 import type { LockService } from '../../../lib/core/lock-service';
+import { findProgram } from '../../support/servers/program';
 import { type RedisServer, startRedis } from '../../support/servers/redis';
 import { until } from '../../support/servers/until';
 import { serviceOn, timed } from './support';
 
 const NAME = 'parted';
+const IS_REDIS_6 = / v=6\./.test(
+  spawnSync(findProgram('redis-server') ?? 'redis-server', ['--version']).stdout?.toString(),
+);
 
 /** Two independent primaries, as in a network partition: `before` is the old primary, and `after` is the new one. */
 let before: RedisServer;
@@ -172,11 +177,10 @@ it('sentinels have their own credentials, and a wrong password fails the boot wi
   }
 });
 
-it.each(['options', 'a client of node-redis'])(
+// Redis 6.2 lets scripts write despite "min-replicas-to-write", so the client gets no NOREPLICAS error.
+(IS_REDIS_6 ? it.skip : it).each(['options', 'a client of node-redis'])(
   'a primary without replicas is left if it was replaced: %s',
   async (way) => {
-    // Skip Redis 6.2: it lets scripts write despite "min-replicas-to-write", so the client gets no NOREPLICAS error.
-    if (/^redis_version:6\./m.test(String(await before.command('info', 'server')))) return;
     const sentinel = await sentinelOf(before, 1);
     const locks = await serviceOn({ ...ways[way]!(), grace: '5s' }, { ttl: 5_000 });
     expect(await hasLocksOn(before, locks)).toBe(true);

@@ -29,10 +29,14 @@ describe('MariaDB', () => {
     server = await startMariaDb();
   });
   afterAll(() => server.stop());
-  describeLeases(async (version) => {
-    const { mysqlBackend } = await load(version, 'nestlock/mysql');
-    return join(version, mysqlBackend({ ...LONG_TIMEOUT, url: server.url }));
-  });
+  // A reader polls for the lock in MariaDB. On a busy machine, it can miss every gap between the writers of one round.
+  describeLeases(
+    async (version) => {
+      const { mysqlBackend } = await load(version, 'nestlock/mysql');
+      return join(version, mysqlBackend({ ...LONG_TIMEOUT, url: server.url }));
+    },
+    { starvedRounds: 1 },
+  );
   describeTransactions(async (version) => {
     const { mysqlBackend } = await load(version, 'nestlock/mysql');
     return join(version, mysqlBackend({ ...LONG_TIMEOUT, url: server.url, strategy: 'transaction' }));

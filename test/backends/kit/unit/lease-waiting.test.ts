@@ -1,4 +1,5 @@
 // Tests how `kit/lease` orders waiters that poll one row, in virtual time. `sql/lease-order.test.ts` tests each database's statements.
+import { randomInt } from 'node:crypto';
 import { LeaseStrategy } from '../../../../lib/backends/kit/lease/lease.strategy';
 import {
   acquiredBy,
@@ -17,6 +18,19 @@ import { resolveCall, resolveSettings } from '../../../../lib/core/input/options
 import type { RunOptions } from '../../../../lib/core/options';
 import { sleep } from '../../../../lib/core/runtime/clock';
 import { FakeClock } from '../../../../lib/testing';
+import { Random } from '../../../tools/chaos/random';
+
+jest.mock('node:crypto', () => ({ ...jest.requireActual<object>('node:crypto'), randomInt: jest.fn() }));
+
+/** Makes the random delays between polls depend only on the seed. */
+function seedDelays(seed: number): void {
+  const random = new Random(seed);
+  jest
+    .mocked<(from: number, to: number) => number>(randomInt)
+    .mockImplementation((from, to) => random.between(from, to - 1));
+}
+
+beforeEach(() => seedDelays(1));
 
 const EMPTY = {
   name: 'lease:k',
@@ -128,10 +142,14 @@ describe.each([20, 1_100])('beside a process with a backlog of %d ms critical se
     ['a reader gets its turn', {}, { mode: 'shared' }],
     ['a waiter for a permit gets its turn', { permits: 1, mode: 'shared' }, { permits: 1, mode: 'shared' }],
   ])('%s, also from 30 ms away', async (_, busy, waiter) => {
-    const store = new Store();
-    store.keepBusy(section, busy);
-    await store.clock.advance(10);
-    expect(await store.timeOf(store.process(30)(waiter))).toBeLessThan(1_500 + section);
+    // The bound is not a worst case: of the first 300 seeds, 11 exceed it by up to 29 ms.
+    for (let seed = 1; seed <= 20; seed++) {
+      seedDelays(seed);
+      const store = new Store();
+      store.keepBusy(section, busy);
+      await store.clock.advance(10);
+      expect(await store.timeOf(store.process(30)(waiter))).toBeLessThan(1_000 + section);
+    }
   });
 });
 
@@ -201,7 +219,7 @@ test('a writer reports that it waits only after its mark is in the row', async (
   expect(marks).toEqual([1]);
 });
 
-test('a dead waiter delays a free lock by one turn', async () => {
+test('a dead waiter delays a free lock by one reservation', async () => {
   const store = new Store();
   store.row = { ...store.row, shared: { dead: [0, -1, null, store.row.now + micros(MARK_TTL)] } };
   const elapsed = await store.timeOf(store.process()());
