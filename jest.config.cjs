@@ -1,6 +1,6 @@
 const { exports: entries } = require('./package.json');
-const releaseTests = require('./scripts/release-tests.cjs');
 const swc = require('./scripts/swc.cjs');
+const { LINUX_TESTS, RELEASE_TESTS } = require('./scripts/test-selection.cjs');
 
 /** Maps each entry point, such as `nestlock/redis`, to its source in lib/ instead of the build output. */
 const moduleNameMapper = Object.fromEntries(
@@ -34,7 +34,8 @@ module.exports = {
   testPathIgnorePatterns: [
     '/node_modules/',
     ...omitted,
-    ...(process.env.NESTLOCK_TEST_TIER === 'ci' ? releaseTests : []),
+    ...(process.env.NESTLOCK_TEST_TIER === 'ci' ? RELEASE_TESTS : []),
+    ...(process.env.NESTLOCK_TEST_TIER === 'portable' ? LINUX_TESTS : []),
   ],
   modulePathIgnorePatterns: ['<rootDir>/dist/', '<rootDir>/dist-sample/'],
   setupFiles: ['reflect-metadata'],

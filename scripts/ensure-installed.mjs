@@ -15,10 +15,12 @@ const all = join(root, 'test/node_modules');
  * workspace's package.json are installed.
  */
 const PURPOSES = {
-  build: { name: 'the build', folder: '.' },
+  build: { name: 'the build', folder: '.', ignoreScripts: true }, // the script "prepare" would start a build
   app: { name: 'the demo', folder: 'test', omitDev: true },
   unit: { name: 'the unit tests', folder: 'test', workspace: 'support/packages/unit' },
   main: { name: 'the main tests', folder: 'test', workspace: 'support/packages/main' },
+  // Without install scripts, because compiling the ZooKeeper driver needs tools that macOS and Windows lack by default.
+  portable: { name: 'the main tests', folder: 'test', workspace: 'support/packages/main', ignoreScripts: true },
   tests: { name: 'all tests', folder: 'test' },
 };
 
@@ -36,7 +38,7 @@ export async function ensureInstalled(purpose = 'tests') {
 }
 
 async function install(purpose) {
-  const { name, folder, omitDev, workspace } = purpose;
+  const { name, folder, omitDev, workspace, ignoreScripts } = purpose;
   const missing = countMissing(purpose);
   if (missing > 0) {
     console.error(`Installing ${missing} packages for ${name} …`);
@@ -44,7 +46,7 @@ async function install(purpose) {
     const command = Object.keys(installedIn(folder)).length > 0 ? ['install', '--no-save'] : ['ci'];
     const options = ['--prefix', folder, omitDev ? '--omit=dev' : '--include=dev', ...NPM_OPTIONS];
     if (workspace) options.push('--workspace', join(root, folder, workspace));
-    if (folder === '.') options.push('--ignore-scripts'); // the script "prepare" would start a build
+    if (ignoreScripts) options.push('--ignore-scripts');
     const exitCode = await npm(...command, ...options);
     const isSignal = exitCode >= 128;
     if (exitCode !== 0 && !isSignal)

@@ -12,8 +12,11 @@ export const node = (...args) => run(process.execPath, args);
 
 // Runs npm, through a shell on Windows, where npm is a .cmd file. Redirects npm's output to stderr, because this script may run during `npm
 // pack`, whose stdout must contain only the tarball's name.
-export const npm = (...args) =>
-  run('npm', args, { shell: process.platform === 'win32', stdio: ['inherit', process.stderr, 'inherit'] });
+export function npm(...args) {
+  const shell = process.platform === 'win32';
+  const quoted = args.map((arg) => (shell && arg.includes(' ') ? `"${arg}"` : arg));
+  return run('npm', quoted, { shell, stdio: ['inherit', process.stderr, 'inherit'] });
+}
 
 let signalled;
 

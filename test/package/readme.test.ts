@@ -78,7 +78,8 @@ async function newProject(nest: string, manager: Manager): Promise<string> {
   await Promise.all(
     ['package.json', 'package-lock.json', 'pnpm-lock.yaml'].map((name) => rm(join(project, name), { force: true })),
   );
-  await run(`npx nest new shop --directory . --skip-git --skip-install --package-manager ${manager}`, project);
+  const flags = `--skip-git --skip-install --package-manager ${manager}${nest === '12' ? ' --no-observe' : ''}`;
+  await run(`npx nest new shop --directory . ${flags}`, project);
   const change = async (name: string, how: (text: string) => string) =>
     writeFile(join(project, name), how(await readFile(join(project, name), 'utf8')));
   await change('package.json', (text) => {

@@ -14,12 +14,6 @@ test('each mutant has a name of its own, fits its file, and suspects tests that 
   }
 });
 
-test('`npm run test:ci` runs a suspect of every mutant', () => {
-  const leftOut = new RegExp(jest.requireActual<string[]>('../../../scripts/release-tests.cjs').join('|'));
-  const missed = MUTANTS.filter(({ suspects }) => suspects.every((file) => leftOut.test(`/test/${file}`)));
-  expect(missed.map(({ name }) => name)).toEqual([]);
-});
-
 /**
  * Returns the files that are reported to detect a mutant whose suspect is `a`.
  *

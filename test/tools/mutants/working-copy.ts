@@ -50,7 +50,7 @@ export class WorkingCopy {
   /** Returns the test files that import this file of `lib/`, directly or indirectly. For a file of the CLI, returns the CLI tests. */
   async reaching(file: string): Promise<string[]> {
     const which = file.startsWith('cli/') ? ['test/cli/', '/cli.test'] : ['--findRelatedTests', join('lib', file)];
-    const { stdout } = await exec(process.execPath, [JEST, '--listTests', '--json', ...which], { cwd: this.folder });
+    const { stdout } = await exec(process.execPath, [JEST, '--listTests', '--json', ...which], this.#options);
     const files = (JSON.parse(stdout) as string[]).map((path) => this.#nameOf(path));
     return files.filter((each) => !BUILT.test(each) && !each.startsWith('tools/mutants/'));
   }
@@ -69,7 +69,7 @@ export class WorkingCopy {
       ...['--reporters=./test/tools/mutants/reporter.cjs', `--cacheDirectory=${join(this.folder, '.cache')}`],
       ...(only ? [`--testNamePattern=^${only.replace(/[^\w ]/g, '\\$&')}$`] : []),
     ];
-    const jest = fork(JEST, args, { cwd: this.folder, execArgv: [], stdio: ['ignore', 'ignore', 'pipe', 'ipc'] });
+    const jest = fork(JEST, args, { ...this.#options, execArgv: [], stdio: ['ignore', 'ignore', 'pipe', 'ipc'] });
     const failures: Failure[] = [];
     let stderr = '';
     jest.stderr!.on('data', (data: Buffer) => (stderr = (stderr + data.toString()).slice(-2_000)));
@@ -80,6 +80,11 @@ export class WorkingCopy {
     const [[code, signal]] = await Promise.all([once(jest, 'exit'), once(jest, 'disconnect')]);
     if (code === 0 || failures.length > 0) return failures;
     throw new Error(`Expected jest to pass or to name a test, but it has ended with ${code ?? signal}:\n${stderr}`);
+  }
+
+  /** Limits Jest to the tests of `npm run test:ci`, so that a detected mutant would also fail an ordinary CI run. */
+  get #options() {
+    return { cwd: this.folder, env: { ...process.env, NESTLOCK_TEST_TIER: 'ci' } };
   }
 
   #nameOf(path: string): string {
