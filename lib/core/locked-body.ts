@@ -1,5 +1,5 @@
-// The metadata that `lib/nest` attaches to the function that it passes to `LockService.run`. The property names are fixed, because the
-// decorator and the service can belong to different copies of nestlock.
+// The metadata that `lib/nest` attaches to the function that it passes to `LockService.run`. The decorator and the service can belong to
+// different copies of nestlock, so the property names are fixed within a minor version.
 
 /** Describes the decorated method that runs as a critical section. */
 export interface LockedBy {

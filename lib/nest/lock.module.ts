@@ -21,6 +21,7 @@ import { ADAPTER_HOST, APP_CONFIG, MODULES } from './container/nest-copies';
 import { ConfigurableModuleClass, INTERCEPTOR, OWN_REF, OWN_SERVICE } from './lock.module-definition';
 import { checkMethods, warnIfOnceUnsupported } from './checks/check-methods';
 import { startElections } from './decorators/leader.decorator';
+import { warnOfMixedVersions } from './container/package-versions';
 import { attachProvided, warnOfUnlockedOverrides } from './container/provided-instances';
 import { useGuardForRoutes } from './requests/route-guard';
 import { warnOfSameKeys } from './checks/same-keys';
@@ -80,6 +81,7 @@ export class LockModule
       );
     }
     this.ref = ref;
+    warnOfMixedVersions();
     this.checkUnique();
     if (locks && !ref.service) openRef(ref, locks); // a test has overridden the provider of the service
     this.addHooks();

@@ -1,5 +1,5 @@
 // A process can contain several copies of nestlock: in monorepos, with `npm link`, or when two packages need different versions.
-// They share objects through `Symbol.for`, which returns the same symbol in each copy.
+// They share objects through `Symbol.for`. The shape of a shared object may change only with a new minor version.
 
 /** Returns a singleton that all loaded copies of nestlock share, creating it on first use. Change `name` whenever its type changes. */
 export function inAllCopies<T>(name: string, create: () => T): T {

@@ -37,11 +37,11 @@ export function loggerOf(
 
 const warned = new WeakMap<object, Set<string>>();
 
-/** Logs each warning only once per handler. */
-export function warnOnce(handler: object, text: string): void {
-  const texts = warned.get(handler) ?? new Set();
+/** Logs each warning only once per subject, such as a handler. */
+export function warnOnce(subject: object, text: string): void {
+  const texts = warned.get(subject) ?? new Set();
   if (texts.has(text)) return;
-  warned.set(handler, texts.add(text));
+  warned.set(subject, texts.add(text));
   loggerOf('DistributedLock').warn(text);
 }
 

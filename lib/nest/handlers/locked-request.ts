@@ -76,16 +76,16 @@ export class LockedRequest implements RequestProgress, Observer<unknown> {
     this.#handling = this.context.run(() => runWithRetained(this.#retained, () => handle().subscribe(this)));
   }
 
-  next(value: unknown): void {
+  readonly next = (value: unknown): void => {
     this.waitFor(value);
     if (this.#pending.push(value) > 1) return;
     void Promise.resolve().then(() => {
       if (this.#pending.length > 0) this.onStream();
       this.#emit(this.#pending.splice(0));
     });
-  }
+  };
 
-  complete(): void {
+  readonly complete = (): void => {
     this.context.end();
     const values = this.#pending.splice(0);
     const respond = (): void => {
@@ -93,16 +93,16 @@ export class LockedRequest implements RequestProgress, Observer<unknown> {
       this.subscriber.complete();
     };
     this.#end(!this.context.hasErrorStatus, values.at(-1)).then(respond, (loss) => this.subscriber.error(loss));
-  }
+  };
 
-  error(error: unknown): void {
+  readonly error = (error: unknown): void => {
     this.context.cancel();
     this.#emit(this.#pending.splice(0));
     this.onError();
     logUnhandled(error, this.execution, this.subscriber.closed);
     const fail = (): void => this.subscriber.error(error); // a LockLostError never replaces the application's error
     this.#end(false).then(fail, fail);
-  }
+  };
 
   /** Finishes a commit, and a message that its sender will not repeat. Stops a stream, which might never finish. */
   onUnsubscribe(): void {

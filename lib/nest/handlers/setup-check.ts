@@ -1,8 +1,9 @@
 import { Inject, Injectable, type OnModuleInit, Optional, UseInterceptors } from '@nestjs/common';
 import { LockNotReadyError } from '../../core/errors';
 import { LockInterceptor } from './lock.interceptor';
-import { injectRef, providedLocks } from '../container/lock-service-ref';
+import { injectRef, LockServiceRef, providedLocks } from '../container/lock-service-ref';
 import { getServiceRefToken, importAdvice } from '../container/lock.tokens';
+import { warnOfMixedVersions } from '../container/package-versions';
 
 /** Marks the interceptor classes that `checkSetup` creates, in all copies of nestlock. */
 export const SETUP_CHECK = Symbol.for('nestlock: setup check');
@@ -21,9 +22,10 @@ export function checkSetup(where: string, instance: string | undefined, { needsM
 
     @Optional()
     @Inject(getServiceRefToken(instance))
-    private readonly ref?: unknown;
+    private readonly ref?: object;
 
     onModuleInit(): void {
+      if (this.ref?.constructor !== LockServiceRef) warnOfMixedVersions(); // the `LockModule` of an old copy does not warn
       if (!this.ref && (needsModule || !providedLocks(this, instance)))
         throw new LockNotReadyError(`nestlock: ${importAdvice(instance)}. ${where} needs it for its lock.`);
     }

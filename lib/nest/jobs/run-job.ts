@@ -7,8 +7,10 @@ import { loggerOf } from '../container/nest-copies';
 import { scheduleOf } from './schedule';
 
 /** Runs one call of a method with `@OncePerTick`, unless its tick is done. @throws the errors of `LockService.once` */
-export async function runJob({ method: locked, self, locks, key: given, body, options }: MethodCall): Promise<unknown> {
-  const [{ where, property, job }, key] = [locked, given as string];
+export async function runJob(call: MethodCall): Promise<unknown> {
+  const { self, locks, body, options } = call;
+  const { where, property, job } = call.method;
+  const key = call.key as string;
   const { takeover, period } = job!;
   const now = scheduleNow();
   const method = Reflect.get(Object.getPrototypeOf(self) as object, property) as object; // with all decorators applied

@@ -181,7 +181,7 @@ export const core: readonly Mutant[] = [
     name: 'reentry-joins-overlap',
     breaks: "With reentry: 'explicit', calls that join run one at a time.",
     file: 'core/transactions/reentry-mutex.ts',
-    from: 'this.#turns.take(queues, signal)',
+    from: 'this.#mutex.take(queues, signal)',
     to: 'this.#turns.take([], signal)',
     suspects: ['unit/transaction-sections.test.ts'],
   },

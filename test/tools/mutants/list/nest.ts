@@ -2,6 +2,22 @@ import type { Mutant } from '../mutant';
 
 export const nest: readonly Mutant[] = [
   {
+    name: 'mixed-versions-unreported',
+    breaks: 'LockModule warns about a copy of nestlock with another minor version.',
+    file: 'nest/lock.module.ts',
+    from: '    warnOfMixedVersions();\n',
+    to: '',
+    suspects: ['compat/copies.test.ts'],
+  },
+  {
+    name: 'mixed-versions-unreported-by-decorator',
+    breaks: 'A decorator warns if LockModule belongs to an old copy of nestlock.',
+    file: 'nest/handlers/setup-check.ts',
+    from: 'this.ref?.constructor !== LockServiceRef',
+    to: '!LockServiceRef',
+    suspects: ['compat/copies.test.ts'],
+  },
+  {
     name: 'on-busy-hides-inner-timeout',
     breaks: 'onBusy does not apply to the timeout of another lock inside the method.',
     file: 'nest/methods/run-locked.ts',

@@ -53,7 +53,7 @@ export const sql: readonly Mutant[] = [
     name: 'lease-keeps-dead-mark',
     breaks: 'A waiter that misses its turn loses its mark.',
     file: 'backends/kit/lease/place-in-line.ts',
-    from: '>= micros(this.#times.turn)',
+    from: '>= micros(this.#times.reservation)',
     to: '>= Infinity',
     suspects: ['backends/kit/unit/lease-waiting.test.ts'],
   },

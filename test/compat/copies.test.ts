@@ -1,0 +1,51 @@
+// Runs the present sources and a release in one application, as a monorepo does if its packages depend on different versions.
+import { once } from 'node:events';
+import { realpath } from 'node:fs/promises';
+import { dirname, join } from 'node:path';
+import { text } from 'node:stream/consumers';
+import { version } from '../../package.json';
+import { root } from '../package/npm';
+import { spawnScript } from '../support/processes/spawn';
+import type { Report } from './copies.fixture';
+import { entriesOf, releases } from './versions';
+
+const SOURCES = join(root, 'lib/index.ts');
+const minorOf = (name: string): string => name.split('.', 2).join('.');
+
+async function boot(host: string, library: string): Promise<Report> {
+  const child = spawnScript(join(__dirname, 'copies.fixture.ts'), [host, library]);
+  const died = Promise.all([text(child.stderr!), once(child, 'exit')]).then(([stderr]) => new Error(stderr));
+  const result = await Promise.race([once(child, 'message') as Promise<[Report]>, died]);
+  child.kill('SIGKILL');
+  if (result instanceof Error) throw result;
+  return result[0];
+}
+
+const WORKING = {
+  warnings: [],
+  responses: [{ result: ['cart:7', 'reentered'], isHeldAtCommit: true }, { payments: 1 }],
+};
+
+it('the build and its sources work together, without a warning', async () => {
+  expect(await boot(SOURCES, join(root, 'dist/index.js'))).toEqual(WORKING);
+});
+
+describe.each(['the present version', 'the release'])('if %s provides LockModule', (provider) => {
+  const bootWith = (file: string) => (provider === 'the release' ? boot(file, SOURCES) : boot(SOURCES, file));
+
+  for (const release of releases) {
+    const entry = async () => realpath((await entriesOf(release, 'default')).get('nestlock')!);
+    if (minorOf(release.name) === minorOf(version)) {
+      it(`${release.name} works with the present version, without a warning`, async () => {
+        expect(await bootWith(await entry())).toEqual(WORKING);
+      });
+    } else {
+      it(`the boot warns once about ${release.name}, and names the folders of both copies`, async () => {
+        const file = await entry();
+        const warnings = (await bootWith(file)).warnings.filter((each) => each.includes('same minor version'));
+        expect(warnings).toEqual([expect.stringContaining(`${release.name} in ${dirname(dirname(file))}`)]);
+        expect(warnings[0]).toContain(`${version} in ${await realpath(root)}`);
+      });
+    }
+  }
+});
