@@ -27,8 +27,8 @@ it("the README's ratios are those of bench/results.md, and compare with the fast
   expect(rows.slice(1).map(([, ratio]) => `${ratio} ×`)).toEqual(measured);
 });
 
-it('the changelog begins with the version of the package', () => {
-  expect(/^## (.*)/m.exec(readPage('CHANGELOG.md').text)![1]).toBe(manifest.version);
+it('the newest release in the changelog is the version of the package', () => {
+  expect(/^## (?!Unreleased$)(.*)/m.exec(readPage('CHANGELOG.md').text)![1]).toBe(manifest.version);
 });
 
 it('the manual has at most 31,000 words', () => {

@@ -19,5 +19,5 @@ export const MAIN_PROGRAMS = [
   movableClock,
 ];
 
-/** The installers of the programs that only `npm run test:all` needs. */
+/** The installers of the programs that `npm run test:ci` and `npm run test:all` also need. */
 export const OTHER_PROGRAMS = [pgBouncerProgram, ipProgram, javaWithCurator, pythonWithKazoo];

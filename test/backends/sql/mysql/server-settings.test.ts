@@ -1,4 +1,4 @@
-// Behaviour in which MySQL differs from MariaDB. `.ci/run` runs this file on both.
+// Behaviour in which MySQL differs from MariaDB. `.ci/run --all` runs this file on both.
 import { type Connection, createConnection, createPool, type PoolOptions } from 'mysql2/promise';
 import { LockConfigError } from '../../../../lib/core/errors';
 import { IS_MYSQL, MYSQL_PRODUCT } from '../../../support/servers/mariadb';
