@@ -85,6 +85,6 @@ function makeProject(name: string, install: (folder: string) => Promise<unknown>
   });
 }
 
-/** Creates a relative symlink, which still works after the repository is moved. */
+/** Creates a relative symlink, which still works after the repository is moved. On Windows, only a junction needs no privileges. */
 const linkTo = (target: string, path: string): Promise<void> =>
-  symlink(relative(join(path, '..'), join(root, target)), path);
+  symlink(relative(join(path, '..'), join(root, target)), path, 'junction');

@@ -1,5 +1,5 @@
 import { readFileSync } from 'node:fs';
-import { join } from 'node:path';
+import { join, resolve } from 'node:path';
 import ts from 'typescript';
 
 const root = join(__dirname, '../..');
@@ -18,7 +18,7 @@ function diagnose(text: string, file = fixture, others: ts.CompilerOptions = {})
   const host = ts.createCompilerHost(options);
   const { getSourceFile } = host;
   host.getSourceFile = (name, version, ...others) => {
-    if (name === file) return ts.createSourceFile(name, text, version);
+    if (resolve(name) === file) return ts.createSourceFile(name, text, version);
     if (!parsed.has(name)) parsed.set(name, getSourceFile.call(host, name, version, ...others));
     return parsed.get(name);
   };
