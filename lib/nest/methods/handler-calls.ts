@@ -27,7 +27,7 @@ export function joinRequest(
   body.deferRecord = body.retains ? progress?.deferRecord : undefined;
   body.isHandler = handler.locks.at(-1) === method;
   if (isAcquireOnly) call.runOnce = undefined;
-  else if (body.isHandler && progress) call.onStart = () => (progress.hasStarted = true);
+  else if (body.isHandler) call.progress = progress;
   let stopFollowing: (() => void) | undefined;
   if (cancellation) stopFollowing = abortWith(cancellation, request.waitSignal);
   else if (call.locks.heedsRequester && !call.runOnce) body.requester = request.asRequester;

@@ -6,6 +6,7 @@ import type { Duration, RunOptions } from '../../core/options';
 import { type Locks, locksOf } from '../container/lock-service-ref';
 import type { KeyOf } from '../keys/method-key';
 import type { RequestContext } from '../requests/request-context';
+import type { RequestProgress } from '../requests/request-progress';
 import type { DistributedLockOptions } from './distributed-lock.options';
 
 /** The checked options of `@DistributedLock` or `@OncePerTick` for one method. */
@@ -66,7 +67,7 @@ export class MethodCall {
   earlier: readonly (Lock | undefined)[] | undefined;
   /** The current request, if Nest is calling the method as its handler. */
   request: RequestContext | undefined;
-  onStart: (() => void) | undefined;
+  progress: RequestProgress | undefined; // set only for the handler's innermost lock
   hasStarted = false;
 
   /** @throws LockNotReadyError, LockKeyError */
@@ -81,16 +82,15 @@ export class MethodCall {
     this.options = method.options;
     this.runOnce = this.locks.once && method.runOnce; // a mock may have no once()
     const held: (Lock | undefined)[] = [];
-    this.body = (lock) => {
+    // Do not assign this closure directly to a property: V8 would put it in the old generation, which makes each call much slower.
+    const body: MethodBody = (lock) => {
       const { earlier = [] } = this;
       for (const each of earlier) each?.assertHeld(); // it may have been lost while this call waited
       held.splice(0, Infinity, ...earlier, lock);
       this.hasStarted = true;
-      this.onStart?.();
+      if (this.progress) this.progress.hasStarted = true;
       return section(lock, this);
     };
-    this.body.held = held;
-    this.body.method = method;
-    this.body.self = self;
+    this.body = Object.assign(body, { held, method, self });
   }
 }
