@@ -150,6 +150,7 @@ export class Calls {
       const { keys, options } = other.spec;
       if (other.number >= call.number || keys[0] !== hold.key || !isPlain(other) || (isShared(call) && isShared(other)))
         continue;
+      if (other.abortedAt !== undefined) continue; // an aborted call has left the queue, although it may not have rejected yet
       if (world.now - other.since > (options.waitTimeout ?? 0) * 0.99 - 2) continue;
       const isOverdue =
         other.queuedSince === Infinity &&
