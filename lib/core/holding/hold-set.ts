@@ -96,22 +96,22 @@ export class HoldSet implements Lock {
 
   /**
    * Commits one hold after the other, from the last to the first. If a commit fails, the remaining holds roll back. If the holds
-   * share a transaction, the first commit covers all of them.
+   * share a transaction, the first commit covers all of them, so a lease that ends during that commit must not count as lost.
    */
   async #commit(outcome: Outcome): Promise<EndAnswer> {
-    if ('ok' in outcome && this.loss) outcome = { error: this.lostError() };
-    let answer: EndAnswer = 'released';
-    const holds = [...this.#holds];
-    for (let hold = holds.pop(); hold; hold = holds.pop()) {
-      try {
-        answer = await hold.end(outcome);
-      } catch (error) {
-        await Promise.all(holds.map((each) => each.end({ error })));
-        throw error;
-      }
-      if (answer === 'lost') outcome = { error: hold.lostError() };
-    }
-    return this.loss ? 'lost' : answer;
+    const lost = this.#holds.filter((hold) => hold.loss); // checks each deadline for the last time
+    let next = Promise.resolve('ok' in outcome && lost.length > 0 ? { error: this.lostError() } : outcome);
+    const ends = [...this.#holds].reverse().map((hold) => {
+      const [previous, end] = [next, hold.endAfter(next)];
+      next = end.then(
+        (answer) => (answer === 'lost' ? { error: hold.lostError() } : previous),
+        (error: unknown) => ({ error }),
+      );
+      return end;
+    });
+    await next;
+    const answers = await Promise.all(ends);
+    return this.loss ? 'lost' : answers.at(-1)!;
   }
 }
 sameInAllCopies('HoldSet', HoldSet);

@@ -235,6 +235,13 @@ export class Hold implements Lock, Indexed {
     return (this.#end ??= this.#endWith(outcome));
   }
 
+  /** Like `end`, but waits for the outcome. From now on, only the store's answer can report the lock as lost. */
+  endAfter(outcome: Promise<Outcome>): Promise<EndAnswer> {
+    this.#alarm?.stop();
+    this.#lease.holder = undefined;
+    return (this.#end ??= outcome.then((known) => this.#endWith(known)));
+  }
+
   cancel(error: unknown): void {
     void (this.#end ??= this.#endWith({ error }, 0)); // without `minHold`, since no critical section has run
   }

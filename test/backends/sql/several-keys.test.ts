@@ -1,3 +1,4 @@
+import { TransactionGrant } from '../../../lib/backends/sql/transaction/transaction-grant';
 import type { Lock } from '../../../lib/core/lock';
 import { until } from '../../support/servers/until';
 import { recordEvents } from '../../unit/support';
@@ -30,6 +31,26 @@ describe.each(DATABASES)('several keys with the strategy transaction in $name', 
     await at().query(`DELETE FROM nestlock WHERE ${database.name === 'PostgreSQL' ? 'key' : '`key`'} LIKE '%pool:1%'`);
     results.push(await attempt());
     expect(results).toEqual(Array(4).fill({ ran: true, result: 20 }));
+  });
+
+  it('resolve if a renewal becomes due during a slow commit', async () => {
+    const proxy = await at().proxy();
+    const warn = jest.fn();
+    const locks = await at().service({ url: proxy.url, strategy: 'transaction', commandTimeout: '1m' }, { warn });
+    const renew = jest.spyOn(TransactionGrant.prototype, 'renew');
+    const transfer = async (lock: Lock): Promise<string> => {
+      await at().write(lock, 'transfer');
+      proxy.hold('replies', (each) => each.sent.includes("'transfer'"));
+      renew.mockClear();
+      return 'done';
+    };
+    const running = locks.run(keys, transfer, { ttl: '9s' });
+    await until('the commit', async () => (await at().written()).length > 0);
+    await until('a renewal', () => renew.mock.calls.length > 0);
+    renew.mockRestore();
+    await proxy.restore();
+    await expect(running).resolves.toBe('done');
+    expect([await at().written(), warn.mock.calls]).toEqual([['transfer'], []]);
   });
 
   it('lock their first key only once if their rows are new', async () => {

@@ -289,4 +289,20 @@ export const core: readonly Mutant[] = [
     to: 'holding))',
     suspects: ['nest/commit.test.ts'],
   },
+  {
+    name: 'lost-during-commit',
+    breaks: 'A lease that ends during the commit of several keys does not count as lost.',
+    file: 'core/holding/hold-set.ts',
+    from: 'hold.endAfter(next)',
+    to: 'next.then((known) => hold.end(known))',
+    suspects: ['unit/transactional.test.ts'],
+  },
+  {
+    name: 'max-hold-during-commit',
+    breaks: 'maxHold does not end a lock whose commit has been sent.',
+    file: 'core/holding/hold.ts',
+    from: '    this.#alarm?.stop();\n    this.#lease.holder = undefined;',
+    to: '    this.#lease.holder = undefined;',
+    suspects: ['unit/transactional.test.ts'],
+  },
 ];
