@@ -119,6 +119,15 @@ describe('no claim is sent if a key has no usable value:', () => {
     expect(asked).toBe(0);
   });
 
+  it.each<[unknown, string]>([
+    [undefined, 'If the parameter has a default value'],
+    [{}, 'Make sure that it is set'],
+    [{ id: '' }, 'Make sure that it is set'],
+    [{ id: {} }, 'Name one of its properties'],
+  ])('the advice for the argument %j is: %s', async (argument, advice) => {
+    expect((await errorOf(keysOf('{a.id}', 'a', [argument]))).message).toContain(advice);
+  });
+
   it('a key function that throws, whose error is passed on', async () => {
     const error = new TypeError('mine');
     const thrown = await errorOf(

@@ -50,6 +50,7 @@ describe('forRoot refuses', () => {
     ],
     [{ waitTimeOut: 1 }, 'Unknown option "waitTimeOut" of LockModule.forRoot(). Did you mean "waitTimeout"?'],
     [{ backend: memoryBackend(), port: 3000 }, 'Unknown option "port" of LockModule.forRoot().'],
+    [{ name: 'ledger' }, 'Did you mean "instance"?'],
     [{ Backend: memoryBackend() }, 'Did you mean "backend"?'],
     [{ busyStatus: 409 }, 'Unknown option "busyStatus" of LockModule.forRoot().'],
     [
@@ -156,4 +157,9 @@ it('all options of forRoot but the backend may be undefined', async () => {
     imports: [LockModule.forRoot({ backend, ttl: undefined, prefix: undefined, exceptionFilter: undefined })],
   });
   expect(backend.opened).toBe(1);
+});
+
+it('a factory that returns a name is told where the name belongs', async () => {
+  const imports = [LockModule.forRootAsync({ useFactory: () => ({ name: 'ledger' }) as never })];
+  expect((await errorOf(boot({ imports }))).message).toContain('pass "instance" next to the factory');
 });

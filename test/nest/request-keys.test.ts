@@ -104,6 +104,7 @@ describe.each(PLATFORMS)('{req.…} on %s', (platform) => {
     expect(log.errors.join()).toContain(
       'Expected {req.user.id} in the lock key of Carts.fill to be a non-empty string',
     );
+    expect(log.errors.join()).toContain('got undefined. Make sure that it is set before the method runs');
   });
 });
 

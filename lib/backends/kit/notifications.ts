@@ -69,16 +69,13 @@ export class Notifications {
     const { transport } = this;
     const test = (this.#test = { text: this.#prefix + ++this.#sent });
     const late = `within ${transport.times.timeout} ms`;
+    const noResponse = (): NoResponseError => new NoResponseError(`there was no answer ${late}`);
     try {
-      const canTest = await this.#withTimeout(
-        transport.listen(isRetry),
-        () => new NoResponseError(`there was no answer ${late}`),
-      );
+      const canTest = await this.#withTimeout(transport.listen(isRetry), noResponse);
       if (canTest && this.#test === test) {
-        const echo = Promise.all([
-          new Promise<void>((resolve) => (this.#test!.onEcho = resolve)),
-          transport.send(test.text),
-        ]);
+        const echo = new Promise<void>((resolve) => (this.#test!.onEcho = resolve));
+        await this.#withTimeout(transport.send(test.text), noResponse); // a stalled store says nothing about notifications
+        if (this.#test !== test) return;
         await this.#withTimeout(echo, () => new NoEchoError(`a test notification did not arrive ${late}`));
       }
       if (this.#test === test) this.#scheduleNextTest(canTest);

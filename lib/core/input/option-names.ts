@@ -9,6 +9,7 @@ const SYNONYMS: readonly (readonly [words: RegExp, names: readonly string[]])[] 
   [/shared|read/i, ['mode']],
   [/skip|nowait|block/i, ['onBusy', 'skip']],
   [/^(once|remember|every|for)$/i, ['once', 'remember']],
+  [/^(connection)?name$/i, ['instance']],
   [/^(name|identifier|owner|resource)$/i, ['key', 'label']],
   [/namespace|prefix/i, ['prefix', 'keyPrefix']],
   [/^(pass|auth)$/i, ['password']],
@@ -43,6 +44,7 @@ export function adviceOn(name: string, known: object): string {
   const names = Object.keys(known);
   const other = suggestName(name, names);
   if (other !== undefined) return `Did you mean "${other}"?`;
+  if (name === 'name' && 'backend' in known) return 'To name a module, pass "instance" next to the factory.';
   const owner = ACCEPTED_BY.find(([each]) => each.test(name))?.[1];
   if (owner !== undefined) return `It is an option of ${owner}.`;
   return names.includes('options') ? `For an option of the driver, write { options: { ${name}: … } }.` : '';

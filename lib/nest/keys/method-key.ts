@@ -88,11 +88,12 @@ function compileTemplate(template: string, where: string, parameters: readonly P
         `has the placeholder {${path}}, which is not a property path, as in {order.id}. For anything else, use a function as the key.`,
       );
     const read = rootReader(root, parameters) ?? fail(unknownRoot(root, parameters));
-    return { path, literal, read: (args: readonly unknown[]) => properties.reduce(property, read(args)) };
+    return { path, literal, read, properties };
   });
   return (args) => {
     let key = head;
-    for (const { path, literal, read } of placeholders) key += keyPart(read(args), path, where) + literal;
+    for (const { path, literal, read, properties } of placeholders)
+      key += keyPart(read(args), properties, path, where) + literal;
     return key;
   };
 }
@@ -133,7 +134,8 @@ function property(value: unknown, name: string): unknown {
 }
 
 /** Converts a placeholder's value to a string. Rejects `undefined`, plain objects etc., since unrelated calls would share a lock. */
-function keyPart(value: unknown, path: string, where: string): string {
+function keyPart(root: unknown, properties: readonly string[], path: string, where: string): string {
+  const value = properties.reduce(property, root);
   const isString = typeof value === 'string' && value !== '';
   const isNumber = typeof value === 'bigint' || (typeof value === 'number' && Number.isFinite(value));
   if (isString || isNumber || typeof value === 'boolean') return String(value);
@@ -141,9 +143,11 @@ function keyPart(value: unknown, path: string, where: string): string {
   if (text !== undefined) return text;
   throw new LockKeyError(
     `Expected {${path}} in the lock key of ${where} to be a non-empty string, a number or a boolean, got ${show(value)}. ` +
-      (value == null
-        ? 'If the parameter has a default value, which is unknown here, use a function of the arguments as the key.'
-        : `Name one of its properties, as in {${path}.id}, or use a function of the arguments as the key.`),
+      (typeof value === 'object' && value !== null
+        ? `Name one of its properties, as in {${path}.id}, or use a function of the arguments as the key.`
+        : root === undefined && !/^\s*req\b/.test(path)
+          ? 'If the parameter has a default value, which is unknown here, use a function of the arguments as the key.'
+          : 'Make sure that it is set before the method runs, for example with a guard or a validation pipe.'),
   );
 }
 

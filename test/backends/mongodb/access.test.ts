@@ -84,6 +84,13 @@ whereMongoRuns(describe)('a server with authentication and TLS', () => {
     await expect(booting).rejects.toThrow(/cannot be used \(.+\): check the URL|rejected the URL or the options: ./);
   });
 
+  test('the boot fails if the name of the database differs only in case from an existing one', async () => {
+    await boot({ url: urlOf('shop') });
+    const booting = serviceOn({ url: `mongodb://root:root@${server.address}/App?authSource=admin` }).open();
+    await expect(booting).rejects.toThrow(LockConfigError);
+    await expect(booting).rejects.toThrow(/cannot be used \(.*different case.*\): check the URL/);
+  });
+
   test('without the privilege createIndex, the boot warns and locks work', async () => {
     expect(await boot({ url: urlOf('minimal') })).toEqual([expect.stringContaining('did not create the TTL index')]);
   });

@@ -101,8 +101,10 @@ export const tableName: Check<readonly string[]> = (name, value) => {
   );
 };
 
+const STRATEGIES = 'one of lease, transaction, optimistic (pessimistic locking with FOR UPDATE is "transaction")';
+
 const OPTIONS = {
-  strategy: option(oneOf<SqlStrategy>(['lease', 'transaction', 'optimistic']), 'lease' as const),
+  strategy: option(oneOf<SqlStrategy>(['lease', 'transaction', 'optimistic'], STRATEGIES), 'lease' as const),
   table: option(tableName, ['nestlock']),
   createTable: option(flag, true),
   commandTimeout: option(duration(10), 2_000),

@@ -20,6 +20,7 @@ export class PostgresListener implements Wakeups {
   #connection: Connection | undefined;
   /** A release sends `next <ids> <row>`, then only `<row>` for older nestlock versions. Remembers the row, to ignore the second message. */
   #lastNextRow: string | undefined;
+  #hasReceived = false;
   readonly #lingerTimer: Alarm;
   readonly #unlistening = new PendingTasks();
 
@@ -35,7 +36,7 @@ export class PostgresListener implements Wakeups {
       hasWaiters: () => this.#wakes.size > 0,
       listen: () => this.#listen(),
       send: (text) => database.query(`SELECT pg_notify('${CHANNEL}', '${text}')`),
-      onFailure: (error) => this.#onFailure(error),
+      onFailure: (error, isRepeated) => this.#onFailure(error, isRepeated),
       onChange: () => [...this.#wakes.keys()].forEach((row) => this.#wake(row)),
     };
     this.#notifications = new Notifications(line, clock, timeouts);
@@ -92,9 +93,10 @@ export class PostgresListener implements Wakeups {
     return true;
   }
 
-  #onFailure(error: unknown): string | undefined {
+  #onFailure(error: unknown, isRepeated: boolean): string | undefined {
     this.#disconnect();
-    if (!(error instanceof NoEchoError)) return undefined; // a new connection fixes other failures
+    // A new connection fixes other failures, and a single failure after notifications have worked.
+    if (!(error instanceof NoEchoError) || (this.#hasReceived && !isRepeated)) return undefined;
     return `Behind a pooler in transaction mode, this is expected${adviceText({ inCode: ': set "notifications" to false', inCommand: '' })}`;
   }
 
@@ -110,6 +112,7 @@ export class PostgresListener implements Wakeups {
   }
 
   readonly #onNotification = ({ channel, payload }: { channel: string; payload?: string }): void => {
+    this.#hasReceived = true;
     if (channel !== CHANNEL || payload === undefined || this.#notifications.isEcho(payload)) return;
     const [, next, row] = /^next (\S+) (.*)/.exec(payload) ?? [];
     if (payload !== this.#lastNextRow) this.#wake(row ?? payload, next?.split(','));

@@ -1,4 +1,4 @@
-import { checkNames, expected, show } from '../../../core/input/checks';
+import { checkNames, show } from '../../../core/input/checks';
 import { sameInAllCopies } from '../../../core/runtime/copies';
 import { LockConfigError, LockConflictError } from '../../../core/errors';
 
@@ -23,11 +23,13 @@ export interface Notation {
   parameter(position: number): string;
 }
 
-/** Thrown if the row's version has changed. With the strategy `'optimistic'`, it causes a retry of the critical section. */
+/** Thrown if the row is missing, or its version has changed. With the strategy `'optimistic'`, it causes a retry of the critical section. */
 export class StaleVersionError extends LockConflictError {
   constructor(table: string, id: unknown) {
     const row = `${table} ${typeof id === 'object' ? Object.values(id as object).join(', ') : String(id)}`;
-    const message = `Another writer has changed the row of "${table}" since it was read. Roll back and run the transaction again.`;
+    const message =
+      `No row of "${table}" has this id and version: the row does not exist, or was changed after it was read. Check the id, or roll ` +
+      'back and run the transaction again.';
     super(row, { attempts: 1, message });
   }
 }
@@ -77,6 +79,11 @@ export function checkUpdated(count: number, { table, id }: VersionedUpdate): voi
   throw new LockConfigError(
     `Expected "id" to match one row of "${table}", got ${count}. Roll back and use the primary key.`,
   );
+}
+
+/** Creates the error for an invalid value. These values come from the application's rows, not from environment variables. */
+function expected(name: string, what: string, got: unknown): LockConfigError {
+  return new LockConfigError(`Expected "${name}" to be ${what}, got ${show(got)}.`);
 }
 
 function columnsOf(name: string, given: unknown): [string, unknown][] {

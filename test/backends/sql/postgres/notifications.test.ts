@@ -84,6 +84,31 @@ describe('PostgreSQL: the connection that listens for notifications', () => {
     );
     emitWarning.mockRestore();
   });
+
+  it.each([
+    ['stalls during the first test', 0, () => new Promise<never>(() => undefined)],
+    ['loses one notification after others have arrived', 1, async () => undefined],
+  ])('does not suspect a pooler if the server %s', async (_, failing, answer) => {
+    const emitWarning = jest.spyOn(process, 'emitWarning').mockReturnValue();
+    let sent = 0;
+    await scene(
+      async ({ clock, wakeups, wait }) => {
+        const waiter = wait();
+        if (failing > 0)
+          await until('the first test', () => wakeups.hasNotifications).then(() => clock.advance(10_000));
+        await until('the failing test', () => sent > failing);
+        await clock.advance(COMMAND_TIMEOUT);
+        await until('its timeout', () => !wakeups.namesWaiters);
+        waiter.leave();
+      },
+      (database) => {
+        const query = database.query.bind(database);
+        database.query = (...args) => (sent++ === failing ? (answer() as never) : query(...args));
+      },
+    );
+    expect(emitWarning).not.toHaveBeenCalled();
+    emitWarning.mockRestore();
+  });
 });
 
 /** Modifies the database before the listener uses it. */

@@ -54,6 +54,7 @@ test.each<[string, object, RegExp]>([
   const update = { ...good, ...change };
   expect(() => versionedUpdate(update, NUMBERED)).toThrow(LockConfigError);
   expect(() => versionedUpdate(update, NUMBERED)).toThrow(message);
+  expect(() => versionedUpdate(update, NUMBERED)).not.toThrow('environment variable');
 });
 
 test.each<[number, (new (...args: never[]) => Error) | undefined]>([
