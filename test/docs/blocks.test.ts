@@ -44,6 +44,7 @@ const RUN = {
   'quick start': 'quick-starts.test.ts',
   transaction: 'quick-starts.test.ts',
   versioned: 'quick-starts.test.ts',
+  optimistic: 'quick-starts.test.ts',
   typeorm: 'quick-starts.test.ts',
   'move the table': 'test/backends/sql/postgres/own-schema.test.ts',
   'service without nest': 'quick-starts.test.ts',

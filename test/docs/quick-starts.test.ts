@@ -255,6 +255,27 @@ describe('a section that writes through the transaction of its lock', () => {
     }
   });
 
+  it('updateVersioned in an optimistic lock withdraws each amount once', async () => {
+    const { withdraw } = await run(blockToRun('docs/sql.md', 'optimistic'));
+    await postgres.query(`CREATE SCHEMA optimistic; SET search_path = optimistic; ${TABLE}`);
+    await postgres.query("INSERT INTO optimistic.account (id, balance) VALUES ('7', 100)");
+    const options = { options: '-c search_path=optimistic' };
+    const backend = postgresBackend({
+      url: postgres.url,
+      options,
+      strategy: 'optimistic',
+      attempts: 99,
+      commandTimeout: '10s',
+    });
+    const locks = new LockService({ backend });
+    try {
+      await Promise.all([1, 2, 3, 4].map((amount) => withdraw(locks, '7', amount)));
+      expect(await postgres.query('SELECT balance FROM optimistic.account')).toMatchObject([{ balance: 90 }]);
+    } finally {
+      await locks.close();
+    }
+  });
+
   it('updateVersioned: of two callers that have read the same version, one gets LockConflictError', async () => {
     const { withdraw } = await run(blockToRun('docs/sql.md', 'versioned'));
     await postgres.query(`CREATE SCHEMA versioned; SET search_path = versioned; ${TABLE}`);

@@ -1,3 +1,4 @@
+import { checkUpdated } from '../../../lib/backends/sql/within/update-versioned';
 import { until } from '../../support/servers/until';
 import { DATABASES } from './databases';
 import { useDatabase } from './support';
@@ -84,6 +85,44 @@ describe.each(DATABASES)('$name, optimistic', (database) => {
     });
     await expect(failing).rejects.toBe(error);
     expect([runs, await on().written()]).toEqual([1, []]);
+  });
+
+  describe('a critical section that does not use its transaction', () => {
+    let emitWarning: jest.SpiedFunction<typeof process.emitWarning>;
+    beforeEach(() => (emitWarning = jest.spyOn(process, 'emitWarning').mockReturnValue()));
+    afterEach(() => emitWarning.mockRestore());
+
+    const warningFor = (name: string): unknown[] => [
+      expect.stringMatching(`/${name}\\) did not use the lock's transaction.* transactionOf\\(lock\\) or managerOf`),
+      { type: 'NestlockWarning', code: 'NESTLOCK_TRANSACTION' },
+    ];
+
+    it('causes one warning per function, without any conflict', async () => {
+      const locks = await on().service({ strategy: 'optimistic' });
+      const charge = (): Promise<unknown> => on().query("INSERT INTO writes VALUES ('charge')");
+      const refund = (): Promise<unknown> => on().query("INSERT INTO writes VALUES ('refund')");
+      await locks.run('c', charge);
+      expect(emitWarning.mock.calls).toEqual([warningFor('charge')]);
+      for (const work of [charge, refund, charge, refund]) await locks.run('c', work);
+      expect(emitWarning.mock.calls).toEqual([warningFor('charge'), warningFor('refund')]);
+    });
+
+    it('causes the warning if it is retried, and its last error names the missing row', async () => {
+      const locks = await on().service({ strategy: 'optimistic', attempts: 2 });
+      const update = (): never => checkUpdated(0, { table: 'account', id: 7, version: 1, set: {} }) as never;
+      await expect(locks.run('c', update)).rejects.toThrow(/^Attempt 2 failed. No row of "account" .* does not exist/);
+      expect(emitWarning.mock.calls).toEqual([warningFor('update')]);
+    });
+
+    it('is the only one that causes it', async () => {
+      const [optimistic, pessimistic] = await Promise.all(
+        (['optimistic', 'transaction'] as const).map((strategy) => on().service({ strategy })),
+      );
+      await optimistic!.run('c', (lock) => on().write(lock, 'inside'));
+      await expect(optimistic!.run('c', () => Promise.reject(new Error('invalid')))).rejects.toThrow('invalid');
+      await pessimistic!.run('c', () => undefined);
+      expect(emitWarning).not.toHaveBeenCalled();
+    });
   });
 });
 

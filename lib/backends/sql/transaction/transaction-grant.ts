@@ -30,6 +30,8 @@ export interface TransactionGrantInit {
   commit(): Promise<CommitAnswer>;
   /** Called when the lock is lost or released. May be called twice if a lost lock is then released. */
   onEnd?(): void;
+  /** Called if the critical section has returned, or is retried, without having asked for its transaction. */
+  onUnused?(): void;
 }
 
 /** A lock that lasts as long as a transaction. */
@@ -199,6 +201,7 @@ export class TransactionGrant implements Grant {
   /** Commits or rolls back. All keys of a multi-key lock share the transaction, so only the first call has an effect. */
   release(outcome: Outcome): Promise<ReleaseAnswer> {
     this.#deadline.stop();
+    if (!this.#client && ('ok' in outcome || this.#isConflict(outcome.error))) this.init.onUnused?.();
     return (this.#released ??= 'ok' in outcome ? this.#commit() : this.#fail(outcome.error));
   }
 

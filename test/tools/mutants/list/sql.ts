@@ -417,4 +417,20 @@ export const sql: readonly Mutant[] = [
     to: '',
     suspects: ['backends/sql/postgres/prepared-transaction.test.ts'],
   },
+  {
+    name: 'unused-transaction-silent',
+    breaks: 'An optimistic critical section that does not use its transaction causes a warning.',
+    file: 'backends/sql/transaction/transaction-grant.ts',
+    from: 'this.init.onUnused?.();',
+    to: 'void 0;',
+    suspects: ['backends/sql/optimistic.test.ts'],
+  },
+  {
+    name: 'stall-blames-pooler',
+    breaks: 'A stalled server causes no warning about a pooler.',
+    file: 'backends/kit/notifications.ts',
+    from: 'await this.#withTimeout(transport.send(test.text), noResponse);',
+    to: 'void transport.send(test.text).catch(() => undefined);',
+    suspects: ['backends/sql/postgres/notifications.test.ts'],
+  },
 ];
