@@ -23,8 +23,8 @@ export interface LockedBody {
   /** Whether the function runs the request handler itself. With several lock decorators, only the innermost lock's function does. */
   isHandler?: boolean;
   requester?: Requester | undefined;
-  /** Receives the function that records the success of `once`, and calls it only when the whole request has succeeded. */
-  deferRecord?: ((record: () => Promise<void>) => void) | undefined;
+  /** Receives the function that records the success of `once`, and calls it only if the whole request succeeds. Await the result. */
+  deferRecord?: ((record: () => Promise<void>) => unknown) | undefined;
   /** Makes `once` deduplicate the ticks of a scheduled job, instead of the calls within a period. */
   tick?: Tick | undefined;
 }

@@ -21,8 +21,8 @@ const RETRY_AFTER = '1';
 
 /**
  * Maps lock errors to responses: `LockTimeoutError` (423, or `busyStatus`), `LockConflictError` (409), `LockUnavailableError` and
- * `LockShutdownError` (503). The response has a `Retry-After` header and does not contain the key. Other errors are not caught.
- * A message that fails with one of these errors is also logged.
+ * `LockShutdownError` (503). The response has a `Retry-After` header and does not contain the key. A GraphQL client receives the same
+ * message, and `extensions.code`. Other errors are not caught. Logs the cause of a 503, at a bounded rate, and each message that is lost.
  *
  * `LockModule` registers this filter globally unless `exceptionFilter` is `false`. Nest does not apply global filters to gateways or to
  * the message handlers of hybrid applications: put `@UseFilters(LockExceptionFilter)` on those classes.
@@ -35,12 +35,12 @@ export class LockExceptionFilter implements ExceptionFilter<TemporaryError> {
   catch(error: TemporaryError, host: ArgumentsHost): unknown {
     const type: string = host.getType();
     const message = MESSAGES[error.code];
+    logUnhandled(error, host, this);
     if (type === 'http') return this.answerHttp(error, host, message);
-    logUnhandled(error, host);
     const answer = { status: 'error', code: error.code, message };
     if (type === 'rpc') return throwError(() => answer);
     if (type === 'ws') return emit(host.switchToWs().getClient(), answer);
-    throw error;
+    throw type === 'graphql' ? forGraphql(error, message) : error;
   }
 
   private answerHttp(error: TemporaryError, host: ArgumentsHost, message: string | undefined): void {
@@ -51,6 +51,12 @@ export class LockExceptionFilter implements ExceptionFilter<TemporaryError> {
     adapter.setHeader(response, 'Retry-After', RETRY_AFTER);
     adapter.reply(response, { statusCode: error.status, code: error.code, message }, error.status);
   }
+}
+
+/** Copies the error with its class and properties, since GraphQL servers send `message`, `extensions` and sometimes `stack` to clients. */
+function forGraphql(cause: TemporaryError, message: string | undefined): Error {
+  const error = Object.setPrototypeOf(new Error(message, { cause }), Object.getPrototypeOf(cause) as object) as Error;
+  return Object.assign(error, cause, { extensions: { code: cause.code } });
 }
 
 interface WsClient {

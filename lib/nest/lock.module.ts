@@ -8,7 +8,7 @@ import type {
   OnModuleInit,
 } from '@nestjs/common';
 import { Inject, Module, Optional } from '@nestjs/common';
-import type { ApplicationConfig, HttpAdapterHost, ModulesContainer } from '@nestjs/core';
+import type { ApplicationConfig, ModulesContainer } from '@nestjs/core';
 import { warnOfExtraArguments } from '../core/input/checks';
 import { LockConfigError } from '../core/errors';
 import type { OrUndefined } from '../core/options';
@@ -17,12 +17,13 @@ import type { LockModuleExtras, LockModuleOptions } from './lock-module.options'
 import { checkAsyncOptions, checkModuleOptions } from './lock-module.options';
 import type { LockModuleAsyncOptions } from './lock.module-definition';
 import { getServiceRefToken } from './container/lock.tokens';
-import { ADAPTER_HOST, APP_CONFIG, MODULES } from './container/nest-copies';
+import { APP_CONFIG, MODULES } from './container/nest-copies';
 import { ConfigurableModuleClass, INTERCEPTOR, OWN_REF, OWN_SERVICE } from './lock.module-definition';
 import { checkMethods, warnIfOnceUnsupported } from './checks/check-methods';
 import { startElections } from './decorators/leader.decorator';
 import { warnOfMixedVersions } from './container/package-versions';
 import { attachProvided, warnOfUnlockedOverrides } from './container/provided-instances';
+import { flushOutages } from './requests/log-outage';
 import { useGuardForRoutes } from './requests/route-guard';
 import { warnOfSameKeys } from './checks/same-keys';
 
@@ -71,7 +72,6 @@ export class LockModule
     @Optional() @Inject(OWN_SERVICE) private readonly locks?: Locks,
     @Optional() @Inject(APP_CONFIG) private readonly config?: ApplicationConfig,
     @Optional() @Inject(INTERCEPTOR) private readonly interceptor?: NestInterceptor,
-    @Optional() @Inject(ADAPTER_HOST) private readonly host?: HttpAdapterHost,
   ) {
     super();
     if (!ref) {
@@ -89,11 +89,7 @@ export class LockModule
 
   /** Removes the global interceptor from HTTP routes that do not need it. Nest calls this method just before it builds the routes. */
   configure(_consumer: MiddlewareConsumer): void {
-    this.restoreInterceptor ??= useGuardForRoutes(
-      this.config!,
-      this.interceptor!,
-      this.host?.httpAdapter?.getHttpServer(),
-    );
+    this.restoreInterceptor ??= useGuardForRoutes(this.config!, this.interceptor!);
   }
 
   /** Connects objects from `useFactory` and `useValue` providers to this module, and checks the locked methods. */
@@ -117,6 +113,7 @@ export class LockModule
       await this.locks?.close?.();
     } finally {
       closeRef(this.ref);
+      flushOutages();
     }
   }
 

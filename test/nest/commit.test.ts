@@ -1,5 +1,6 @@
 // Tests handlers with `@DistributedLock` that are wrapped by an interceptor that commits a transaction.
-import { applyDecorators, Controller, Get, Injectable, type NestInterceptor, UseInterceptors } from '@nestjs/common';
+import type { ExecutionContext, NestInterceptor } from '@nestjs/common';
+import { applyDecorators, Controller, Get, Injectable, UseInterceptors } from '@nestjs/common';
 import { ExecutionContextHost } from '@nestjs/core/helpers/execution-context-host';
 import { DistributedLock, type DistributedLockOptions, LockInterceptor, LockService } from 'nestlock';
 import { TestLockBackend } from 'nestlock/testing';
@@ -25,6 +26,8 @@ const TIMEOUTS = {
       ),
     ),
 };
+
+const EARLY_RESPONSE = /^The lock of Routes.get does not cover its interceptors, because the request succeeded/;
 
 interface Route {
   global?: NestInterceptor[];
@@ -81,8 +84,13 @@ describe.each(PLATFORMS)('on %s', (platform) => {
     return () => get(url);
   }
 
-  describe.each(Object.entries(TIMEOUTS))('a timeout with %s', (_, timeoutAt) => {
-    it.each(['global', 'controller'] as const)('while the method runs causes a rollback: %s', async (place) => {
+  describe.each(Object.entries(TIMEOUTS))('a timeout with %s', (kind, timeoutAt) => {
+    const [outcome, warning] =
+      kind === 'an error'
+        ? ['rollback: LockLostError', /^The lock of Routes.get .* so that they roll back/]
+        : ['commit without the lock', EARLY_RESPONSE];
+
+    it.each(['global', 'controller'] as const)(`while the method runs causes a ${outcome}: %s`, async (place) => {
       const [started, end] = [gate(), gate()];
       const parts = { global: [] as NestInterceptor[], controller: [transaction()] };
       parts[place].unshift(timeoutAt(started.passed));
@@ -90,8 +98,7 @@ describe.each(PLATFORMS)('on %s', (platform) => {
       await ask().answer;
       end.open();
       await until(async () => ends.length > 0 && (await isFree()));
-      expect(ends).toEqual(['rollback: LockLostError']);
-      expect(log.warnings).toEqual([expect.stringMatching(/^The lock of Routes.get .* so that they roll back/)]);
+      expect([ends, log.warnings]).toEqual([[outcome], [expect.stringMatching(warning)]]);
     });
 
     it.each(['controller', 'method'] as const)('during the commit keeps the lock, but responds: %s', async (place) => {
@@ -104,6 +111,62 @@ describe.each(PLATFORMS)('on %s', (platform) => {
       await until(async () => ends.length > 0 && (await isFree()));
       expect([ends, log.warnings]).toEqual([['commit'], []]);
     });
+  });
+
+  /** Creates an interceptor that responds at once, and lets the handler continue. Records in `ends` how the handler ended. */
+  const respondingFirst = (respond: (context: ExecutionContext) => unknown): NestInterceptor => ({
+    intercept(context, next) {
+      next
+        .handle()
+        .subscribe({ next: (value: string) => ends.push(value), error: ({ name }: Error) => ends.push(name) });
+      return of(respond(context));
+    },
+  });
+
+  /** Sends three requests before the method of the first has returned. Returns how often the method ran. */
+  async function deliverThrice(parts: Route): Promise<number> {
+    const end = gate();
+    const body = jest.fn(() => end.passed);
+    const ask = await route({ ...parts, options: { once: '1h' }, body });
+    for (let i = 0; i < 3; i++) await ask().answer;
+    end.open();
+    await until(async () => ends.length === 3 && (await isFree()));
+    return body.mock.calls.length;
+  }
+
+  describe.each(['global', 'controller', 'method'] as const)('a %s interceptor that responds first', (place) => {
+    it.each([
+      ['a value', () => 'accepted'],
+      ['a promise', async () => 'accepted'],
+    ])('with %s receives the result, and once is recorded', async (_, respond) => {
+      expect(await deliverThrice({ [place]: [respondingFirst(respond)] })).toBe(1);
+      expect([ends, log.warnings]).toEqual([['ok', undefined, undefined], [expect.stringMatching(EARLY_RESPONSE)]]);
+    });
+
+    const setStatus = (context: ExecutionContext): unknown =>
+      void context.switchToHttp().getResponse<{ status(code: number): void }>().status(504);
+
+    it.each([
+      ['an error status', setStatus],
+      ['a promise that rejects', fail],
+    ])('with %s receives a LockLostError, and once is not recorded', async (_, respond) => {
+      expect(await deliverThrice({ [place]: [respondingFirst(respond)] })).toBe(3);
+      expect(ends).toEqual(Array(3).fill('LockLostError'));
+    });
+  });
+
+  it("with scope: 'request', the method does not start after an interceptor has responded", async () => {
+    const [responded, body] = [gate(), jest.fn()];
+    const delay: NestInterceptor = { intercept: (_, next) => responded.passed.then(() => next.handle()) };
+    const ask = await route({
+      controller: [respondingFirst(() => 'accepted'), delay],
+      options: { scope: 'request' },
+      body,
+    });
+    await ask().answer;
+    responded.open();
+    await until(() => ends.length > 0);
+    expect([ends, body.mock.calls]).toEqual([['LockLostError'], []]);
   });
 
   it('a timeout in the retry of a failed commit causes a rollback', async () => {

@@ -186,7 +186,7 @@ describe('LockExceptionFilter', () => {
   const busy = new LockTimeoutError('secret-key', { waited: 0 });
 
   it('throws the error again for hosts that it does not know', () => {
-    expect(thrownBy(() => new LockExceptionFilter().catch(busy, hostOf('graphql')))).toBe(busy);
+    expect(thrownBy(() => new LockExceptionFilter().catch(busy, hostOf('telegraf')))).toBe(busy);
     expect(thrownBy(() => new LockExceptionFilter().catch(busy, hostOf('http')))).toBe(busy);
   });
 

@@ -1,3 +1,4 @@
+import { unwrapResolverError } from '@apollo/server/errors';
 import { ApolloDriver, type ApolloDriverConfig } from '@nestjs/apollo';
 import { type INestApplication, Injectable } from '@nestjs/common';
 import {
@@ -12,7 +13,7 @@ import {
   ResolveField,
   Resolver,
 } from '@nestjs/graphql';
-import { DistributedLock, LockService } from 'nestlock';
+import { DistributedLock, LockConflictError, LockService, LockTimeoutError } from 'nestlock';
 import { arrange, type Position, POSITIONS, serve, settle, until, withBackend } from './support';
 
 @ObjectType()
@@ -154,6 +155,16 @@ function resolverAt(position: Position) {
       return this.sections.visit('own', 'own');
     }
 
+    @Query(() => Event)
+    unlocked(): Event {
+      return { id: '7' };
+    }
+
+    @Mutation(() => String)
+    conflict(): string {
+      throw new LockConflictError('k', { attempts: 1, message: 'No row of "secret_table"' });
+    }
+
     @Mutation(() => String)
     async fill() {
       return this.carts.fill();
@@ -230,7 +241,8 @@ describe.each(POSITIONS)('with the lock decorator %s', (position) => {
     expect(data).toBeNull();
     expect(errors).toEqual([
       expect.objectContaining({
-        message: expect.stringMatching(/^The lock is held by another/) as string,
+        message: 'The resource is busy. Try again later.',
+        extensions: expect.objectContaining({ code: 'LOCK_TIMEOUT' }) as object,
         path: ['tryReserve'],
       }),
     ]);
@@ -251,15 +263,45 @@ it('a {req.…} key in a field without interceptors is an error that says what t
 });
 
 it('if the store is down, all mutations fail, and none of them runs', async () => {
-  const { backend, ask, sections } = await serveEvents();
+  const { backend, ask, sections } = await serveEvents('above', { includeStacktraceInErrorResponses: true });
   backend.goDown();
   for (const name of ['reserve', 'maybeReserve', 'answerReserve']) {
     const { errors } = await ask(`mutation { ${name}(id: 7) { id } }`);
-    expect(errors).toEqual([
-      expect.objectContaining({ message: expect.stringContaining('the test backend is down') as string, path: [name] }),
-    ]);
+    const message = 'The service is temporarily unavailable. Try again later.';
+    const extensions = { code: 'LOCK_UNAVAILABLE', stacktrace: expect.any(Array) as unknown };
+    expect(errors).toMatchObject([{ message, path: [name], extensions }]);
+    expect(JSON.stringify(errors)).not.toContain('the test backend is down');
   }
   expect(sections.ran).toEqual([]);
+});
+
+it('a field resolver reports its lock error in the same way if it has filters', async () => {
+  const { backend, ask } = await serveEvents('above', { fieldResolverEnhancers: ['filters', 'interceptors'] });
+  backend.goDown();
+  expect((await ask('{ unlocked { seats } }')).errors).toMatchObject([
+    { path: ['unlocked', 'seats'], extensions: { code: 'LOCK_UNAVAILABLE' } },
+  ]);
+});
+
+it('a conflict has its own code, and does not name the table', async () => {
+  const { errors } = await (await serveEvents()).ask('mutation { conflict }');
+  const message = 'The resource was changed meanwhile. Try again.';
+  expect(errors).toMatchObject([{ message, extensions: { code: 'LOCK_CONFLICT' } }]);
+  expect(JSON.stringify(errors)).not.toContain('secret_table');
+});
+
+it('formatError receives the class and the properties of the error, and the original error as its cause', async () => {
+  const seen: unknown[] = [];
+  const { backend, ask } = await serveEvents('above', {
+    formatError: (formatted, error) => (seen.push(unwrapResolverError(error)), formatted),
+  });
+  await backend.holdElsewhere('event:7');
+  await ask('mutation { tryReserve(id: 7) { id } }');
+  expect(seen[0]).toBeInstanceOf(LockTimeoutError);
+  expect(seen[0]).toMatchObject({
+    ...{ name: 'LockTimeoutError', code: 'LOCK_TIMEOUT', key: 'event:7', status: 423 },
+    cause: { message: expect.stringMatching(/^The lock is held by another/) as string },
+  });
 });
 
 it('a client that disconnects while it waits leaves the queue', async () => {

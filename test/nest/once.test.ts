@@ -1,8 +1,8 @@
-import { Injectable, Scope } from '@nestjs/common';
+import { Controller, Get, Injectable, Scope } from '@nestjs/common';
 import { Cron } from '@nestjs/schedule';
 import { DistributedLock, LockConfigError, LockModule, LockService } from 'nestlock';
 import { of } from 'rxjs';
-import { boot, gate, log, moduleOf, settle, SpyBackend, thrownBy, until, withBackend } from './support';
+import { boot, gate, log, moduleOf, serve, settle, SpyBackend, thrownBy, until, withBackend } from './support';
 
 interface Event {
   readonly id: string;
@@ -105,6 +105,22 @@ test('a text without a unit causes one warning, and "mode" can be set to what it
   expect(emitWarning.mock.calls.map(([text]) => text)).toEqual([expect.stringContaining('"once": "43200" is read as')]);
   emitWarning.mockRestore();
 });
+
+test.each(['handler', 'request'] as const)(
+  'a scheduled route answers 503 at shutdown, with scope %p',
+  async (scope) => {
+    @Controller()
+    class Reports {
+      @Get()
+      @Cron('0 3 * * *')
+      @DistributedLock('report', { onBusy: 'skip', scope })
+      async send(): Promise<void> {}
+    }
+    const { app, url } = await serve({ imports: [withBackend().locks], controllers: [Reports] });
+    await app.get(LockService).close();
+    expect((await fetch(url)).status).toBe(503);
+  },
+);
 
 test('a scheduled job that waits when the application shuts down ends without an error, any other call with one', async () => {
   @Injectable()

@@ -1,5 +1,5 @@
-// Tests the guard that makes the HTTP request available to `{req.…}` key templates. nestlock uses a guard for this, so that routes
-// without a lock need no interceptor.
+// Tests how the HTTP request reaches `{req.…}` key templates: through a guard on Node.js 24, so that routes without a lock need no
+// interceptor, and otherwise through the global interceptor. test/compat/side-effects.test.ts compares the versions of Nest and Node.js.
 import { createHook } from 'node:async_hooks';
 import { once } from 'node:events';
 import { Agent, type IncomingMessage, request } from 'node:http';
@@ -177,12 +177,14 @@ async function countPromises(
   return count;
 }
 
-it('an unlocked route beside a locked one creates no more promises than a route with one guard', async () => {
+it('an unlocked route beside a locked one has a guard from Node.js 24 on, and an interceptor before', async () => {
   const guard: CanActivate = { canActivate: () => true };
   const interceptor: NestInterceptor = { intercept: (_, next) => next.handle() };
   const withGuard = await countPromises({}, (app) => app.useGlobalGuards(guard));
-  expect(await countPromises({ imports: [withBackend().locks] })).toBe(withGuard);
-  expect(withGuard).toBeLessThan(await countPromises({}, (app) => app.useGlobalInterceptors(interceptor)));
+  const withInterceptor = await countPromises({}, (app) => app.useGlobalInterceptors(interceptor));
+  const expected = parseInt(process.versions.node) >= 24 ? withGuard : withInterceptor;
+  expect(await countPromises({ imports: [withBackend().locks] })).toBe(expected);
+  expect(withGuard).toBeLessThan(withInterceptor);
 });
 
 it('after the boot, the global interceptor is back and the guard is gone', async () => {

@@ -1,6 +1,6 @@
 import type { CallHandler, ExecutionContext, NestInterceptor } from '@nestjs/common';
 import { Injectable } from '@nestjs/common';
-import { type Observable, tap } from 'rxjs';
+import { Observable, tap } from 'rxjs';
 import { interceptLocked } from './locked-handler';
 import { logUnhandled } from '../requests/log-unhandled';
 import { locksOn } from '../methods/method-locks';
@@ -10,9 +10,8 @@ import { RequestContext } from '../requests/request-context';
  * Holds the lock of a handler with `@DistributedLock` until the other interceptors have finished. With `scope: 'request'`, also acquires
  * the lock before the interceptors and pipes. For a handler without a lock, only makes the request available to `{req.…}` keys.
  *
- * `LockModule` adds it to locked handlers, and registers it as the first global interceptor, except for HTTP routes that have no other
- * global interceptor. With `globalInterceptor: false`, add it to unlocked handlers that call a method with a `{req.…}` key:
- * `@UseInterceptors(LockInterceptor)`.
+ * `LockModule` adds it to locked handlers, and registers it as the first global interceptor. With `globalInterceptor: false`, add it to
+ * unlocked handlers that call a method with a `{req.…}` key: `@UseInterceptors(LockInterceptor)`.
  */
 @Injectable()
 export class LockInterceptor implements NestInterceptor {
@@ -20,14 +19,15 @@ export class LockInterceptor implements NestInterceptor {
     const locks = locksOn(execution.getHandler?.()); // the mock in a unit test may have no handler
     if (locks.length > 0) return interceptLocked(this, execution, locks, next);
     if (RequestContext.current()?.execution === execution) return next.handle();
-    // Nest captures the async context when next.handle() is called, so call it inside the RequestContext. Do so even if no key uses
-    // `{req.…}` yet, since the handler may load a class with such a key.
+    // The handler runs in the async context of next.handle(), and its Observable in that of the subscription. Provide the request to both,
+    // even if no key uses `{req.…}` yet, since the handler may load a class with such a key.
     const context = new RequestContext(execution);
-    const result = context.run(() => next.handle());
+    const handling = context.run(() => next.handle());
+    const result = new Observable((subscriber) => context.run(() => handling.subscribe(subscriber)));
     if (context.hasResponse) return result;
     const cancel = (): void => context.cancel(); // unlike HTTP requests, messages have no "close" event to report a disconnect
     const onError = (error: unknown): void => {
-      logUnhandled(error, execution);
+      logUnhandled(error, execution, this);
       cancel();
     };
     return result.pipe(tap({ error: onError, unsubscribe: cancel }));

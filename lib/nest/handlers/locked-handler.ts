@@ -1,5 +1,6 @@
+import { AsyncResource } from 'node:async_hooks';
 import type { CallHandler, ExecutionContext } from '@nestjs/common';
-import { Observable } from 'rxjs';
+import { Observable, type Subscriber, type TeardownLogic } from 'rxjs';
 import { LockLostError } from '../../core/errors';
 import { currentRetained, runWithRetained } from '../../core/sections/sections';
 import { warnOnce } from '../container/nest-copies';
@@ -33,6 +34,12 @@ function isSameRequest({ execution: outer, handler }: RequestContext, inner: Exe
   return outer.getArgs<unknown[]>().every((arg, index) => arg === inner.getArgByIndex(index));
 }
 
+/** Keeps the async context in which an outer interceptor has called `next.handle()`. The subscription may come from another context. */
+function inCurrentContext(subscribe: (subscriber: Subscriber<unknown>) => TeardownLogic): Observable<unknown> {
+  const context = new AsyncResource('nestlock');
+  return new Observable((subscriber) => context.runInAsyncScope(subscribe, undefined, subscriber));
+}
+
 /** Runs the handler, and releases its locks when all other interceptors have finished. */
 function holdLocks(
   interceptor: object,
@@ -42,29 +49,30 @@ function holdLocks(
 ): Observable<unknown> {
   // If the global interceptor was replaced, this one also takes its place, and therefore counts as the second-outermost.
   const replaced = replacedInterceptor(execution);
-  return new Observable((subscriber) => {
-    const request: LockedRequest = new LockedRequest(execution, locks, subscriber, !replaced, () => {
-      if (running.get(execution) === request.context) running.delete(execution); // reduces the work of the garbage collector
-    });
+  return inCurrentContext((subscriber) => {
+    // Deleting the entry reduces the work of the garbage collector.
+    const onStop = (): unknown => running.get(execution) === request.context && running.delete(execution);
+    const request = new LockedRequest(replaced ?? interceptor, execution, locks, subscriber, !replaced, onStop);
     running.set(execution, request.context);
     const locksEarly = locks.some(({ scope }) => scope === 'request');
-    request.start(() => (locksEarly ? lockThenHandle(request, locks, replaced ?? interceptor, next) : next.handle()));
+    request.start(() => (locksEarly ? lockThenHandle(request, locks, next) : next.handle()));
     return () => request.onUnsubscribe();
   });
 }
 
-/** Passes the handler's result to the outer interceptors, or an error if the lock no longer protects their commit. */
+/** Passes the handler's result to the outer interceptors. If the request has already failed, passes an error, so that they roll back. */
 function forwardResult(outer: RequestContext, next: CallHandler): Observable<unknown> {
   const { outlasting, retained, progress } = outer.handler!;
-  return new Observable((subscriber) => {
+  return inCurrentContext((subscriber) => {
     // Create a child context for each subscription, so that an interceptor that unsubscribes cancels only that subscription's wait for
     // the lock. Only the second-outermost `LockInterceptor` creates the child; the ones further inside reuse it.
     const context = outer.isOutermost ? outer.createInner() : undefined;
     let hasInnerEnded = false;
     const failIfLate = (result?: unknown): void => {
       if (!retained.hasEnded || !retained.isRequested || subscriber.closed) return;
-      warnOnce(outer.execution.getHandler(), `The lock of ${outlasting[0]!.where} ${LATE_RESULT}`);
-      subscriber.error(new LockLostError(retained.key ?? '', { reason: 'released', result }));
+      const isEarly = progress?.hasSucceeded;
+      warnOnce(outer.execution.getHandler(), `The lock of ${outlasting[0]!.where} ${isEarly ? EARLY : LATE_RESULT}`);
+      if (!isEarly) subscriber.error(new LockLostError(retained.key ?? '', { reason: 'released', result }));
     };
     const observer = {
       next(value: unknown): void {
@@ -103,3 +111,5 @@ function forwardResult(outer: RequestContext, next: CallHandler): Observable<unk
 const LATE_RESULT =
   'was released before its interceptors had finished, for example after a timeout. They received a LockLostError, so that they roll ' +
   `back. ${USE_METHOD_SCOPE}`;
+
+const EARLY = `does not cover its interceptors, because the request succeeded before the method returned. ${USE_METHOD_SCOPE}`;

@@ -36,6 +36,7 @@ export function outlastingLocks(handler: object, locks: readonly LockedMethod[])
 export class LockedRequest implements RequestProgress, Observer<unknown> {
   hasStarted = false;
   isAbandoned = false;
+  hasSucceeded: boolean | undefined;
   readonly context: RequestContext;
   #phase: 'open' | 'committing' | 'closing' | 'closed' = 'open';
   #isStream: boolean;
@@ -50,6 +51,7 @@ export class LockedRequest implements RequestProgress, Observer<unknown> {
   #handling!: Subscription;
 
   constructor(
+    readonly interceptor: object,
     private readonly execution: ExecutionContext,
     private readonly locks: readonly LockedMethod[],
     private readonly subscriber: Subscriber<unknown>,
@@ -99,7 +101,7 @@ export class LockedRequest implements RequestProgress, Observer<unknown> {
     this.context.cancel();
     this.#emit(this.#pending.splice(0));
     this.onError();
-    logUnhandled(error, this.execution, this.subscriber.closed);
+    logUnhandled(error, this.execution, this.interceptor, this.subscriber.closed);
     const fail = (): void => this.subscriber.error(error); // a LockLostError never replaces the application's error
     this.#end(false).then(fail, fail);
   };
@@ -129,11 +131,13 @@ export class LockedRequest implements RequestProgress, Observer<unknown> {
 
   waitFor(value: unknown): void {
     if (!types.isPromise(value)) return;
-    const commit = value.catch(() => this.onError()).finally(() => this.#commits.delete(commit));
+    const onRejected = (): void => ((this.hasSucceeded ??= false), this.onError());
+    const commit = value.catch(onRejected).finally(() => this.#commits.delete(commit));
     this.#commits.add(commit);
   }
 
-  readonly deferRecord = (record: () => Promise<void>): void => {
+  readonly deferRecord = (record: () => Promise<void>): Promise<void> | void => {
+    if (this.hasSucceeded) return record(); // the method has outlasted the request, and still has its lock
     if (this.#retained.hasEnded) this.#warn(NOT_RECORDED);
     else this.#records.push(record);
   };
@@ -151,8 +155,10 @@ export class LockedRequest implements RequestProgress, Observer<unknown> {
   /** Waits for the commits, records `once` if the request has succeeded, and releases the locks. @throws LockError */
   #end(isSuccess: boolean, result?: unknown): Promise<void> {
     this.#phase = this.isCommitting ? 'closing' : 'closed';
-    if (!committing.delete(this) && this.#commits.size + this.#records.length === 0)
+    if (!committing.delete(this) && this.#commits.size + this.#records.length === 0) {
+      this.hasSucceeded ??= isSuccess;
       return this.#retained.release(result);
+    }
     // Wait for one microtask: RxJS may unsubscribe from an interceptor that is committing only after it has ended the request.
     return Promise.resolve().then(() => {
       const released = this.#commitAndRecord(isSuccess).finally(() => this.#retained.release(result));
@@ -162,6 +168,7 @@ export class LockedRequest implements RequestProgress, Observer<unknown> {
 
   async #commitAndRecord(isSuccess: boolean): Promise<void> {
     for (const commit of this.#commits) await commit;
+    this.hasSucceeded ??= isSuccess;
     for (const record of isSuccess ? this.#records : []) await record();
   }
 
@@ -176,7 +183,7 @@ export class LockedRequest implements RequestProgress, Observer<unknown> {
 
 export const USE_METHOD_SCOPE = "If no interceptor needs the lock, set scope: 'method'.";
 
-const NOT_RECORDED = `has not recorded "once", because the request ended before the method returned. ${USE_METHOD_SCOPE}`;
+const NOT_RECORDED = `has not recorded "once", because the request failed before the method returned. ${USE_METHOD_SCOPE}`;
 
 const SLOW_RELEASE =
   'was kept for slow interceptors while a waiting request failed. If waiting requests hold all connections of a pool that those ' +

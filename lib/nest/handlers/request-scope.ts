@@ -12,10 +12,9 @@ import type { LockedRequest } from './locked-request';
 export function lockThenHandle(
   request: LockedRequest,
   locks: readonly LockedMethod[],
-  interceptor: object,
   next: CallHandler,
 ): Observable<unknown> {
-  return from(pausingCall(request.context.execution, lockRequest(request, locks, interceptor))).pipe(
+  return from(pausingCall(request.context.execution, lockRequest(request, locks))).pipe(
     concatMap((busy) => (busy ? of(busy.answer) : next.handle().pipe(takeUntil(leftEarly(request))))),
   );
 }
@@ -24,9 +23,8 @@ export function lockThenHandle(
 async function lockRequest(
   request: LockedRequest,
   locks: readonly LockedMethod[],
-  self: object,
 ): Promise<{ answer: unknown } | undefined> {
-  const { acquired } = request.context.handler!;
+  const [self, { acquired }] = [request.interceptor, request.context.handler!];
   for (const method of locks) {
     if (!method.requestKeyOf || !locksOf(self, method.where, method.instance).canRetain) continue; // mocks ignore `scope`
     const count = acquired.length;

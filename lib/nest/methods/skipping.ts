@@ -13,9 +13,9 @@ export async function runOnce({ method, locks, key, body, options }: MethodCall)
 }
 
 /** Returns the result of a call that did not get its lock, according to `onBusy`. @throws the error, if the call may not be skipped */
-export function answerRefusal({ method, self, locks, key }: MethodCall, error: unknown): unknown {
+export function answerRefusal({ method, self, locks, key, request }: MethodCall, error: unknown): unknown {
   const { where, property, once, onBusy, job } = method;
-  const maySkip = once !== undefined || onBusy === 'skip';
+  const maySkip = !request && (once !== undefined || onBusy === 'skip');
   // Leave a scheduled job to another process. Throwing would log an error on every deployment.
   if (maySkip && error instanceof LockShutdownError && (job || isScheduled(self, property)))
     return logSkippedBecause(where, 'the application is shutting down');

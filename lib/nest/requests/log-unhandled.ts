@@ -1,7 +1,11 @@
 import type { ArgumentsHost, ExecutionContext } from '@nestjs/common';
-import { LockError } from '../../core/errors';
+import { LockError, LockShutdownError, LockUnavailableError } from '../../core/errors';
 import { loggerOf, warnOnce } from '../container/nest-copies';
 import { metadataOf } from '../container/nest-metadata';
+import { logOutage } from './log-outage';
+
+/** An `ExecutionContext`, except in a filter. */
+type Host = ArgumentsHost & Partial<ExecutionContext>;
 
 /** The errors that an interceptor has logged, so that `LockExceptionFilter` does not log them again. */
 const logged = new WeakSet<object>();
@@ -12,21 +16,25 @@ export function isEventHandler(handler: object): boolean {
 }
 
 /**
- * Logs a message that failed because a lock was busy or unavailable. Nest logs the other lock errors, which no filter catches.
+ * Logs a call that failed because the store was unavailable, or a message that failed because its lock was busy. Nest logs the other lock
+ * errors, which no filter catches.
  *
- * @param host - an `ExecutionContext`, except in a filter
+ * @param source - the interceptor or filter that calls this function
  * @param isLost - whether no client receives the error. Default: whether the message is, or may be, an event
  */
-export function logUnhandled(error: unknown, host: ArgumentsHost & Partial<ExecutionContext>, isLost?: boolean): void {
-  const type = host.getType();
-  if ((type !== 'rpc' && type !== 'ws') || !(error instanceof LockError && 'status' in error)) return;
-  const handler = host.getHandler?.();
-  if (!handler && logged.has(error)) return;
+export function logUnhandled(error: unknown, host: Host, source: object, isLost?: boolean): void {
+  const [type, handler] = [host.getType(), host.getHandler?.()];
+  if (!(error instanceof LockError && 'status' in error) || (!handler && logged.has(error))) return;
   logged.add(error);
   const where = handler ? `${host.getClass!().name}.${handler.name}` : 'A handler';
-  const text = `${where} did not handle a message (lock ${JSON.stringify(error.key)}). ${error.message}`;
-  if (isLost || (handler ? isEventHandler(handler) : type === 'rpc')) loggerOf('DistributedLock').error(text + REMEDY);
-  else loggerOf('DistributedLock').warn(text);
+  const isMessage = type === 'rpc' || type === 'ws';
+  const isOutage = error instanceof LockUnavailableError || error instanceof LockShutdownError;
+  const what = isMessage ? `did not handle a message (lock ${JSON.stringify(error.key)})` : `failed with ${error.code}`;
+  const text = `${where} ${what}. ${error.message}`;
+  if (isMessage && (isLost || (handler ? isEventHandler(handler) : type === 'rpc')))
+    loggerOf('DistributedLock').error(text + REMEDY);
+  else if (isOutage) logOutage(source, error.message, text);
+  else if (isMessage) loggerOf('DistributedLock').warn(text);
   if (handler) warnIfUnacknowledged(host as ExecutionContext);
 }
 

@@ -6,8 +6,10 @@ export interface RequestProgress {
   readonly isCommitting: boolean;
   /** Set when an outer interceptor, such as a timeout, has stopped waiting for the commit. The response then does not wait either. */
   isAbandoned: boolean;
+  /** The outcome of the request, once it is known. The method may still be running, if an interceptor has responded first. */
+  readonly hasSucceeded: boolean | undefined;
   /** Receives the function that records the success of `once`. */
-  readonly deferRecord: (record: () => Promise<void>) => void;
+  readonly deferRecord: (record: () => Promise<void>) => Promise<void> | void;
   /** Delays the release until the value has settled, if it is a promise. Other thenables are lazy queries, which would run twice. */
   waitFor(value: unknown): void;
   /** Called when the interceptors have received the method's result. */

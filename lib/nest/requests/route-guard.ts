@@ -1,4 +1,4 @@
-import type { Server } from 'node:http';
+import { AsyncLocalStorage, AsyncResource } from 'node:async_hooks';
 import type { CanActivate, ExecutionContext, NestInterceptor } from '@nestjs/common';
 import type { ApplicationConfig } from '@nestjs/core';
 import { RequestContext } from './request-context';
@@ -24,15 +24,13 @@ export function replacedInterceptor(execution: ExecutionContext): NestIntercepto
 /**
  * Replaces the global interceptor with a guard while Nest builds the HTTP routes. The guard makes the request available to `{req.…}` keys,
  * without the RxJS chain that any interceptor adds to each request. Locked routes keep their own `LockInterceptor`. Does nothing if there is
- * another global interceptor: locks must cover that interceptor, and every route then has an RxJS chain anyway.
+ * another global interceptor, which locks must cover, or if the application could notice the guard.
  *
  * @returns a function that restores the interceptor for the handlers that Nest builds later, such as resolvers and message handlers
  */
-export function useGuardForRoutes(
-  config: ApplicationConfig,
-  interceptor: NestInterceptor,
-  server: Partial<Server> | undefined,
-): (() => void) | undefined {
+export function useGuardForRoutes(config: ApplicationConfig, interceptor: NestInterceptor): (() => void) | undefined {
+  // Before Nest 12, which added this method, a guard may keep the async context of the next guard from reaching the handler.
+  if (!('getGlobalPreRequestHooks' in config) || contextOutlivesCallback()) return undefined;
   const [first, ...others] = [...config.getGlobalInterceptors(), ...config.getGlobalRequestInterceptors()];
   if (first !== interceptor || others.length > 0) return undefined;
   const guard: CanActivate = {
@@ -45,11 +43,18 @@ export function useGuardForRoutes(
   config.getGlobalGuards().unshift(guard);
   if (config.getGlobalGuards()[0] !== guard) return undefined; // Nest has returned a copy of its list, so keep the interceptor
   config.getGlobalInterceptors().shift();
-  // Before Node.js 24, the async context would otherwise pass to the next request on a keep-alive connection.
-  server?.prependListener?.('request', () => RequestContext.current() && RequestContext.enter(undefined));
   return () => {
     const guards = config.getGlobalGuards();
     guards.splice(guards.indexOf(guard), 1);
     if (!config.getGlobalInterceptors().includes(interceptor)) config.addGlobalInterceptor(interceptor);
   };
+}
+
+/** Checks whether `enterWith` would leak into the next request of a keep-alive connection, as it does before Node.js 24. */
+function contextOutlivesCallback(): boolean {
+  const [storage, connection] = [new AsyncLocalStorage<true>(), new AsyncResource('nestlock')];
+  connection.runInAsyncScope(() => storage.enterWith(true));
+  const leaked = connection.runInAsyncScope(() => storage.getStore());
+  storage.disable();
+  return leaked === true;
 }

@@ -1,0 +1,77 @@
+// Tests that an application cannot notice `LockModule`, apart from the differences in "The global interceptor" of docs/guide/handlers.md.
+import { fork } from 'node:child_process';
+import { once } from 'node:events';
+import { join } from 'node:path';
+import { text } from 'node:stream/consumers';
+import { isDeepStrictEqual } from 'node:util';
+import { nodeOf, thisNode } from '../package/node-versions';
+import { root } from '../package/npm';
+import { nonEmpty } from '../support/non-empty';
+import { childEnv } from '../support/processes/child-env';
+import type { Mode, Report } from './side-effects.fixture';
+
+const ENTER_WITH = /enterWith in (global interceptor|interceptor|pipe|handler): (after .*interceptor|operator|filter)$/;
+const FAILING_SSE = /\/events-that-throw: response$/;
+/** A route without any global interceptor keeps these contexts where nestlock uses its guard. */
+const ENTER_WITH_BEHIND_GUARD = /enterWith in (global interceptor: (after .*interceptor|operator)|pipe: filter)$/;
+
+const node24 = () => nodeOf('24');
+
+describe.each([
+  { nest: '10', on: 'this Node.js', node: thisNode, known: [ENTER_WITH, FAILING_SSE] },
+  { nest: '10', on: 'Node.js 24', node: node24, known: [ENTER_WITH, FAILING_SSE] },
+  { nest: '11', on: 'Node.js 24', node: node24, known: [ENTER_WITH] },
+  { nest: '12', on: 'this Node.js', node: thisNode, known: [ENTER_WITH] },
+  { nest: '12', on: 'Node.js 24', node: node24, known: [ENTER_WITH_BEHIND_GUARD] },
+])('on Nest $nest and $on, with Express and Fastify', ({ nest, node, known }) => {
+  let [without, imported, locked]: Report[] = [];
+
+  async function observe(mode: Mode): Promise<Report> {
+    const child = fork(join(__dirname, 'side-effects.fixture.ts'), [nest, mode], {
+      execPath: await node(),
+      execArgv: ['--require', join(root, 'scripts/typescript.cjs')],
+      env: childEnv(),
+      stdio: ['ignore', 'ignore', 'pipe', 'ipc'],
+    });
+    const died = Promise.all([text(child.stderr!), once(child, 'exit')]).then(([stderr]) => new Error(stderr));
+    const result = await Promise.race([once(child, 'message') as Promise<[Report]>, died]);
+    child.kill('SIGKILL');
+    if (result instanceof Error) throw result;
+    return result[0];
+  }
+
+  beforeAll(async () => {
+    [without, imported, locked] = await Promise.all([observe('without'), observe('with'), observe('locked')]);
+  });
+
+  /** Returns the names of the observations that differ from those without `LockModule`, unless the manual lists the difference. */
+  const differences = (report: Report, names: readonly string[]): string[] =>
+    nonEmpty(names, 'an observation').filter(
+      (name) => !isDeepStrictEqual(report[name], without![name]) && !known.some((pattern) => pattern.test(name)),
+    );
+
+  const bodiesOf = (pattern: RegExp): unknown[] =>
+    Object.entries(locked!).flatMap(([name, response]) =>
+      pattern.test(name) ? (response as { body: string }).body : [],
+    );
+
+  it('the responses, the async context of each phase and the listeners of the server do not change', () => {
+    expect(without).toMatchObject({
+      'express, a global guard, /plain/value, enterWith in global guard: handler': 'tenant',
+    });
+    expect(differences(imported!, Object.keys({ ...without, ...imported }))).toEqual([]);
+  });
+
+  it('a lock on the handler changes no response, and loses no async context', () => {
+    const names = Object.keys(without!).filter((name) => without![name] !== null);
+    expect(differences(locked!, names)).toEqual([]);
+  });
+
+  it('a {req.…} key works in an unlocked handler and in its Observable, with and without global guards and interceptors', () => {
+    expect(bodiesOf(/\/keys\/(promise|observable): response$/)).toEqual(Array(16).fill('found'));
+  });
+
+  it('a lock covers the global interceptors', () => {
+    expect(bodiesOf(/a global interceptor, \/keys\/commit: response$/)).toEqual(['true', 'true']);
+  });
+});
