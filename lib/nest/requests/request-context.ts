@@ -32,7 +32,7 @@ class ClientClosedRequestError extends HttpException {
   }
 }
 
-const storage = contextOf<RequestContext | undefined>('request');
+const storage = contextOf<RequestContext>('request');
 
 /** The `close` callbacks of each response. They share one listener, since Node warns about more than ten listeners. */
 const onClosed = new WeakMap<ResponseStream, { readonly callbacks: Set<() => void>; readonly listener: () => void }>();
@@ -88,7 +88,7 @@ export class RequestContext implements Requester {
   }
 
   /** Sets the context for the rest of the current synchronous call stack, and for the async operations that it starts. */
-  static enter(context: RequestContext | undefined): void {
+  static enter(context: RequestContext): void {
     storage.enterWith(context);
   }
 
