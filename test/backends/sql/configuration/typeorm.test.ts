@@ -292,8 +292,9 @@ describe.each([POSTGRES, MARIADB])('a DataSource of TypeORM on $name', (kind: Da
     await expect(failing).rejects.toMatchObject({
       code: 'LOCK_CONFLICT',
       key: 'account 1',
-      message:
-        'Another writer has changed the row of "account" since it was read. Roll back and run the transaction again.',
+      message: expect.stringMatching(
+        /^No row of "account" has this id and version: .* was changed after it was read/,
+      ) as string,
     });
     expect(await balance()).toBe(5);
   });
