@@ -292,9 +292,9 @@ describe.each([POSTGRES, MARIADB])('a DataSource of TypeORM on $name', (kind: Da
     await expect(failing).rejects.toMatchObject({
       code: 'LOCK_CONFLICT',
       key: 'account 1',
-      message: expect.stringMatching(
-        /^No row of "account" has this id and version: .* was changed after it was read/,
-      ) as string,
+      message:
+        'No row of "account" has this id and version: the row does not exist, or was changed after it was read. Check the id, or roll ' +
+        'back and run the transaction again.',
     });
     expect(await balance()).toBe(5);
   });

@@ -32,7 +32,11 @@ describe.each<[string, Create, string]>([
     ['neither a pool nor a URL', { strategy: 'lease' }, /either "pool" or "url", or only "options", got none of them/],
     ['an unset pool beside options', { pool: undefined, options: {} }, /"pool" to be a pool of .*got undefined/],
     ['options that are null', { options: null }, /"options" to be an object .*got null/],
-    ['another strategy', { url, strategy: 'pessimistic' }, /"strategy" to be one of .*pessimistic .* is "transaction"/],
+    [
+      'another strategy',
+      { url, strategy: 'pessimistic' },
+      /"strategy" to be one of lease, transaction, optimistic \(pessimistic locking with FOR UPDATE is "transaction"\)/,
+    ],
     ['a misspelt option', { url, stratgey: 'lease' }, /Did you mean "strategy"\?/],
     ['a table with a quote', { url, table: 'a"b' }, /"table" to be a name/],
     ['an invalid createTable', { url, createTable: 'no' }, /"createTable" to be true or false/],
