@@ -1,25 +1,17 @@
 // Runs the present sources and a release in one application, as a monorepo does if its packages depend on different versions.
-import { once } from 'node:events';
 import { realpath } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
-import { text } from 'node:stream/consumers';
 import { version } from '../../package.json';
 import { root } from '../package/npm';
-import { spawnScript } from '../support/processes/spawn';
+import { reportOf, spawnScript } from '../support/processes/spawn';
 import type { Report } from './copies.fixture';
 import { entriesOf, releases } from './versions';
 
 const SOURCES = join(root, 'lib/index.ts');
 const minorOf = (name: string): string => name.split('.', 2).join('.');
 
-async function boot(host: string, library: string): Promise<Report> {
-  const child = spawnScript(join(__dirname, 'copies.fixture.ts'), [host, library]);
-  const died = Promise.all([text(child.stderr!), once(child, 'exit')]).then(([stderr]) => new Error(stderr));
-  const result = await Promise.race([once(child, 'message') as Promise<[Report]>, died]);
-  child.kill('SIGKILL');
-  if (result instanceof Error) throw result;
-  return result[0];
-}
+const boot = (host: string, library: string): Promise<Report> =>
+  reportOf(spawnScript(join(__dirname, 'copies.fixture.ts'), [host, library]));
 
 const WORKING = {
   warnings: [],

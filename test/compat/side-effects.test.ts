@@ -1,13 +1,12 @@
 // Tests that an application cannot notice `LockModule`, apart from the differences in "The global interceptor" of docs/guide/handlers.md.
 import { fork } from 'node:child_process';
-import { once } from 'node:events';
 import { join } from 'node:path';
-import { text } from 'node:stream/consumers';
 import { isDeepStrictEqual } from 'node:util';
 import { nodeOf, thisNode } from '../package/node-versions';
 import { root } from '../package/npm';
 import { nonEmpty } from '../support/non-empty';
 import { childEnv } from '../support/processes/child-env';
+import { reportOf } from '../support/processes/spawn';
 import type { Mode, Report } from './side-effects.fixture';
 
 const ENTER_WITH = /enterWith in (global interceptor|interceptor|pipe|handler): (after .*interceptor|operator|filter)$/;
@@ -33,11 +32,7 @@ describe.each([
       env: childEnv(),
       stdio: ['ignore', 'ignore', 'pipe', 'ipc'],
     });
-    const died = Promise.all([text(child.stderr!), once(child, 'exit')]).then(([stderr]) => new Error(stderr));
-    const result = await Promise.race([once(child, 'message') as Promise<[Report]>, died]);
-    child.kill('SIGKILL');
-    if (result instanceof Error) throw result;
-    return result[0];
+    return reportOf(child);
   }
 
   beforeAll(async () => {

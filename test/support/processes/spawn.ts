@@ -1,5 +1,7 @@
 import { type ChildProcess, spawn } from 'node:child_process';
+import { once } from 'node:events';
 import { join } from 'node:path';
+import { text } from 'node:stream/consumers';
 import { closeInheritedFds } from '../servers/close-inherited-fds';
 import { childEnv } from './child-env';
 
@@ -28,4 +30,13 @@ export function spawnScript(
   ];
   const script = `${closeInheritedFds(4)}; exec "$0" "$@"`; // descriptor 3 is the IPC channel
   return spawn('/bin/bash', ['-c', script, ...command], { env, stdio: ['ignore', 'ignore', 'pipe', 'ipc'] });
+}
+
+/** Returns the first message of a child process, and kills the process. @throws Error with its stderr if the process exits first */
+export async function reportOf<T>(child: ChildProcess): Promise<T> {
+  const died = Promise.all([text(child.stderr!), once(child, 'exit')]).then(([stderr]) => new Error(stderr));
+  const result = await Promise.race([once(child, 'message') as Promise<[T]>, died]);
+  child.kill('SIGKILL');
+  if (result instanceof Error) throw result;
+  return result[0];
 }
