@@ -109,7 +109,7 @@ export class HoldSet implements Lock {
       );
       return end;
     });
-    await next;
+    await next; // waits for the rollbacks before a failed commit is thrown
     const answers = await Promise.all(ends);
     return this.loss ? 'lost' : answers.at(-1)!;
   }

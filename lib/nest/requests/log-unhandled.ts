@@ -25,16 +25,17 @@ export function isEventHandler(handler: object): boolean {
 export function logUnhandled(error: unknown, host: Host, source: object, isLost?: boolean): void {
   const [type, handler] = [host.getType(), host.getHandler?.()];
   if (!(error instanceof LockError && 'status' in error) || (!handler && logged.has(error))) return;
-  logged.add(error);
-  const where = handler ? `${host.getClass!().name}.${handler.name}` : 'A handler';
   const isMessage = type === 'rpc' || type === 'ws';
   const isOutage = error instanceof LockUnavailableError || error instanceof LockShutdownError;
+  if (!isMessage && !isOutage) return;
+  logged.add(error);
+  const where = handler ? `${host.getClass!().name}.${handler.name}` : 'A handler';
   const what = isMessage ? `did not handle a message (lock ${JSON.stringify(error.key)})` : `failed with ${error.code}`;
   const text = `${where} ${what}. ${error.message}`;
   if (isMessage && (isLost || (handler ? isEventHandler(handler) : type === 'rpc')))
     loggerOf('DistributedLock').error(text + REMEDY);
   else if (isOutage) logOutage(source, error.message, text);
-  else if (isMessage) loggerOf('DistributedLock').warn(text);
+  else loggerOf('DistributedLock').warn(text);
   if (handler) warnIfUnacknowledged(host as ExecutionContext);
 }
 

@@ -101,10 +101,11 @@ export const tableName: Check<readonly string[]> = (name, value) => {
   );
 };
 
-const STRATEGIES = 'one of lease, transaction, optimistic (pessimistic locking with FOR UPDATE is "transaction")';
+const STRATEGIES: readonly SqlStrategy[] = ['lease', 'transaction', 'optimistic'];
+const STRATEGY_LIST = `one of ${STRATEGIES.join(', ')} (pessimistic locking with FOR UPDATE is "transaction")`;
 
 const OPTIONS = {
-  strategy: option(oneOf<SqlStrategy>(['lease', 'transaction', 'optimistic'], STRATEGIES), 'lease' as const),
+  strategy: option(oneOf(STRATEGIES, STRATEGY_LIST), 'lease' as const),
   table: option(tableName, ['nestlock']),
   createTable: option(flag, true),
   commandTimeout: option(duration(10), 2_000),
