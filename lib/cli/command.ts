@@ -17,8 +17,8 @@ export interface Command {
 }
 
 /**
- * Runs a command under its lock. Resolves with its shell-style exit code when it exits. If the command was asked to terminate, also waits
- * until all its descendants have exited.
+ * Runs a command under its lock. Resolves with its shell-style exit code when it exits. If the command has crashed or was asked to
+ * terminate, also waits until all its descendants have exited.
  *
  * @param guard - the watchdog process that terminates the command. Await `guard.ready()` first
  * @param onRemaining - called periodically while descendants are still running
@@ -26,14 +26,14 @@ export interface Command {
  */
 export async function runCommand(
   { words: [file, ...args], isScript }: Command,
-  { lock, ttl }: { readonly lock: Lock; readonly ttl: number },
+  lock: Lock,
   guard: Guard,
   onRemaining: (left: readonly string[]) => void,
 ): Promise<number> {
   // In a terminal, the command stays in the foreground, so that it can prompt for a password and receives Ctrl+C directly. Otherwise it
   // gets its own session, so that a signal reaches all its descendants at once.
   const detached = !IS_WINDOWS && !hasTerminal();
-  const deadline = new Deadline(lock, guard, ttl);
+  const deadline = new Deadline(lock, guard);
   let canary: Canary | undefined;
   try {
     const runs = [process.env[RUNS], guard.run].filter(Boolean).join();
@@ -45,6 +45,7 @@ export async function runCommand(
     signals.onSignal = (name) => void forwardSignal(name, guard, canary);
     const [code, signal] = (await once(child, 'exit')) as [number | null, NodeJS.Signals | null];
     if (signal === 'SIGKILL' || (IS_WINDOWS && code === 1)) deadline.onKill();
+    if (signal !== null && !signals.received.has(signal)) deadline.onCrash();
     process.on('beforeExit', () => leaveTerminal(signal === 'SIGKILL'));
     if (deadline.stopped || signals.mayHaveEnded || signal !== null) await guard.allEnded(onRemaining);
     if (deadline.stopped) throw deadline.stopped;

@@ -29,12 +29,15 @@ export class Deadline {
   stopped: StoppedError | undefined;
   /** Whether the run has finished, so that no process remains to be terminated. */
   isClosed = false;
+  /** When the watchdog kills the command unless the lock is renewed, on the machine's clock. */
+  #killAt = Infinity;
+  /** The limit that `onCrash` has set for `#killAt`. */
+  #limit = Infinity;
   readonly #alarm = new Alarm(systemClock);
 
   constructor(
     private readonly lock: Lock,
     private readonly guard: Guard,
-    private readonly ttl: number,
   ) {
     subscribe('nestlock:renew', this.#onRenewal);
     // Deferred, so that Node reports the command's exit first if the command has already exited.
@@ -43,12 +46,11 @@ export class Deadline {
   }
 
   readonly #onRenewal = (): void => {
-    if (this.stopped) return;
+    if (this.stopped || machineNow() >= this.#killAt) return;
     const left = this.lock.remainingTime();
-    this.guard.send({ until: machineNow() + left - Math.min(MARGIN, left / 6) });
-    // `left` is well below the TTL if the store has a shorter session timeout, as ZooKeeper may. Up to three quarters of `left` can then
-    // pass before the next renewal, so schedule SIGTERM closer to the expiry.
-    this.#expectRenewal(left, Math.min(GRACE_PERIOD, left / (left > 0.9 * this.ttl ? 3 : 8)));
+    this.#killAt = machineNow() + left - Math.min(MARGIN, left / 6);
+    this.guard.send({ until: Math.min(this.#killAt, this.#limit) });
+    this.#expectRenewal(left, Math.min(GRACE_PERIOD, left / 3));
   };
 
   /** Schedules SIGTERM for `notice` ms before the lock expires. A renewal reschedules it. */
@@ -84,9 +86,17 @@ export class Deadline {
     this.stopped ??= error;
   }
 
-  /** Handles a killed command. If the lock is no longer held, assumes that the watchdog killed the command, and reports the loss. */
+  /** Handles a killed command. If the watchdog's deadline has passed, assumes that the watchdog killed the command, and reports why. */
   onKill(): void {
     if (!this.lock.held) this.#lose();
+    else if (machineNow() >= this.#killAt) this.#stop(new StoppedError(RENEWAL_OVERDUE, 'expired'));
+  }
+
+  /** Terminates the processes that a crashed command has left, which could otherwise keep the lock indefinitely. */
+  onCrash(): void {
+    if (this.stopped) return;
+    this.#limit = machineNow() + GRACE_PERIOD;
+    this.guard.send({ tell: 'SIGTERM', until: Math.min(this.#killAt, this.#limit) });
   }
 
   close(): void {

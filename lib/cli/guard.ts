@@ -88,18 +88,20 @@ export class Guard {
 
   /** Resolves when the watchdog is ready to terminate a command. @throws GuardError, or the abort reason of `signal` */
   async ready(signal: AbortSignal): Promise<void> {
-    const abortOrTimeout = AbortSignal.any([signal, AbortSignal.timeout(START_TIMEOUT)]);
-    await new Promise<void>((resolve, reject) => {
+    signal.throwIfAborted();
+    const started = new Promise<void>((resolve, reject) => {
       this.#onReady = resolve;
       this.#onFailure = ({ message }) =>
         reject(new GuardError(`cannot start the watchdog process for the command: ${message}`));
-      abortOrTimeout.addEventListener('abort', () => {
-        if (signal.aborted) reject(signal.reason as Error);
-        else this.#onFailure?.(new Error(`it did not answer within ${START_TIMEOUT} ms`));
-      });
+      signal.addEventListener('abort', () => reject(signal.reason as Error));
       if (this.#isReady) resolve();
       else if (this.#failure) this.#onFailure(this.#failure);
     });
+    const timer = setTimeout(
+      () => this.#fail(new Error(`it did not answer within ${START_TIMEOUT} ms`)),
+      START_TIMEOUT,
+    );
+    await started.finally(() => clearTimeout(timer));
   }
 
   send(instruction: Instruction): void {

@@ -130,7 +130,6 @@ class Run {
   }
 
   async #work(lock: Lock): Promise<void> {
-    const { command, ttl } = this.args;
     this.#hasAnswered = true;
     this.#info('acquired', `has the lock ${this.#quotedKey}`);
     const guard = this.#guard ?? this.#startGuard();
@@ -140,7 +139,7 @@ class Run {
       signals.waiting.throwIfAborted(); // a signal may have arrived since the lock was granted
       if (!lock.held) throw new LockUnavailableError('The lock ended before the command began: the store is too slow.');
       this.#isRunning = true;
-      this.#finish(await runCommand(command, { lock, ttl }, guard, (left) => this.#onRemaining(left)));
+      this.#finish(await runCommand(this.args.command, lock, guard, (left) => this.#onRemaining(left)));
     } finally {
       await guard.end();
     }
@@ -163,7 +162,7 @@ class Run {
 
   #onRemaining = (left: readonly string[]): void => {
     this.#onRemaining = () => undefined;
-    this.#info(
+    this.log(
       'left',
       `keeps the lock ${this.#quotedKey}, because child processes are still running: ${left.join(', ')}`,
       { left },

@@ -18,7 +18,8 @@ const SIGNALS = [...TERMINATING, ...FATAL_BY_DEFAULT, ...HARMLESS];
 /** Handles the CLI's signals. Before the command starts, a signal aborts the wait for the lock. Afterwards, signals are forwarded. */
 class Signals {
   readonly #waiting = new AbortController();
-  readonly #received = new Set<NodeJS.Signals>();
+  /** Read-only outside this class. */
+  readonly received = new Set<NodeJS.Signals>();
   /** Receives the signals while the command runs. */
   onSignal: ((name: NodeJS.Signals) => void) | undefined;
   /** The exit code, if a signal has aborted the wait: 128 plus the signal number. */
@@ -36,16 +37,16 @@ class Signals {
 
   /** Whether the CLI has received a signal that asks it to terminate. */
   get wasInterrupted(): boolean {
-    return TERMINATING.some((name) => this.#received.has(name));
+    return TERMINATING.some((name) => this.received.has(name));
   }
 
   /** Whether a received signal may have terminated part of the command's process tree. */
   get mayHaveEnded(): boolean {
-    return [...this.#received].some((name) => !HARMLESS.includes(name));
+    return [...this.received].some((name) => !HARMLESS.includes(name));
   }
 
   readonly #receive = (name: NodeJS.Signals): void => {
-    this.#received.add(name);
+    this.received.add(name);
     if (this.onSignal) return this.onSignal(name);
     if (HARMLESS.includes(name)) return;
     this.code = exitCodeOf(name);
@@ -69,7 +70,7 @@ class Signals {
 
   /** Re-raises SIGINT if Ctrl+C terminated the command. A shell only breaks out of a loop if its child dies from the signal. */
   finish(code: number): void {
-    if (code !== exitCodeOf('SIGINT') || !this.#received.has('SIGINT') || IS_WINDOWS) return;
+    if (code !== exitCodeOf('SIGINT') || !this.received.has('SIGINT') || IS_WINDOWS) return;
     this.restoreDefaults();
     process.kill(process.pid, 'SIGINT');
   }

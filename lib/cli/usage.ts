@@ -9,7 +9,8 @@ Options for run:
   --wait <time>     Maximum wait for the lock or an unavailable store, such as 10m.
                     Default: wait indefinitely for the lock, but exit if the store is unavailable from the start.
   --skip            Skip the command and exit with 0 if the lock is held.
-  --once <time>     Skip the command if a successful run started within this period, such as 1h.
+  --once <time>     Skip the command if a successful run started within this period.
+                    With cron, use half the interval (30m for an hourly job), because start times vary.
                     Not available with --shared, --permits or ZooKeeper.
   --ttl <time>      How long the lock stays held if this machine crashes. Default: 30s.
   --shared          Run concurrently with other --shared commands.
