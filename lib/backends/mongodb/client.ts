@@ -28,6 +28,8 @@ export interface Link {
   readonly client: MongoClient;
   /** Returns the database of the locks, or `undefined` while Mongoose is still connecting and has not revealed its database. */
   db(): Db | undefined;
+  /** Whether the driver has found a standalone server, rather than a replica set or `mongos`. */
+  isStandalone: boolean;
   /** Whether no setting names a database, so that the driver has chosen "test". */
   readonly isUnnamed: boolean;
 }
@@ -73,7 +75,6 @@ export function createClient(settings: MongoSettings, { slowness = 1, logsInAtDb
       retryWrites: false, // `LeaseStrategy` retries instead, since a driver's retry would hide whether a failed request was ever sent
     });
     const readConcern = { level: 'local' } as ReadConcern; // enough, since a compare-and-set confirms the read before a lock is granted
-    // A standalone MongoDB 4.2 does not journal majority writes by default.
     const writeConcern = { w: 'majority', journal: true, wtimeoutMS: Math.ceil(commandTimeout) } as const;
     const dbOptions = { readPreference: 'primary', readConcern, writeConcern } as const;
     let db: Db | undefined;
@@ -81,7 +82,12 @@ export function createClient(settings: MongoSettings, { slowness = 1, logsInAtDb
     const isDefault = typeof target === 'string' || !('databaseName' in target || 'getClient' in target);
     const isUnnamed = isDefault && !dbName && client.options.dbName === 'test' && !/\/test(\?|$)/.test(url);
     db = open(dbName || (isDefault ? client.options.dbName : databaseOf(target)));
-    return { client, isUnnamed, db: () => (db ??= open(databaseOf(target as object))) };
+    const link = { client, isUnnamed, isStandalone: false, db: () => (db ??= open(databaseOf(target as object))) };
+    client.on('topologyDescriptionChanged', ({ newDescription: { type, servers } }) => {
+      const [server] = servers.values();
+      if (type === 'Single' && server?.type !== 'Unknown') link.isStandalone = server?.type === 'Standalone';
+    });
+    return link;
   } catch (error) {
     const reason = reasonOf(messageOf(error).replaceAll(url, '…'));
     throw new LockConfigError(`The MongoDB driver rejected the URL or the options: ${reason}.`);
