@@ -1,16 +1,21 @@
 import { randomInt } from 'node:crypto';
 import { lookup } from 'node:dns/promises';
+import { once } from 'node:events';
+import { connect } from 'node:net';
 import { type Clock, sleepUnref } from '../../core/runtime/clock';
 import type { ZooKeeperSettings } from './options';
 
-/** How long the DNS may take to answer, in ms. */
+/** How long to wait for a DNS lookup before the addresses that are already known are used, in ms. */
 const LOOKUP_TIMEOUT = 1_000;
 
 /** The servers' addresses, which are tried one at a time, in rounds, until a server accepts the session. */
 export class Addresses {
   /** The result of the last successful lookup. */
   #known: readonly string[] = [];
+  /** The lookup in progress. There is at most one, because each occupies a thread of Node's pool. */
+  #lookup: Promise<unknown> | undefined;
   #untried: string[] = [];
+  #current: string | undefined;
   /** The number of passes through all addresses since the last successful connection. */
   #rounds = 0;
 
@@ -29,11 +34,11 @@ export class Addresses {
 
   /** A factor for timeouts and delays, which doubles with each pass through all addresses. */
   get backoff(): number {
-    return 2 ** (this.#rounds - 1);
+    return 2 ** Math.max(0, this.#rounds - 1);
   }
 
   next(): string | undefined {
-    return this.#untried.shift();
+    return (this.#current = this.#untried.shift());
   }
 
   /** Resets the backoff after a successful connection, so that the next reconnect can try all addresses again. */
@@ -44,23 +49,42 @@ export class Addresses {
 
   /** Starts a new pass through all addresses. Repeats the DNS lookup only if the previous pass failed or no address is known. */
   async nextRound(): Promise<void> {
-    if (this.#rounds++ > 0 || this.count === 0) {
-      const found = await this.#lookUp();
-      if (found.length > 0) this.#known = found;
-    }
+    if (this.#rounds++ > 0 || this.count === 0) await this.#refresh();
     const { host_order_deterministic: isOrdered } = this.settings.options as { host_order_deterministic?: unknown };
     this.#untried = isOrdered ? [...this.#known] : shuffled(this.#known);
   }
 
-  /** Resolves the host names. The client's own DNS lookup would block the event loop. */
-  async #lookUp(): Promise<readonly string[]> {
-    const found = this.settings.servers.map(async ({ host, port }) => {
-      const looking = lookup(host, { all: true }).catch(() => []);
-      const addresses = await Promise.race([looking, sleepUnref(this.clock, LOOKUP_TIMEOUT)]);
-      return (addresses ?? []).map(({ address }) => `${address}:${port}`);
-    });
-    return (await Promise.all(found)).flat();
+  /** Probes the other servers, or the only one, and makes the first that responds the next address. Rejects if none responds in `ms`. */
+  async selectResponsive(ms: number): Promise<void> {
+    await this.#refresh();
+    const others = this.#known.filter((address) => address !== this.#current || this.count === 1);
+    this.#untried = [await Promise.any(others.map((address) => probe(address, ms)))];
   }
+
+  async #refresh(): Promise<void> {
+    this.#lookup ??= this.#lookUp().finally(() => (this.#lookup = undefined));
+    do await Promise.race([this.#lookup, sleepUnref(this.clock, LOOKUP_TIMEOUT)]);
+    while (this.count === 0 && this.#lookup !== undefined);
+  }
+
+  /** Resolves the host names, and applies each answer as it arrives. The client's own DNS lookup would block the event loop. */
+  #lookUp(): Promise<unknown> {
+    const found: string[][] = [];
+    const lookups = this.settings.servers.map(async ({ host, port }, i) => {
+      found[i] = (await lookup(host, { all: true })).map(({ address }) => `${address}:${port}`);
+      this.#known = found.flat();
+    });
+    return Promise.allSettled(lookups);
+  }
+}
+
+/** Resolves with the address when its server replies to `srvr`, a command that needs no session. Any reply counts, even a refusal. */
+async function probe(address: string, ms: number): Promise<string> {
+  const colon = address.lastIndexOf(':');
+  const socket = connect(Number(address.slice(colon + 1)), address.slice(0, colon)).unref();
+  socket.write('srvr');
+  await once(socket, 'data', { signal: AbortSignal.timeout(Math.ceil(ms)) }).finally(() => socket.destroy());
+  return address;
 }
 
 function shuffled<T>(list: readonly T[]): T[] {

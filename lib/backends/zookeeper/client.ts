@@ -40,6 +40,8 @@ export interface ZooKeeperClient extends ClientRequests {
   init(): unknown;
   /** Closes the client, and ends the session if connected. Any call after this, or after the `close` event, crashes the process. */
   close(): unknown;
+  /** Replaces the list of servers. Closes the socket if its server is not in the new list. */
+  set_servers(addresses: string): number;
   add_auth(scheme: string, auth: string, done: Done): number;
   a_set_acl(path: string, version: number, acl: readonly object[], done: Done): number;
   on(event: string, listener: Listener): unknown;

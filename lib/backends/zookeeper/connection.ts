@@ -81,6 +81,13 @@ export class Connection {
     this.#client.close();
   }
 
+  /** Closes the connection without ending the session, which `close()` alone would do. */
+  abandon(): void {
+    if (this.#isOver) return;
+    this.#client.set_servers('0.0.0.0:1'); // never contacted, because the client is closed first
+    if (this.#client.state !== CONNECTED) this.#lose();
+  }
+
   #lose(): void {
     if (this.#isOver) return;
     this.close();

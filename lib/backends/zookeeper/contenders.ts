@@ -14,9 +14,12 @@ export const RECIPES: Readonly<Record<Recipe['name'], Recipe>> = {
   mutex: { name: 'mutex', tags: { exclusive: 'lock-' } },
 };
 
+/** The maximum of a node's sequence counter. All further children get this number or a negative one, which may repeat too. */
+const LAST_NUMBER = 2 ** 31 - 1;
+
 interface Contender {
   readonly mode: LockMode;
-  /** The node's sequence number: a signed 32-bit integer that wraps around. */
+  /** The node's sequence number, as an unsigned 32-bit integer: negative numbers occur only after `LAST_NUMBER`. */
   readonly number: number;
   /** The maximum number of shared holders, including this contender. */
   readonly permits: number;
@@ -53,9 +56,9 @@ export function positionOf(own: string | undefined, names: readonly string[], re
   let nearest: { readonly name: string; readonly number: number } | undefined;
   for (const name of names) {
     const other = parse(name, recipe);
-    if (!isBefore(other.number, number)) continue;
+    if (other.number >= number) continue;
     if (mode === 'exclusive' || other.mode === 'exclusive') {
-      if (!nearest || isBefore(nearest.number, other.number)) nearest = { name, number: other.number };
+      if (!nearest || nearest.number < other.number) nearest = { name, number: other.number };
     } else {
       holders++;
       limit = Math.min(limit, other.permits);
@@ -63,6 +66,11 @@ export function positionOf(own: string | undefined, names: readonly string[], re
   }
   if (nearest) return { behind: nearest.name };
   return holders <= limit ? 'held' : 'noPermit';
+}
+
+/** Checks whether the node's sequence number is unique. Nodes with equal numbers would not wait for each other. */
+export function hasUniqueNumber(name: string, recipe: Recipe): boolean {
+  return parse(name, recipe).number < LAST_NUMBER;
 }
 
 /** The holders of a lock, and the number of waiters. */
@@ -89,7 +97,7 @@ export function contendersIn(names: readonly string[]): Contenders {
 export function namesOf(id: string, names: readonly string[], recipe: Recipe): readonly string[] {
   const own = names.filter((name) => name.startsWith(prefixOf(id)));
   if (own.length < 2) return own;
-  return own.sort((a, b) => (isBefore(parse(a, recipe).number, parse(b, recipe).number) ? -1 : 1));
+  return own.sort((a, b) => parse(a, recipe).number - parse(b, recipe).number);
 }
 
 /** Parses a node name. Returns `undefined` if the node belongs to another recipe, or is not a lock node. */
@@ -99,7 +107,7 @@ function read(name: string, { tags }: Recipe): Contender | undefined {
     const digits = tag === undefined ? undefined : NUMBERS[tag]!.exec(name)?.[1];
     if (digits === undefined) continue;
     const limit = mode === 'shared' ? PERMITS.exec(name)?.[1] : undefined;
-    return { mode, number: Number(digits), permits: limit === undefined ? Infinity : Number(limit) };
+    return { mode, number: Number(digits) >>> 0, permits: limit === undefined ? Infinity : Number(limit) };
   }
   return undefined;
 }
@@ -130,9 +138,4 @@ const PERMITS = /^_c_[\da-f-]{36}-p(\d+)-/;
 
 function nameWith(tag: string): RegExp {
   return new RegExp(`^(?:_c_[\\da-f-]+-|[\\da-f-]{32,36}-?)?${tag}(\\d{10}|-\\d{9,10})$`, 'i');
-}
-
-/** Compares sequence numbers, allowing for 32-bit wrap-around (RFC 1982). */
-function isBefore(a: number, b: number): boolean {
-  return ((a - b) | 0) < 0;
 }

@@ -69,6 +69,12 @@ export function notConnected(connect: string, ms: number, problem: unknown): Loc
   return describe(`There was no connection to ZooKeeper within ${ms} ms (${connect})`, problem, advice);
 }
 
+/** Creates the error for a lock whose node has used up its sequence numbers. */
+export function counterFull(path: string): LockUnavailableError {
+  const advice = 'Delete that node when it has no children, which resets the counter';
+  return describe(`The sequence counter of the ZooKeeper node "${path}" has reached its maximum`, undefined, advice);
+}
+
 /** Returns advice on fixing a permanent error, or `undefined` if the error may be temporary. */
 export function adviceFor(error: unknown): string | undefined {
   const answer = error instanceof ZooKeeperError ? ERROR_CODES[error.code] : undefined;

@@ -1,5 +1,7 @@
 import type { Claim, Grant, Loss, ReleaseAnswer } from '../../core/backend';
 import type { ClaimNode } from './claim-node';
+import { Code } from './client';
+import { hasCode } from './failures';
 import type { Session, SessionGrant } from './session';
 
 /** How many fencing tokens are reserved for each zxid (ZooKeeper transaction ID) of the lock's node. */
@@ -14,9 +16,10 @@ export class ZooKeeperGrant implements Grant, SessionGrant {
   readonly path: string;
   /** Whether the lock was lost, or its release has begun. */
   isOver = false;
-  unwatch: (() => void) | undefined;
+  #unwatch: (() => void) | undefined;
   #loss: Loss | undefined;
   #listener: ((loss: Loss) => void) | undefined;
+  #renewalListener: ((validUntil: number) => void) | undefined;
   #answer: Promise<ReleaseAnswer> | undefined;
 
   /** @param zxid - the ID of the last transaction that changed the lock's children before this grant. It increases with each holder */
@@ -40,6 +43,25 @@ export class ZooKeeperGrant implements Grant, SessionGrant {
     else this.#listener = listener;
   }
 
+  whenRenewed(listener: (validUntil: number) => void): void {
+    this.#renewalListener = listener;
+  }
+
+  onRenewed(): void {
+    this.#watch();
+    this.#renewalListener?.(this.session.validUntil);
+  }
+
+  /** Reports the lock as lost when its node is deleted. Watching starts at the first heartbeat, since most locks are released earlier. */
+  #watch(): void {
+    this.#unwatch ??= this.session.watches.watch(this.path, (error) => {
+      this.#unwatch = undefined;
+      if (hasCode(error, Code.noNode))
+        this.lose({ reason: 'stolen', cause: new Error(`Another client has deleted the node "${this.path}"`) });
+      else if (error === undefined && !this.isOver) this.#watch(); // fails with `noNode` if the event was a deletion, not a change
+    });
+  }
+
   lose(loss: Loss): void {
     if (this.isOver) return;
     this.#loss = loss;
@@ -50,7 +72,7 @@ export class ZooKeeperGrant implements Grant, SessionGrant {
   end(): void {
     this.isOver = true;
     this.session.grants.delete(this);
-    this.unwatch?.();
+    this.#unwatch?.();
   }
 
   release(): Promise<ReleaseAnswer> {

@@ -1,5 +1,6 @@
 import { type ClientRequests, Code, defer, Flags, type Stat, type ZooKeeperClient } from './client';
 import { hasCode, ZooKeeperError } from './failures';
+import type { ZooKeeperSettings } from './options';
 import { isBelow, parentOf } from './paths';
 
 export interface Listing {
@@ -7,6 +8,8 @@ export interface Listing {
   /** The ID (zxid) of the transaction that last created or deleted a child. */
   readonly zxid: number;
 }
+
+type NodeSettings = Pick<ZooKeeperSettings, 'root' | 'auth'>;
 
 const ANY_VERSION = -1;
 
@@ -18,6 +21,8 @@ type Start<V extends readonly unknown[]> = (done: (code: number, message: string
 
 /** Sends requests over one connection. Methods reject with a `ZooKeeperError`, whose code is `invalidState` if the connection is closed. */
 export class Requests {
+  /** The number of requests that have ended. Read-only outside this class. */
+  replies = 0;
   readonly #requests: ClientRequests;
   readonly #listings = new Map<string, Promise<Listing>>();
   #isOver = false;
@@ -44,8 +49,20 @@ export class Requests {
     return this.#send('delete', path, (done) => this.#requests.a_delete_(path, ANY_VERSION, done), nothing);
   }
 
-  write(path: string): Promise<void> {
-    return this.#send('set', path, (done) => this.#requests.a_set(path, '', ANY_VERSION, done), nothing);
+  /** Writes to an ephemeral node of this session, and first creates the node if it is missing. */
+  async writeEphemeral(path: string, settings: NodeSettings): Promise<void> {
+    for (;;) {
+      try {
+        return await this.#send('set', path, (done) => this.#requests.a_set(path, '', ANY_VERSION, done), nothing);
+      } catch (error) {
+        if (!hasCode(error, Code.noNode)) throw error;
+      }
+      await this.makeContainers(parentOf(path), settings);
+      await this.create(path, '', Flags.ephemeral).catch((error: unknown) => {
+        // An earlier request created the node, or the server deleted the empty container again.
+        if (!hasCode(error, Code.nodeExists) && !hasCode(error, Code.noNode)) throw error;
+      });
+    }
   }
 
   /** Watches the node for one `deleted` or `changed` event. Uses `get`, because `exists` would leave a watch on a missing node. */
@@ -89,7 +106,7 @@ export class Requests {
    * Creates the node and its missing parents as containers, which the server deletes after they have been empty for a while. With
    * `auth`, only the same user can access the root and the nodes below it.
    */
-  async makeContainers(path: string, settings: { root: string; auth: string | undefined }): Promise<void> {
+  async makeContainers(path: string, settings: NodeSettings): Promise<void> {
     for (;;) {
       try {
         await this.create(path, '', Flags.container);
@@ -123,6 +140,7 @@ export class Requests {
       const fail = (code: number, message?: string): void => reject(new ZooKeeperError(code, operation, path, message));
       if (this.#isOver) return fail(Code.invalidState);
       const code = start((answer, message, ...values) => {
+        this.replies++;
         defer(() => (answer === Code.ok ? resolve(read(...values)) : fail(answer, message)));
       });
       if (code !== Code.ok) fail(code);

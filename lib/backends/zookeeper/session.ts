@@ -2,12 +2,12 @@ import type { Loss } from '../../core/backend';
 import { Alarm } from '../../core/runtime/alarm';
 import type { Clock } from '../../core/runtime/clock';
 import { Addresses } from './addresses';
-import { Code, Flags } from './client';
+import { Code } from './client';
 import { Connection, type Credentials } from './connection';
 import type { Driver } from './driver';
-import { hasCode, ZooKeeperError } from './failures';
+import { ZooKeeperError } from './failures';
 import type { ZooKeeperSettings } from './options';
-import { heartbeatPath, parentOf } from './paths';
+import { heartbeatPath } from './paths';
 import type { Requests } from './requests';
 import { SessionLease } from './session-lease';
 import { Watches } from './watches';
@@ -27,6 +27,8 @@ const DEFAULTS = { debug_level: 0, response_counter_limit: 2 ** 31 - 1 };
 /** A grant that ends with the session. */
 export interface SessionGrant {
   lose(loss: Loss): void;
+  /** Called after each accepted heartbeat. */
+  onRenewed(): void;
 }
 
 /**
@@ -53,6 +55,8 @@ export class Session {
   #connectingSince!: number;
   readonly #addresses: Addresses;
   #heartbeat: Promise<void> | undefined;
+  /** How long a heartbeat may take before the server counts as silent, in ms. It rises with slow replies, and decays with fast ones. */
+  #tolerance = 0;
   /** Schedules the next heartbeat, or the next check of a connection attempt. */
   readonly #alarm: Alarm;
 
@@ -178,49 +182,52 @@ export class Session {
     this.onChange();
   }
 
-  /** Sends a heartbeat unless one is in flight, and schedules the next heartbeat. */
+  /** Sends a heartbeat unless one is in flight. */
   #sendHeartbeat(): Promise<void> {
-    this.#alarm.set(this.timeout / HEARTBEATS, () => void this.#sendHeartbeat().catch(() => undefined));
     if (this.#heartbeat) return this.#heartbeat;
+    this.#scheduleHeartbeat(this.clock.now());
     const heartbeat = this.#renewLease().finally(() => {
       if (this.#heartbeat === heartbeat) this.#heartbeat = undefined;
     });
     return (this.#heartbeat = heartbeat);
   }
 
+  /**
+   * Schedules the next heartbeat. If the server has sent nothing by then, moves the session, because the client would only notice after
+   * the locks have expired. Another server must respond first: if the network is slow, reconnecting would only lose more time.
+   */
+  #scheduleHeartbeat(lastSentAt: number): void {
+    const connection = this.#connection!;
+    const { replies } = connection.requests;
+    const isSilent = (): boolean => connection.requests.replies === replies;
+    const move = (): void => {
+      if (!isSilent()) return;
+      this.#tolerance = this.timeout / 2; // the next server may be just as slow
+      connection.abandon();
+    };
+    this.#alarm.set(this.timeout / HEARTBEATS, () => {
+      if (!this.#heartbeat) return void this.#sendHeartbeat().catch(() => undefined);
+      this.#scheduleHeartbeat(lastSentAt);
+      if (isSilent() && this.clock.now() - lastSentAt > this.#tolerance)
+        this.#addresses.selectResponsive(this.timeout / HEARTBEATS).then(move, () => undefined);
+    });
+  }
+
   async #renewLease(): Promise<void> {
     const connection = this.#connection;
+    const path = heartbeatPath(this.settings.root, this.id);
     const sentAt = this.clock.now();
     try {
-      await this.#writeNode();
-      if (connection !== this.#connection) throw new ZooKeeperError(Code.connectionLoss, 'set', this.#path);
+      await this.requests.writeEphemeral(path, this.settings);
+      if (connection !== this.#connection) throw new ZooKeeperError(Code.connectionLoss, 'set', path);
       this.#lease.written(sentAt, this.clock.now());
+      this.#tolerance = Math.max(2 * (this.clock.now() - sentAt), 0.8 * this.#tolerance);
       this.#setUsable(true, undefined);
+      for (const grant of this.grants) grant.onRenewed();
     } catch (error) {
       const isConnectionLoss = error instanceof ZooKeeperError && error.isConnectionLoss;
       if (!isConnectionLoss && !this.isOver) this.#setUsable(false, error as Error);
       throw error;
     }
-  }
-
-  async #writeNode(): Promise<void> {
-    const { requests } = this;
-    const path = this.#path;
-    for (;;) {
-      try {
-        return await requests.write(path);
-      } catch (error) {
-        if (!hasCode(error, Code.noNode)) throw error;
-      }
-      await requests.makeContainers(parentOf(path), this.settings);
-      await requests.create(path, '', Flags.ephemeral).catch((error: unknown) => {
-        // An earlier heartbeat created the node, or the server deleted the empty container again.
-        if (!hasCode(error, Code.nodeExists) && !hasCode(error, Code.noNode)) throw error;
-      });
-    }
-  }
-
-  get #path(): string {
-    return heartbeatPath(this.settings.root, this.id);
   }
 }

@@ -31,6 +31,7 @@ export class LeaseKeeper {
     lease.dueAt = dueTime(lease, now, due);
     lease.isInFlight = false;
     this.#leases.add(lease);
+    if (lease.grant.whenRenewed) this.#followRenewals(lease);
     this.#wake(wakeTime(lease), now);
   }
 
@@ -87,16 +88,25 @@ export class LeaseKeeper {
       lease.isInFlight = false;
       const answer = answers[i];
       if (answer === null) return lease.lose({ reason: 'stolen' });
-      if (answer === undefined) {
-        lease.dueAt = dueTime(lease, now, RETRY);
-      } else {
-        lease.validUntil = Math.max(lease.validUntil, answer - lease.surplus);
-        lease.renewalError = undefined;
-        lease.dueAt = dueTime(lease, now, this.backend.renewsAfter ?? DUE);
-        this.events.renewed(lease);
-      }
+      if (answer === undefined) lease.dueAt = dueTime(lease, now, RETRY);
+      else this.#extend(lease, answer, now);
       this.#wake(wakeTime(lease), now);
     });
+  }
+
+  #followRenewals(lease: Lease): void {
+    lease.grant.whenRenewed!((validUntil) => {
+      const now = this.clock.now();
+      const isRenewable = this.#leases.has(lease) && !lease.isInFlight && !lease.isGivenUp;
+      if (isRenewable && lease.expire(now)) this.#extend(lease, validUntil, now);
+    });
+  }
+
+  #extend(lease: Lease, validUntil: number, now: number): void {
+    lease.validUntil = Math.max(lease.validUntil, validUntil - lease.surplus);
+    lease.renewalError = undefined;
+    lease.dueAt = dueTime(lease, now, this.backend.renewsAfter ?? DUE);
+    this.events.renewed(lease);
   }
 
   #wake(at: number, now: number): void {

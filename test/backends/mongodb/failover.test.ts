@@ -1,9 +1,10 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { mongoBackend } from '../../../lib/backends/mongodb';
 import { LockService } from '../../../lib/core/lock-service';
+import { acquireInPhases } from '../../support/faults/renewal-cycle';
 import { type ReplicaSet, startMongo, startReplicaSet } from '../../support/servers/mongodb';
 import { whereMongoRuns } from '../../support/servers/mongodb-program';
-import { until } from '../../support/servers/until';
+import { until, untilRenewed } from '../../support/servers/until';
 import { closeLater, documentsOf, LONG, serviceOn } from './support';
 
 whereMongoRuns(describe)('a replica set of three members', () => {
@@ -44,6 +45,20 @@ whereMongoRuns(describe)('a replica set of three members', () => {
     } finally {
       if (fault === 'killed') await primary.start();
       else primary.resume();
+    }
+  });
+
+  test('if the primary goes silent, locks are renewed on the new primary, from any point of their renewal cycle', async () => {
+    const acquire = (key: string) => serviceOn({ url, commandTimeout: '25s' }, { ttl: '45s' }).acquire(key);
+    const locks = await acquireInPhases('silent', 6_000, acquire);
+    const primary = await set.primary();
+    primary.pause();
+    try {
+      await Promise.all(locks.map(untilRenewed));
+      for (const { keys } of locks) expect(await serviceOn({ url }).tryAcquire(keys)).toBeNull();
+      for (const lock of locks) await lock.release();
+    } finally {
+      primary.resume();
     }
   });
 
@@ -121,3 +136,17 @@ whereMongoRuns(test)(
     }
   },
 );
+
+whereMongoRuns(test)('a standalone server that is killed right after a grant keeps the lock', async () => {
+  const server = await startMongo();
+  closeLater({ close: () => server.stop() });
+  const [holder, other] = [serviceOn({ url: server.url }), serviceOn({ url: server.url })];
+  // The server also writes its journal periodically, so a single round would often pass by chance.
+  for (let round = 0; round < 12; round++) {
+    const lock = await holder.acquire('k');
+    await server.kill();
+    await server.start();
+    expect(await other.tryAcquire('k')).toBeNull();
+    await lock.release();
+  }
+});

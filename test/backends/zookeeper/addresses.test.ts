@@ -1,7 +1,9 @@
 import type dns from 'node:dns/promises';
 import { once } from 'node:events';
 import { type AddressInfo, createServer } from 'node:net';
-import { until } from '../../support/servers/until';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { untilPhase } from '../../support/faults/renewal-cycle';
+import { until, untilRenewed } from '../../support/servers/until';
 import { untilQueued, proxyOf, serviceOn, useZooKeeper } from './support';
 
 const mockLookup = jest.fn();
@@ -50,4 +52,43 @@ it('while no server can be reached, connections are not retried without a pause'
   const service = await serviceOn({ connect: 'nowhere:1', sessionTimeout: 4_000, commandTimeout: '2s' });
   await expect(service.acquire('k')).rejects.toThrow('There was no connection to ZooKeeper within 2000 ms');
   expect(mockLookup.mock.calls.length).toBeLessThan(20);
+});
+
+it('a slow name server only delays the connection', async () => {
+  mockLookup.mockImplementation(() => sleep(2_500, [{ address: '127.0.0.1', family: 4 }]));
+  const service = await serviceOn({ connect: `slow:${zookeeper.server.port}`, commandTimeout: '30s' });
+  expect(await service.run('k', () => 'done')).toBe('done');
+});
+
+it('a lookup is not repeated while it is in progress', async () => {
+  mockLookup.mockReturnValueOnce(Promise.resolve([{ address: '127.0.0.1', family: 4 }]));
+  mockLookup.mockReturnValue(new Promise(() => undefined));
+  const service = await serviceOn({ connect: 'nowhere:1', commandTimeout: '2s' });
+  await expect(service.acquire('k')).rejects.toThrow('There was no connection to ZooKeeper');
+  expect(mockLookup.mock.calls.length).toBeLessThanOrEqual(2);
+});
+
+it('a name that never resolves does not block the other servers', async () => {
+  mockLookup.mockImplementation((host) => (host === 'stuck' ? new Promise(() => undefined) : undefined));
+  const service = await serviceOn(`stuck,${zookeeper.server.connectString}`);
+  expect(await service.run('k', () => 'done')).toBe('done');
+});
+
+it('a session moves from a silent server to a server whose address has changed', async () => {
+  const { server } = zookeeper;
+  const proxy = await proxyOf(server);
+  let address = '127.0.0.2'; // the server does not listen here
+  mockLookup.mockImplementation((host) => (host === 'moved' ? Promise.resolve([{ address, family: 4 }]) : undefined));
+  const connect = `${proxy.connectString},moved:${server.port}`;
+  const service = await serviceOn(
+    { connect, sessionTimeout: 21_000, options: { host_order_deterministic: true } },
+    { ttl: '30s' },
+  );
+  const lock = await service.acquire('k');
+  await untilPhase(lock, 0);
+  address = server.host;
+  proxy.drop('both');
+  await untilRenewed(lock);
+  expect(lock.held).toBe(true);
+  await lock.release();
 });

@@ -1,10 +1,12 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { LockUnavailableError } from '../../../lib/core/errors';
-import { until } from '../../support/servers/until';
+import { acquireInPhases, keysFor } from '../../support/faults/renewal-cycle';
+import { until, untilRenewed } from '../../support/servers/until';
 import type { ZooKeeperServer } from '../../support/servers/zookeeper';
 import { untilQueued, nodesOn, serviceOn, sessionsOn, useEnsemble, workerOn } from './support';
 
-const zookeeper = useEnsemble();
+// Without proxies between the servers: closing a client blocks this process, which would stall them and cause further elections.
+const zookeeper = useEnsemble({ isolable: false });
 /** The session timeout, in ms. Longer than a leader election takes. */
 const SESSION = 10_000;
 const init = { ttl: SESSION, waitTimeout: '90s' };
@@ -68,6 +70,36 @@ describe('when one of three servers is killed', () => {
       await shared.release();
     },
   );
+});
+
+describe('when one of three servers goes silent', () => {
+  // The followers give up a silent leader after `syncLimit`, 5 s here. A third of the session timeout must cover that and the election.
+  it.each([
+    ['follower', 21_000],
+    ['leader', 60_000],
+  ])('the clients of the %s keep their locks and their places in the queue', async (mode, sessionTimeout) => {
+    const { ensemble } = zookeeper;
+    const victim = mode === 'leader' ? await ensemble.leader() : (await ensemble.followers())[0]!;
+    const open = () => serviceOn({ ...preferring(victim), sessionTimeout }, { ...init, ttl: sessionTimeout });
+    const locks = await acquireInPhases('k', sessionTimeout / 6, async (each) => (await open()).acquire(each));
+    const key = keysFor('k')[0]!;
+    const waiting = (await open()).acquire(key);
+    await untilQueued(victim, key, 2);
+    const before = await nodesOn(victim);
+    expect(await connectionsTo(victim)).toBe(locks.length + 1);
+
+    victim.pause();
+    try {
+      await Promise.all(locks.map(untilRenewed));
+    } finally {
+      victim.resume();
+    }
+    // The old server now reads the requests that it had received, and finds their connections closed. That must not end the sessions.
+    await Promise.all(locks.map(untilRenewed));
+    expect((await nodesOn(await ensemble.leader())).sort()).toEqual(before.sort());
+    for (const lock of locks) await lock.release();
+    await (await waiting).release();
+  });
 });
 
 it('without a majority, locks are unavailable; afterwards, held locks and waiters are still there', async () => {

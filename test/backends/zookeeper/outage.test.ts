@@ -1,5 +1,4 @@
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { Connection } from '../../support/servers/proxy';
 import { untilQueued, nodesOn, proxyOf, serviceOn, sessionsOn, useZooKeeper } from './support';
 
 const zookeeper = useZooKeeper();
@@ -34,10 +33,7 @@ it('a silent connection is replaced in time to keep the lock', async () => {
   const locks = await serviceOn({ connect: proxy.connectString, sessionTimeout, commandTimeout: '20s' }, { ttl });
   const lock = await locks.acquire('k');
   const sessions = await sessionsOn(server);
-  const dead = new Set<Connection>();
-  // Collect the open connections in `dead`. The predicate always returns false, so no connection is cut.
-  proxy.cut((each) => !dead.add(each));
-  proxy.drop('both', (each) => dead.has(each));
+  proxy.silence();
   await locks.run('j', () => undefined);
   expect(await sessionsOn(server)).toEqual(sessions);
   expect(lock.held).toBe(true);

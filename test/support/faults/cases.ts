@@ -1,10 +1,14 @@
+import type { Lock } from '../../../lib/core/lock';
 import { systemClock } from '../../../lib/core/runtime/clock';
 import { checkExclusion } from '../processes/check-exclusion';
 import { wrongClock } from '../servers/clock';
 import { until } from '../servers/until';
+import { acquireInPhases, keysFor } from './renewal-cycle';
 import { type Case, expectNoOverlap, LONG, SHORT } from './scenario';
 
 const HOUR = 3_600_000;
+/** The time between two renewals of a lock with the `SHORT` ttl, in ms. Some backends renew more often. */
+const CYCLE = SHORT / 3;
 const LOST = { held: false, remaining: 0, error: 'LockLostError' };
 const UNAVAILABLE = { name: 'LockUnavailableError' };
 
@@ -42,22 +46,24 @@ export const CALLER_FAULTS: readonly Case[] = [
   {
     name: 'the holder is stopped beyond its ttl: its lock is lost, and ended before another holder got it',
     async play(scenario) {
-      const { key } = scenario;
+      const keys = keysFor(scenario.key);
+      const key = keys[0]!;
       const [holder, next] = await Promise.all([scenario.worker({ ttl: SHORT }), scenario.worker()]);
-      const token = await until('a lock', () => holder.ask('acquire', key, {}));
-      const observed = holder.ask('observed', key);
+      const tokens = await holder.ask('acquireInPhases', scenario.key, CYCLE);
       const firstStep = holder.ask('stall', key, SHORT / 2);
       // The worker starts commands in order, so the reply to `find` proves that the `stall` command above has started.
       await holder.ask('find', key);
       holder.signal('SIGSTOP');
-      const nextToken = await next.ask('acquire', key, {});
-      expect(BigInt(nextToken)).toBeGreaterThan(BigInt(token));
+      const nextTokens = await Promise.all(keys.map((each) => next.ask('acquire', each, {})));
       holder.signal('SIGCONT');
       expect(await firstStep).toMatchObject(LOST);
-      await holder.ask('release', key); // releases the lost lock
-      expect(await next.ask('find', key)).toMatchObject({ held: true });
-      await next.ask('release', key);
-      expectNoOverlap(await observed, (await next.ask('observed', key)).since);
+      for (const [i, each] of keys.entries()) {
+        expect(BigInt(nextTokens[i]!)).toBeGreaterThan(BigInt(tokens[i]!));
+        await holder.ask('release', each); // releases the lost lock
+        expect(await next.ask('find', each)).toMatchObject({ held: true });
+        await next.ask('release', each);
+        expectNoOverlap(await holder.ask('observed', each), (await next.ask('observed', each)).since);
+      }
       expect(await until('another lock', () => holder.ask('acquire', key, {}))).toBeTruthy();
       await holder.ask('release', key);
     },
@@ -79,19 +85,21 @@ export const CALLER_FAULTS: readonly Case[] = [
     name: 'the connection of the holder goes silent: its lock ends before the next waiter gets it',
     needsServer: true,
     async play(scenario) {
-      const { key } = scenario;
+      const keys = keysFor(scenario.key);
       const proxy = await scenario.proxy();
       const [holder, next] = await Promise.all([scenario.worker({ ttl: SHORT, at: proxy }), scenario.worker()]);
-      const token = await until('a lock', () => holder.ask('acquire', key, {}));
-      const observed = holder.ask('observed', key);
+      const tokens = await holder.ask('acquireInPhases', scenario.key, CYCLE);
       proxy.drop('both');
-      expect(BigInt(await next.ask('acquire', key, {}))).toBeGreaterThan(BigInt(token));
-      await next.ask('release', key);
-      const lost = await observed;
-      expectNoOverlap(lost, (await next.ask('observed', key)).since);
-      expect(lost.error).toBe('LockLostError');
+      const takeOver = async (key: string, i: number): Promise<void> => {
+        expect(BigInt(await next.ask('acquire', key, {}))).toBeGreaterThan(BigInt(tokens[i]!));
+        await next.ask('release', key);
+        const lost = await holder.ask('observed', key);
+        expectNoOverlap(lost, (await next.ask('observed', key)).since);
+        expect(lost.error).toBe('LockLostError');
+      };
+      await Promise.all(keys.map(takeOver));
       await proxy.restore();
-      await holder.ask('release', key);
+      for (const key of keys) await holder.ask('release', key);
     },
   },
   {
@@ -291,28 +299,16 @@ export const SERVER_FAULTS: readonly Case[] = [
     async play(scenario) {
       const { key, place } = scenario;
       const locks = await scenario.service({ ttl: SHORT, commandTimeout: 1_000 });
-      const lock = await until('a lock', () => locks.acquire(key));
+      const held = await acquireInPhases(key, CYCLE, (each) => locks.acquire(each));
       place.pause();
       try {
-        // Measure with the clock that the lease uses, because another clock may disagree with it after a wall clock adjustment.
-        const { now } = systemClock;
-        const [start, left] = [now(), lock.remainingTime()];
-        let heldFor = 0;
-        await until('the loss', () => {
-          // Read the time before `lock.held`, so that a pause of this process between the two reads cannot inflate `heldFor`.
-          const since = now() - start;
-          if (lock.held) heldFor = since;
-          return lock.signal.aborted;
-        });
-        expect(now() - start).toBeGreaterThanOrEqual(left);
-        // The lock must end within one ttl of `start`, because its last confirmed renewal was sent before `start`.
-        expect(heldFor).toBeLessThan(SHORT);
+        await Promise.all(held.map(expectLossAtDeadline));
         await expect(locks.tryAcquire(`${key} free`)).rejects.toMatchObject(UNAVAILABLE);
       } finally {
         place.resume();
       }
-      await lock.release();
-      await until('another lock', () => locks.run(key, () => true));
+      for (const lock of held) await lock.release();
+      await until('another lock', () => locks.run(held[0]!.keys, () => true));
     },
   },
   {
@@ -330,3 +326,20 @@ export const SERVER_FAULTS: readonly Case[] = [
     },
   },
 ];
+
+/** Expects that a lock with the `SHORT` ttl, which cannot be renewed from now on, is lost neither before nor after its deadline. */
+async function expectLossAtDeadline(lock: Lock): Promise<void> {
+  // Measure with the clock that the lease uses, because another clock may disagree with it after a wall clock adjustment.
+  const { now } = systemClock;
+  const [start, left] = [now(), lock.remainingTime()];
+  let heldFor = 0;
+  await until('the loss', () => {
+    // Read the time before `lock.held`, so that a pause of this process between the two reads cannot inflate `heldFor`.
+    const since = now() - start;
+    if (lock.held) heldFor = since;
+    return lock.signal.aborted;
+  });
+  expect(now() - start).toBeGreaterThanOrEqual(left);
+  // The lock must end within one ttl of `start`, because its last confirmed renewal was sent before `start`.
+  expect(heldFor).toBeLessThan(SHORT);
+}

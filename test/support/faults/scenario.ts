@@ -4,7 +4,7 @@ import { LockService, type LockServiceInit } from '../../../lib/core/lock-servic
 import { makeBackend } from '../processes/backend-choice';
 import { Worker } from '../processes/worker';
 import type { Observation } from '../processes/worker.fixture';
-import { startProxy, type Target, type TcpProxy } from '../servers/proxy';
+import { startProxy, type Target, TcpProxy } from '../servers/proxy';
 import { Server } from '../servers/server';
 import { until } from '../servers/until';
 import type { Place, Store } from './stores';
@@ -62,6 +62,9 @@ export class Scenario {
     const { choice, options } = this.optionsFor(terms);
     const service = new LockService({ backend: makeBackend(choice), ...options, ...(warn && { warn }) });
     this.closers.push(() => service.close());
+    // Close a proxy first: the ZooKeeper client blocks this process, and thus the proxy, while it waits for the reply to its close request.
+    const { at } = terms;
+    if (at instanceof TcpProxy) this.closers.push(() => at.close());
     await service.open();
     return service;
   }
@@ -78,14 +81,26 @@ export class Scenario {
     return worker;
   }
 
-  /**
-   * Starts a fault-injecting proxy in front of the server. Connect to the proxy only from child processes (`worker()`), because the
-   * ZooKeeper client can block its process, and the proxy runs in this process.
-   */
+  /** Starts a fault-injecting proxy in front of the server. */
   async proxy(): Promise<TcpProxy> {
     const proxy = await startProxy(this.server);
     this.closers.push(() => proxy.close());
     return proxy;
+  }
+
+  /** Returns an address of the store that can be made unavailable without affecting other cases: a proxy, or a file of its own. */
+  async switchableAddress(): Promise<{
+    readonly at: Partial<Target>;
+    stop(this: void): void;
+    start(this: void): unknown;
+  }> {
+    if (this.store.isFile) {
+      const file = await this.store.start();
+      this.closers.push(() => file.stop());
+      return { at: file, stop: () => file.pause(), start: () => file.resume() };
+    }
+    const proxy = await this.proxy();
+    return { at: proxy, stop: () => proxy.cut(), start: () => proxy.restore() };
   }
 
   /** Waits until `count` callers in this process have had to wait for the key. */
@@ -109,6 +124,8 @@ export interface Case {
   readonly name: string;
   /** Whether the case kills the server or breaks connections, and so does not apply to a file-based store. */
   readonly needsServer?: boolean;
+  /** Whether the case expects a lock to survive its connection, and so does not apply to transactions. */
+  readonly needsLease?: boolean;
   play(scenario: Scenario): Promise<void>;
 }
 

@@ -27,6 +27,8 @@ export interface Store {
   readonly endsWithHolder?: boolean;
   /** Whether the store is a file, which has no server to kill and no connections to break. */
   readonly isFile?: boolean;
+  /** Whether a lock is a transaction, which ends with its connection. */
+  readonly isTransaction?: boolean;
   /** Whether the tests are skipped because the server is not available on this machine. */
   readonly isSkipped?: boolean;
   /** Whether the store supports shared locks. Default: true. */
@@ -36,7 +38,7 @@ export interface Store {
 const sql = (kind: 'postgres' | 'mysql', strategy: SqlStrategy, start: Store['start']): Store => ({
   start,
   connect: ({ url }, { commandTimeout }) => [kind, { url: url!, strategy, commandTimeout }] as BackendChoice,
-  ...(strategy === 'transaction' && { endsWithHolder: true, hasShared: false }),
+  ...(strategy === 'transaction' && { isTransaction: true, endsWithHolder: true, hasShared: false }),
 });
 
 /** The stores that the fault tests run against. Each store is configured to keep its granted locks when it is killed and restarted. */

@@ -1,8 +1,9 @@
 import { CALLER_FAULTS, SERVER_FAULTS } from './cases';
+import { OUTAGES } from './outages';
 import { type Case, Scenario } from './scenario';
 import { type Place, type Store, STORES } from './stores';
 
-/** Defines a test for each fault, against a real server of this store. For a file-based store, omits the cases that need a server. */
+/** Defines a test for each fault, against a real server of this store. Omits the cases that do not apply to the store. */
 export function describeFaults(name: keyof typeof STORES): void {
   const store: Store = STORES[name];
   let place: Place;
@@ -12,10 +13,11 @@ export function describeFaults(name: keyof typeof STORES): void {
   });
   afterAll(() => place?.stop());
 
-  const canHappen = ({ needsServer = false }: Case): boolean => !needsServer || store.isFile !== true;
+  const canHappen = ({ needsServer, needsLease }: Case): boolean =>
+    !(needsServer && store.isFile) && !(needsLease && store.isTransaction);
 
   (store.isSkipped ? describe.skip : describe)(name, () => {
-    for (const fault of CALLER_FAULTS.filter(canHappen))
+    for (const fault of [...OUTAGES, ...CALLER_FAULTS].filter(canHappen))
       test.concurrent(fault.name, () => Scenario.play(store, place, fault));
     for (const fault of SERVER_FAULTS.filter(canHappen)) test(fault.name, () => Scenario.play(store, place, fault));
   });

@@ -5,6 +5,7 @@ import type { LockEvent } from '../../../lib/core/holding/events';
 import type { Lock } from '../../../lib/core/lock';
 import { LockService } from '../../../lib/core/lock-service';
 import type { AcquireOptions, LockServiceOptions } from '../../../lib/core/options';
+import { acquireInPhases } from '../faults/renewal-cycle';
 import { type BackendChoice, makeBackend, transactionOf } from './backend-choice';
 import { churnSockets } from './socket-churn';
 
@@ -61,6 +62,14 @@ const stamp = (): string => String(process.hrtime.bigint());
 const commands = {
   async acquire(key: string, terms: AcquireOptions): Promise<string> {
     return keep(key, await locks.acquire(key, { onShutdown, ...terms }));
+  },
+  /** Acquires the locks of `keysFor(key)`, so that they are at different points of their renewal cycles. Resolves with their tokens. */
+  async acquireInPhases(key: string, cycle: number): Promise<string[]> {
+    const acquired = await acquireInPhases(key, cycle, async (each) => {
+      await commands.acquire(each, {});
+      return held.get(each)!;
+    });
+    return acquired.map(({ fencingToken }) => String(fencingToken));
   },
   async tryAcquire(key: string): Promise<string | undefined> {
     const lock = await locks.tryAcquire(key, { onShutdown });

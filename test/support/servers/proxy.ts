@@ -104,6 +104,12 @@ export class TcpProxy implements Target {
     this.addFault({ kind: 'drop', direction, which });
   }
 
+  /** Drops all data on the open connections, as if their server had lost power. New connections work. */
+  silence(): void {
+    const open = new Set<Connection>(this.links);
+    this.drop('both', (connection) => open.has(connection));
+  }
+
   /** Drops only the next chunk of data. */
   dropNext(direction: Direction, which = allConnections): void {
     this.addFault({ kind: 'drop-next', direction, which });

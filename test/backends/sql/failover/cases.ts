@@ -1,5 +1,6 @@
 // Failovers from a primary to its standby, for PostgreSQL and MySQL.
 import type { Lock } from '../../../../lib/core/lock';
+import { acquireInPhases } from '../../../support/faults/renewal-cycle';
 import type { ReplicaPair } from '../../../support/servers/replica';
 import { until, untilRenewed } from '../../../support/servers/until';
 import type { SqlServer } from '../databases';
@@ -30,6 +31,19 @@ export async function keepsEveryLease(scenario: Scenario, pair: Pair): Promise<v
   await Promise.all([untilRenewed(exclusive), untilRenewed(shared)]);
   await Promise.all([exclusive.release(), shared.release()]);
   expect((await rival.tryAcquire('a'))?.fencingToken).toBeGreaterThan(exclusive.fencingToken);
+}
+
+export async function keepsLeasesOfSilentPrimary(scenario: Scenario, pair: Pair): Promise<void> {
+  const address = await scenario.address(pair.primary);
+  const acquire = async (key: string) => (await scenario.service(address, { commandTimeout: '2s' })).acquire(key);
+  const locks = await acquireInPhases(`silent ${pair.primary.port}`, 20_000, acquire);
+  address.proxy.silence(); // the holders do not notice that their connections end
+  await failOver(pair);
+  address.moveTo(pair.standby);
+
+  await Promise.all(locks.map(untilRenewed));
+  const rival = await scenario.service(address);
+  for (const { keys } of locks) expect(await rival.tryAcquire(keys)).toBeNull();
 }
 
 export async function grantsNoLeaseWithoutStandby(

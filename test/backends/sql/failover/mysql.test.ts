@@ -1,7 +1,13 @@
 import { type MysqlPair, startMysqlPair, statusOf } from '../../../support/servers/replica-mysql';
 import { type MysqlGroup, type MysqlGroupOptions, startMysqlGroup } from '../../../support/servers/replica-mysql-group';
 import { DATABASES } from '../databases';
-import { grantsLeaseTwice, grantsNoLeaseWithoutStandby, keepsEveryLease, rollsBackTransaction } from './cases';
+import {
+  grantsLeaseTwice,
+  grantsNoLeaseWithoutStandby,
+  keepsEveryLease,
+  keepsLeasesOfSilentPrimary,
+  rollsBackTransaction,
+} from './cases';
 import {
   groupKeepsEveryLease,
   leasesExcludeAcrossPrimaries,
@@ -31,6 +37,11 @@ describe('MySQL failover to a replica', () => {
   it.concurrent(
     'semi-synchronous without timeout: every lease survives',
     onPair('semi-sync', keepsEveryLease, NO_TIMEOUT),
+  );
+
+  it.concurrent(
+    'semi-synchronous without timeout: leases survive a primary that goes silent',
+    onPair('semi-sync', keepsLeasesOfSilentPrimary, NO_TIMEOUT),
   );
 
   it.concurrent(

@@ -6,6 +6,7 @@ import {
   grantsLeaseTwice,
   grantsNoLeaseWithoutStandby,
   keepsEveryLease,
+  keepsLeasesOfSilentPrimary,
   rollsBackTransaction,
 } from './cases';
 import { scenario, type Scenario } from './scenario';
@@ -26,6 +27,8 @@ function interruptCommit({ primary }: PostgresPair, signal: string): Promise<unk
 
 describe('PostgreSQL failover', () => {
   it.concurrent('synchronous: every lease survives', onPair('sync', keepsEveryLease));
+
+  it.concurrent('synchronous: leases survive a primary that goes silent', onPair('sync', keepsLeasesOfSilentPrimary));
 
   it.concurrent(
     'synchronous: no lease is granted while the standby is unreachable',

@@ -1,5 +1,6 @@
 import {
   contendersIn,
+  hasUniqueNumber,
   tagOf,
   namesOf,
   prefixOf,
@@ -111,10 +112,15 @@ describe('permits', () => {
 });
 
 describe('sequence numbers', () => {
+  test('are unique only below the maximum of the counter', () => {
+    const numbers = [0, 2_147_483_646, 2_147_483_647, -2_147_483_648, -1];
+    expect(numbers.filter((number) => hasUniqueNumber(write(number), readWrite))).toEqual([0, 2_147_483_646]);
+  });
+
   test.each([
     ['from the greatest to the smallest', 2_147_483_647, -2_147_483_648],
     ['from eleven characters to ten', -1_000_000_000, -999_999_999],
-    ['from below zero to zero', -1, 0],
+    ['from zero to below zero', 0, -1],
     ['with a gap around the overflow', 2_147_483_600, -2_147_483_600],
     ['when they get longer', 999_999_999, 1_000_000_000],
   ])('keep their order %s', (_, before, after) => {
@@ -125,7 +131,7 @@ describe('sequence numbers', () => {
   });
 
   test("keep their order with curator: 'mutex', where a hyphen stands before the minus sign", () => {
-    const numbers = [2_147_483_647, -2_147_483_648, -999_999_999, -1, 0, 1];
+    const numbers = [0, 1, 2_147_483_647, -2_147_483_648, -999_999_999, -1];
     for (const [i, number] of numbers.slice(1).entries()) {
       const [before, own] = [lock(numbers[i]!), lock(number)];
       expect(positionOf(own, [own, before], mutex)).toEqual({ behind: before });

@@ -161,4 +161,12 @@ export const mongodb: readonly Mutant[] = [
     to: 'now',
     suspects: ['unit/once.test.ts'],
   },
+  {
+    name: 'mongodb-standalone-unjournaled',
+    breaks: 'A standalone server keeps its locks in a crash.',
+    file: 'backends/mongodb/collection.ts',
+    from: 'this.link!.isStandalone',
+    to: 'false',
+    suspects: ['backends/mongodb/failover.test.ts'],
+  },
 ];

@@ -273,4 +273,28 @@ export const sqliteAndCli: readonly Mutant[] = [
     to: '',
     suspects: ['cli/platforms.test.ts'],
   },
+  {
+    name: 'cli-start-timeout-outlives-start',
+    breaks: 'The lock is held for child processes beyond the 20th second.',
+    file: 'cli/guard.ts',
+    from: '() => clearTimeout(timer)',
+    to: '() => timer.unref()',
+    suspects: ['cli/long-runs.test.ts'],
+  },
+  {
+    name: 'cli-crash-leaves-children',
+    breaks: 'The child processes of a crashed command are terminated.',
+    file: 'cli/deadline.ts',
+    from: 'this.#limit = machineNow() + GRACE_PERIOD;',
+    to: '',
+    suspects: ['cli/long-runs.test.ts'],
+  },
+  {
+    name: 'cli-kill-before-expiry-unreported',
+    breaks: 'A kill by the watchdog is reported with exit code 76.',
+    file: 'cli/deadline.ts',
+    from: 'else if (machineNow() >= this.#killAt)',
+    to: 'else if (false)',
+    suspects: ['cli/long-runs.test.ts'],
+  },
 ];
