@@ -6,7 +6,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { redisBackend } from '../../lib/backends/redis';
 import { LockService } from '../../lib/core/lock-service';
 import { isGone } from '../support/servers/process-tree';
-import { startProxy, type TcpProxy } from '../support/servers/proxy';
+import { startProxy, type Target, type TcpProxy } from '../support/servers/proxy';
 import { type RedisServer, startRedis } from '../support/servers/redis';
 import { until } from '../support/servers/until';
 import { startZooKeeper, type ZooKeeperServer } from '../support/servers/zookeeper';
@@ -27,6 +27,12 @@ afterAll(async () => {
   await Promise.all([redis.stop(), zookeeper.stop(), ...proxies.map((proxy) => proxy.close())]);
   rmSync(folder, { recursive: true, force: true });
 });
+
+async function proxyOf(server: Target): Promise<TcpProxy> {
+  const proxy = await startProxy(server);
+  proxies.push(proxy);
+  return proxy;
+}
 
 const begin = (key: string, ...args: string[]): Command =>
   new Command(['run', key, '--wait', '1m', ...args], { NESTLOCK_URL: redis.url });
@@ -60,22 +66,29 @@ test.concurrent.each([
   expect((await run.ended).code).toBe(137);
 });
 
-test.concurrent('a kill by the watchdog is reported even if the lock has not expired yet', async () => {
-  const run = begin('margin', '--ttl', EXPIRING_TTL, '-c', 'echo "pid $$"; exec sleep 300');
-  await run.waitForOutput('pid ');
-  run.signal('SIGSTOP');
-  await until('the kill', () => isGone(parseInt(run.stdout.slice(4))));
-  run.signal('SIGCONT');
-  await expect(run.ended).resolves.toMatchObject({ code: 76, stderr: expect.stringContaining('stopped the command') });
-});
+test.concurrent.each(['up', 'down'])(
+  'a kill by the watchdog just before the expiry is reported: the store is %s',
+  async (state) => {
+    const proxy = await proxyOf(redis);
+    const run = begin(state, '--url', proxy.url, '--ttl', EXPIRING_TTL, '-c', 'sleep 1; echo "pid $$"; exec sleep 300');
+    await run.waitForOutput('pid ');
+    run.signal('SIGSTOP');
+    if (state === 'down') proxy.cut();
+    await until('the kill', () => isGone(parseInt(run.stdout.slice(4))));
+    run.signal('SIGCONT');
+    await expect(run.ended).resolves.toMatchObject({
+      code: 76,
+      stderr: expect.stringContaining('stopped the command'),
+    });
+  },
+);
 
 describe.each([0, 1_500])('on ZooKeeper, %i ms after the second renewal', (offset) => {
   const SESSION = 18_000;
 
   /** Starts a command that reports SIGTERM, and waits until its lock has been renewed twice. */
   async function start(key: string): Promise<{ run: Command; proxy: TcpProxy }> {
-    const proxy = await startProxy(zookeeper);
-    proxies.push(proxy);
+    const proxy = await proxyOf(zookeeper);
     const url = `${proxy.host}:${proxy.port}?sessionTimeout=${SESSION}ms`;
     const script = `trap 'echo SIGTERM; exit 1' TERM; echo started; read line`;
     const run = begin(`${key}-${offset}`, '--url', url, '-c', script);
