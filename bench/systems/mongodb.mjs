@@ -11,9 +11,9 @@ export async function openMongo({ plan }) {
   const [set, server] = await Promise.all([startReplicaSet(), startMongo()]);
   const mongoPlan = { ...plan, ...plan.mongodb };
   return {
-    replicaSet: deployment(set.url, mongoPlan, ['bare', 'bare retryWrites=false', 'mongo-locks']),
+    replicaSet: deployment(`${set.url}&w=majority`, mongoPlan, ['bare', 'bare retryWrites=false', 'mongo-locks']),
     // A standalone server has no retryable writes, so the rival 'bare retryWrites=false' is omitted.
-    standalone: deployment(server.url, mongoPlan, ['bare', 'mongo-locks']),
+    standalone: deployment(`${server.url}&w=1&journal=true`, mongoPlan, ['bare', 'mongo-locks']),
 
     async facts() {
       const { version } = await server.command({ buildInfo: 1 });
@@ -35,7 +35,7 @@ function deployment(url, plan, rivals) {
     rivals,
     workers(library, count = 1) {
       const [file, ...options] = library.split(' ');
-      const address = [url, 'w=majority', ...options].join('&');
+      const address = [url, ...options].join('&');
       return new Workers(library, count, () => nodeWorker('mongodb', file, address, String(TTL)));
     },
 
