@@ -12,7 +12,12 @@ export const inspectCases: readonly CaseDefinition[] = [
       assert.deepEqual(await t.settle(b!.inspect(t.key), 'inspect()'), { holders: [], waiters: 0 });
       const grant = await t.acquire(a!, { label: 'first' });
       const waiting = await t.enqueue(a!, { label: 'second' });
-      const { holders, waiters } = await t.settle(b!.inspect(t.key), 'inspect()');
+      let { holders, waiters } = await t.settle(b!.inspect(t.key), 'inspect()');
+      // A waiter's entry can expire while the store stalls, until the waiter writes it again.
+      for (let i = 0; waiters === 0 && i < 10; i++) {
+        await t.harness.advance(t.ttl / 10);
+        ({ holders, waiters } = await t.settle(b!.inspect(t.key), 'inspect()'));
+      }
       assert.deepEqual(
         holders.map(({ label, mode }) => [label, mode]),
         [['first', 'exclusive']],

@@ -183,7 +183,8 @@ it.each([
     const [first, second] = [redis.server, await startRedis()];
     const proxy = await startReportingProxy(first);
     const [holder, other] = [await serviceWithGrace(first.url), await serviceWithGrace(proxy.url)];
-    await other.run('warm', () => undefined);
+    // The boot does not wait for a slow server, but a call does. Both processes must have joined before the registry is replicated.
+    for (const locks of [holder, other]) await until('a lock', () => locks.run('warm', () => true));
     await follow(second, first);
     await second.command('replicaof', 'no', 'one');
     const lock = await holder.acquire('k');

@@ -10,6 +10,7 @@ export async function startReportingProxy(first: Target) {
   const all = new Set<Socket>();
   const server = createServer((client) => {
     let upstream: Socket | undefined;
+    let upstreamTarget: Target | undefined;
     all.add(client.on('error', () => undefined));
     client.on('data', (data) => {
       const commands = data.toString('latin1').match(/(^|\r\n)\*\d+\r\n\$/g) ?? [];
@@ -17,7 +18,8 @@ export async function startReportingProxy(first: Target) {
         refusals++;
         return client.write('-upstream failure\r\n'.repeat(commands.length));
       }
-      if (!upstream || upstream.destroyed) {
+      if (!upstream || upstreamTarget !== target) {
+        upstreamTarget = target;
         upstream = connect(target.port, target.host).on('error', () => undefined);
         upstream.on('data', (answer) => client.write(answer));
         all.add(upstream);
@@ -26,24 +28,19 @@ export async function startReportingProxy(first: Target) {
     });
   });
   await once(server.listen(0, HOST), 'listening');
-  const endAll = (of: (port: number | undefined) => boolean): void => {
-    for (const socket of all) if (of(socket.remotePort)) socket.destroy();
-  };
   return {
     url: `redis://${HOST}:${(server.address() as AddressInfo).port}`,
     /** How many requests the proxy has answered with errors. */
     get refusals(): number {
       return refusals;
     },
-    /** Forwards requests to another server from now on. Pass `undefined` to simulate an outage. */
+    /** Forwards requests to another server from now on. Pass `undefined` to simulate an outage. Requests in flight still get their reply. */
     routeTo(next: Target | undefined): void {
-      const last = target?.port;
       target = next;
-      endAll((port) => port === last);
     },
     close(): void {
       server.close();
-      endAll(() => true);
+      for (const socket of all) socket.destroy();
     },
   };
 }
