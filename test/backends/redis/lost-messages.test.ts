@@ -1,21 +1,10 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { LockUnavailableError } from '../../../lib/core/errors';
 import { expectDeadlinesFromRequests } from '../../support/faults/slow-replies';
-import { subscribers, type Connection } from '../../support/servers/proxy';
+import { subscribers } from '../../support/servers/proxy';
 import type { RedisServer } from '../../support/servers/redis';
 import { until } from '../../support/servers/until';
-import {
-  clientOf,
-  others,
-  proxyOf,
-  queued,
-  serviceOn,
-  SHORT,
-  silence,
-  timed,
-  untilNotifiable,
-  useRedis,
-} from './support';
+import { clientOf, others, proxyOf, queued, serviceOn, SHORT, timed, untilNotifiable, useRedis } from './support';
 
 const redis = useRedis();
 
@@ -128,10 +117,7 @@ describe('when notifications are lost', () => {
     const lock = await holder.acquire('k');
     const waiting = waiter.acquire('k');
     await listening(server);
-    const dead = new Set<Connection>();
-    // Collect the subscriber connections in `dead`. The predicate always returns false, so no connection is cut.
-    proxy.cut((each) => subscribers(each) && !dead.add(each));
-    proxy.drop('both', (each) => dead.has(each));
+    proxy.silence(subscribers);
     const [channel] = (await server.command('pubsub', 'channels', 'nestlock:wake:*')) as string[];
     await until('a subscription besides the dead one', async () => {
       return ((await server.command('pubsub', 'numsub', channel!)) as [string, number])[1] === 2;
@@ -156,7 +142,7 @@ describe('when notifications are lost', () => {
     await lock.release();
     await (await waiting).release();
     await sleep(6_000); // longer than the 5 s between two checks of the subscription
-    silence(proxy, subscribers);
+    proxy.silence(subscribers);
 
     lock = await holder.acquire('k');
     waiting = waiter.acquire('k');
@@ -172,7 +158,7 @@ describe('when notifications are lost', () => {
     const proxy = await proxyOf(server);
     const [holder, waiter] = [await serviceOn(server.url, { ttl: '60s' }), await serviceOn(proxy.url, { ttl: '60s' })];
     const lock = await holder.acquire('k');
-    silence(proxy, () => false, 1);
+    proxy.silence(() => false, 1);
     const waiting = waiter.acquire('k');
     await listening(server);
     await lock.release();

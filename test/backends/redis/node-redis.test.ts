@@ -4,7 +4,7 @@ import { createClient as createClient5 } from 'redis5';
 import type { NodeRedisClient } from '../../../lib/backends/redis';
 import { LockUnavailableError } from '../../../lib/core/errors';
 import { until } from '../../support/servers/until';
-import { connectionsTo, proxyOf, queued, serviceOn, silence, timed, untilNotifiable, useRedis } from './support';
+import { connectionsTo, proxyOf, queued, serviceOn, timed, untilNotifiable, useRedis } from './support';
 
 const redis = useRedis({ conf: ['user app on >secret ~* &* +@all'] });
 
@@ -116,7 +116,7 @@ describe.each<{ version: number; create: (options: { url: string }) => NodeRedis
     const proxy = await proxyOf(redis.server);
     const locks = await serviceOn({ client: create({ url: proxy.url }), commandTimeout: '1s' });
     await locks.run('before', () => undefined);
-    silence(proxy, undefined, 1); // also silences the next connection, during its handshake
+    proxy.silence(undefined, 1); // also silences the next connection, during its handshake
     await until('locks again', () => locks.run('k', () => true));
   });
 

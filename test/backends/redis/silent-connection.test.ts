@@ -3,7 +3,7 @@ import type { LockService } from '../../../lib/core/lock-service';
 import { startCluster } from '../../support/servers/cluster';
 import { startSentinel } from '../../support/servers/sentinel';
 import { until, untilRenewed } from '../../support/servers/until';
-import { clientOf, proxiesOf, proxyOf, serviceOn, silence, timed, useRedis } from './support';
+import { clientOf, proxiesOf, proxyOf, serviceOn, timed, useRedis } from './support';
 
 const redis = useRedis();
 
@@ -24,7 +24,7 @@ describe('a silent connection', () => {
     const proxy = await proxyOf(redis.server);
     const locks = await serviceOn({ url: proxy.url, commandTimeout });
     await locks.run('before', () => undefined);
-    silence(proxy, undefined, andNext);
+    proxy.silence(undefined, andNext);
     await attemptMayFail(locks);
     const took = await timed(() => until('locks again', () => locks.run('k', () => true), 15_000));
     expect(took).toBeLessThan(SOON);
@@ -34,7 +34,7 @@ describe('a silent connection', () => {
     const proxy = await proxyOf(redis.server);
     const locks = await serviceOn({ url: proxy.url, commandTimeout: '6s' }, { ttl: 60_000 });
     await locks.run('before', () => undefined);
-    silence(proxy);
+    proxy.silence();
     await locks.run('k', () => undefined);
   });
 
@@ -42,7 +42,7 @@ describe('a silent connection', () => {
     const proxy = await proxyOf(redis.server);
     const locks = await serviceOn({ url: proxy.url, commandTimeout }, { ttl: 15_000 });
     const lock = await locks.acquire('k');
-    silence(proxy);
+    proxy.silence();
     await untilRenewed(lock);
     await lock.release();
   });
@@ -54,7 +54,7 @@ describe('a silent connection', () => {
     await client.ping();
     const closed = jest.fn();
     client.on('close', closed);
-    silence(proxy);
+    proxy.silence();
     await locks.run('k', () => undefined);
     expect(closed).not.toHaveBeenCalled();
   });
@@ -73,7 +73,7 @@ it('behind Sentinel, a silent connection is replaced', async () => {
       options: { natMap: { [`${primary.host}:${primary.port}`]: { host, port } } },
     });
     await locks.run('before', () => undefined);
-    silence(proxy);
+    proxy.silence();
     await attemptMayFail(locks);
     await until('locks again', () => locks.run('k', () => true), SOON);
   } finally {
@@ -91,7 +91,7 @@ it('on a Cluster, only the silent connection is replaced', async () => {
     for (const key of keys) await locks.run(key, () => undefined);
     const ids = (node: number): Promise<unknown> => cluster.nodes[node]!.command('client', 'list', 'type', 'normal');
     const [silent, other] = [lockConnectionIds(await ids(0)), lockConnectionIds(await ids(1))];
-    silence(proxies[0]!);
+    proxies[0]!.silence();
     await Promise.all(keys.map((key) => locks.run(key, () => true, { waitTimeout: 0 }).catch(() => false)));
     const another = async (): Promise<boolean> => {
       for (const key of keys) await locks.run(key, () => undefined);

@@ -5,7 +5,7 @@ import { LockService, type LockServiceInit } from '../../../lib/core/lock-servic
 import { keysIn } from './conformance/harness';
 import { Worker } from '../../support/processes/worker';
 import type { RedisCluster } from '../../support/servers/cluster';
-import { type Connection, startProxy, subscribers, type TcpProxy, type Which } from '../../support/servers/proxy';
+import { startProxy, subscribers, type TcpProxy } from '../../support/servers/proxy';
 import { type RedisOptions, type RedisServer, startRedis } from '../../support/servers/redis';
 import { until } from '../../support/servers/until';
 
@@ -85,23 +85,6 @@ export async function proxiesOf({
   const cluster = proxies.map(({ host, port }) => ({ host, port }));
   const natMap = Object.fromEntries(nodes.map(({ host, port }, i) => [`${host}:${port}`, cluster[i]]));
   return { proxies, options: { cluster, options: { natMap } } };
-}
-
-/** Drops all traffic of the open connections that match `which`, and of the next `andNext` new connections. Other connections work. */
-export function silence(proxy: TcpProxy, which: Which = () => true, andNext = 0): void {
-  const seen = new Set<Connection>();
-  const dead = new Set<Connection>();
-  const isDead: Which = (each) => {
-    if (!seen.has(each) && andNext-- > 0) dead.add(each);
-    seen.add(each);
-    return dead.has(each);
-  };
-  proxy.cut((each) => {
-    if (which(each)) dead.add(each);
-    seen.add(each);
-    return false; // cuts no connection: `cut()` is called only to iterate over the open connections
-  });
-  proxy.drop('both', isDead);
 }
 
 /** Makes the server a replica, and waits until it has the data of its primary. */

@@ -1,16 +1,8 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Lock } from '../../../lib/core/lock';
-import type { Connection, TcpProxy } from '../../support/servers/proxy';
 import { until } from '../../support/servers/until';
 import { DATABASES } from './databases';
 import { STRATEGIES, timed, TRANSACTIONAL, TTL, useDatabase, waited } from './support';
-
-/** Drops all traffic on the matching open connections. Other connections keep working. */
-function silence(proxy: TcpProxy, which: (connection: Connection) => boolean): void {
-  const dead = new Set<Connection>();
-  proxy.cut((each) => which(each) && !dead.add(each)); // collects the matching connections, and cuts none
-  proxy.drop('both', (each) => dead.has(each));
-}
 
 describe.each(DATABASES)('$name', (database) => {
   const on = useDatabase(database);
@@ -20,7 +12,7 @@ describe.each(DATABASES)('$name', (database) => {
     const locks = await on().service({ url: proxy.url, strategy, commandTimeout: '3s' }, { ttl: 3 * TTL });
     const run = locks.run('k', async (lock) => {
       await on().write(lock, 'lost');
-      silence(proxy, () => true);
+      proxy.silence();
       await until('the loss', () => lock.signal.aborted);
     });
     await expect(run).rejects.toMatchObject({ name: expect.stringMatching(/^Lock(Lost|Transaction)Error$/) });
@@ -56,7 +48,7 @@ describe.each(DATABASES)('$name', (database) => {
     const run = locks.run('k', async (lock) => {
       lock.signal.addEventListener('abort', () => (lostAt = performance.now()));
       const id = await on().connectionOf(lock);
-      silence(proxy, () => true);
+      proxy.silence();
       await on().kill(id);
       await on().write(lock, 'lost');
     });
@@ -79,7 +71,7 @@ describe.each(DATABASES)('$name', (database) => {
     await on().waiting();
     const behind = third.run('k', () => served.push('third'));
     await on().waiting(2);
-    silence(proxy, ({ sent }) => /FOR UPDATE(?! SKIP)/.test(sent));
+    proxy.silence(({ sent }) => /FOR UPDATE(?! SKIP)/.test(sent));
     await lock.release();
     await Promise.all([behind, waiting]);
     expect(served.sort()).toEqual(['third', 'waiter']);
@@ -110,7 +102,7 @@ describe.each(DATABASES)('$name', (database) => {
     const lock = await holder.acquire('k');
     const waiting = waiter.acquire('k');
     await waited('k');
-    silence(proxy, () => true);
+    proxy.silence();
     await lock.release();
     await (await waiting).release();
     await proxy.restore();
@@ -134,7 +126,7 @@ describe.each(DATABASES)('$name', (database) => {
     await until('two connections', async () => (await both()) && proxy.connections >= 2);
     await sleep(300); // until the connections are back in the pool
     const dead = await on().ids(database.sessions);
-    silence(proxy, () => true);
+    proxy.silence();
     await until('locks', both, 40_000);
     const isNew = (id: unknown): boolean => !dead.includes(id);
     await until(

@@ -252,9 +252,7 @@ describe.each(DATABASES)('$name', (database) => {
     const options = database.sized(2);
     const locks = await startService(on(), { url: proxy.url, options });
     for (let i = 0; i < 5; i++) {
-      const dead = new Set<unknown>();
-      proxy.cut((connection) => !dead.add(connection)); // collects the open connections, and cuts none
-      proxy.drop('both', (connection) => dead.has(connection));
+      proxy.silence();
       await until('a lock on a new connection', () => locks.run(`k${i}`, () => true));
     }
     expect(proxy.dropped).toBeGreaterThanOrEqual(5);

@@ -104,10 +104,16 @@ export class TcpProxy implements Target {
     this.addFault({ kind: 'drop', direction, which });
   }
 
-  /** Drops all data on the open connections, as if their server had lost power. New connections work. */
-  silence(): void {
-    const open = new Set<Connection>(this.links);
-    this.drop('both', (connection) => open.has(connection));
+  /**
+   * Drops all data on the selected open connections, as if their server had lost power, and on the next `andNext` new connections. Other
+   * connections work.
+   */
+  silence(which = allConnections, andNext = 0): void {
+    const isSilent = new Map<Connection, boolean>(Array.from(this.links, (link) => [link, which(link)]));
+    this.drop('both', (connection) => {
+      if (!isSilent.has(connection)) isSilent.set(connection, andNext-- > 0);
+      return isSilent.get(connection)!;
+    });
   }
 
   /** Drops only the next chunk of data. */
