@@ -31,7 +31,7 @@ export {
   LockUnavailableError,
 } from './core/errors';
 export type { LockErrorCode, LockLostReason } from './core/errors';
-export type { LockEvent, LockTrace } from './core/holding/events';
+export type { JobEvent, LockEvent, LockTrace } from './core/holding/events';
 export type { LockKey } from './core/input/key';
 export type { Leadership } from './core/leadership';
 export type { Lock } from './core/lock';

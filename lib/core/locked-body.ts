@@ -11,6 +11,8 @@ export interface LockedBy {
   readonly hasFilledKeys?: boolean;
   /** Whether a `LockTimeoutError` never reaches the caller, as in `tryRun`. If so, nestlock does not look up the holder for its message. */
   readonly isQuiet?: boolean;
+  /** Whether the lock belongs to `@OncePerTick`. If so, tracing does not report a busy lock as an error. */
+  readonly isJob?: boolean;
 }
 
 /** The properties that a decorator sets on the function that it passes to `run`. */
@@ -40,6 +42,28 @@ export interface Tick {
   readonly period: number;
   /** Whether a failed or crashed run is repeated. */
   readonly takeover: boolean;
+  /** How long the tick stays due. Needs `schedule`. */
+  readonly catchUp?: number | undefined;
+  /** The cron schedule, if the job has one. */
+  readonly schedule?: TickSchedule | undefined;
+  /** Whether the tick fired before this instance had booted. */
+  readonly isCatchUp?: boolean;
+  /** Whether this instance has already called the job for this tick. */
+  readonly isRepeat?: boolean;
+  /** Whether a caller waits for the result. If so, the call is neither retried nor delayed. */
+  readonly isManual?: boolean;
+  /** Called before a run that was retried or is caught up. */
+  onLateStart?(): void;
+}
+
+export type TickTimes = Pick<Tick, 'time' | 'next' | 'tolerance' | 'period'>;
+
+/** When a job is due. The arguments are Unix timestamps. */
+export interface TickSchedule {
+  /** Returns the tick that a call at this time belongs to, or `undefined` for a manual call. */
+  tickAt(now: number): TickTimes | undefined;
+  /** Returns the last tick up to this time. The schedule must have one. */
+  lastTick(now: number): TickTimes;
 }
 
 /** The client of an incoming request. If it disconnects, the wait for the lock is cancelled. */

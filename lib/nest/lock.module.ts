@@ -4,6 +4,7 @@ import type {
   MiddlewareConsumer,
   NestInterceptor,
   NestModule,
+  OnApplicationBootstrap,
   OnApplicationShutdown,
   OnModuleInit,
 } from '@nestjs/common';
@@ -11,6 +12,7 @@ import { Inject, Module, Optional } from '@nestjs/common';
 import type { ApplicationConfig, ModulesContainer } from '@nestjs/core';
 import { warnOfExtraArguments } from '../core/input/checks';
 import { LockConfigError } from '../core/errors';
+import { jobsOf } from '../core/jobs/jobs';
 import type { OrUndefined } from '../core/options';
 import { closeRef, type Locks, LockServiceRef, openRef } from './container/lock-service-ref';
 import type { LockModuleExtras, LockModuleOptions } from './lock-module.options';
@@ -21,8 +23,10 @@ import { APP_CONFIG, MODULES } from './container/nest-copies';
 import { ConfigurableModuleClass, INTERCEPTOR, OWN_REF, OWN_SERVICE } from './lock.module-definition';
 import { checkMethods, warnIfOnceUnsupported } from './checks/check-methods';
 import { startElections } from './decorators/leader.decorator';
+import { catchUpJobs } from './jobs/catch-up';
 import { warnOfMixedVersions } from './container/package-versions';
-import { attachProvided, warnOfUnlockedOverrides } from './container/provided-instances';
+import { lockedMethodsOf } from './methods/method-locks';
+import { attachProvided, classesWith, warnOfUnlockedOverrides } from './container/provided-instances';
 import { flushOutages } from './requests/log-outage';
 import { useGuardForRoutes } from './requests/route-guard';
 import { warnOfSameKeys } from './checks/same-keys';
@@ -118,7 +122,7 @@ export class LockModule
   }
 
   /**
-   * Adds lifecycle hooks to every module, so that leader elections start last at boot, and leaders resign first at shutdown. Hooks on
+   * Adds lifecycle hooks to every module, so that leaders and jobs start last at boot, and stop first at shutdown. Hooks on
    * `LockModule` itself could run too early or too late: Nest runs the hooks module by module, in an order that depends on its version.
    */
   private addHooks(): void {
@@ -126,8 +130,18 @@ export class LockModule
     const provide = Symbol('nestlock: hooks');
     const root = [...modules.values()].sort((a, b) => b.distance - a.distance).at(-1);
     // Leaders must resign before any of the application's `onModuleDestroy` hooks runs, since such a hook may wait for a leader's work.
-    const onModuleDestroy = (): void => locks?.resign?.();
-    const onApplicationBootstrap = (): void => startElections(modules, ref); // runs after all modules have started
+    const onModuleDestroy = (): void => {
+      locks?.resign?.();
+      jobsOf.get(locks!)?.stop();
+    };
+    // This hook runs after all other modules have started.
+    const onApplicationBootstrap = (): void => {
+      startElections(modules, ref);
+      const hasJobs = [...classesWith(modules, ref)]
+        .flatMap(lockedMethodsOf)
+        .some(({ locks }) => locks.some(({ job }) => job));
+      if (hasJobs) afterBootstrap(root!.instance as object, () => catchUpJobs(modules, ref));
+    };
     // The first `onModuleInit` hook runs after Nest has built the routes, and before `GraphQLModule` builds the resolvers.
     const onModuleInit = (): void => {
       this.restoreInterceptor?.();
@@ -152,4 +166,13 @@ export class LockModule
         : `LockModule.forRoot({ instance: "${instance}" }) was imported twice. Import it once, in the root module.`,
     );
   }
+}
+
+/** Calls `start` after the hook `onApplicationBootstrap` of the root module's class, which is the last hook that Nest calls at boot. */
+function afterBootstrap(root: Partial<OnApplicationBootstrap>, start: () => void): void {
+  const own = root.onApplicationBootstrap?.bind(root);
+  root.onApplicationBootstrap = async (): Promise<void> => {
+    await own?.();
+    start();
+  };
 }

@@ -1,9 +1,11 @@
 import { expected, warnOfExtraArguments } from '../core/input/checks';
+import { jobsOf, testBackends } from '../core/jobs/jobs';
 import { checkInstance } from '../nest/container/lock.tokens';
 import { attachRef, type Locks, LockServiceRef } from '../nest/container/lock-service-ref';
 
 /**
  * Attaches a `LockService` to an object that Nest did not create, so that its decorated methods work, for example in a unit test.
+ * With `memoryBackend()` or `TestLockBackend`, a direct call of a method with `@OncePerTick` then runs at any time of day.
  *
  * @param locks - a `LockService`, or a mock with a `run()` method
  * @param instance - the `instance` option of the decorators. Omit it for the default module
@@ -20,5 +22,7 @@ export function attachLocks<T extends object>(object: T, locks: Locks, instance?
     throw expected('locks', 'a LockService, or a mock with run()', locks);
   checkInstance(instance);
   attachRef(object, new LockServiceRef(instance, locks));
+  const backend = jobsOf.get(locks)?.backend;
+  if (backend?.name === 'memory') testBackends.add(backend); // any other store may be shared with other processes
   return object;
 }

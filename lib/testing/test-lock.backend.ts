@@ -16,6 +16,7 @@ import { clock, option, resolveOptions } from '../core/input/checks';
 import { type Clock, MAX_TIMER_MS, systemClock } from '../core/runtime/clock';
 import { duration } from '../core/input/duration';
 import { LockUnavailableError } from '../core/errors';
+import { testBackends } from '../core/jobs/jobs';
 import { checkKey } from '../core/input/key';
 import { CALL_OPTIONS, SERVICE_OPTIONS } from '../core/input/options';
 import type { OrUndefined } from '../core/options';
@@ -77,6 +78,7 @@ export class TestLockBackend implements LockBackend {
     this.clock = clock;
     this.#prefix = prefix;
     this.#store = memoryBackend({ clock });
+    testBackends.add(this);
   }
 
   /**

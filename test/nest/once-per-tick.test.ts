@@ -1,65 +1,11 @@
-import { applyDecorators, Controller, Get, Injectable } from '@nestjs/common';
+import { applyDecorators, Controller, Get } from '@nestjs/common';
 import { Cron, Interval, ScheduleModule, Timeout } from '@nestjs/schedule';
 import { Test } from '@nestjs/testing';
-import type { Lock, LockBackend, OncePerTickOptions } from 'nestlock';
 import { DistributedLock, LockModule, LockService, LockUnavailableError, memoryBackend, OncePerTick } from 'nestlock';
 import { Observable, of } from 'rxjs';
+import { advanceTo, DAILY, DAY, fail, fleet, holdNextRun, MINUTE, SECOND, TICK } from './job-fleet';
 import { arrange, boot, contended, errorOf, gate, log, POSITIONS, serve, SpyBackend } from './support';
 import { settle, thrownBy, until, withBackend } from './support';
-
-const [SECOND, MINUTE, DAY] = [1_000, 60_000, 86_400_000];
-const TICK = Date.parse('2027-03-01T03:00:00Z');
-const DAILY = Cron('0 3 * * *', { timeZone: 'UTC' });
-
-// Fake timers set the time of the schedule. The store and the tests' own waits use real time.
-beforeEach(() => jest.useFakeTimers({ now: TICK, doNotFake: ['nextTick', 'setImmediate', 'performance', 'hrtime'] }));
-afterEach(() => jest.useRealTimers());
-
-/** Defines a scheduled job. Returns functions that boot application instances on one store, and `runs`, the job's start times. */
-function fleet(schedule: MethodDecorator, options: OncePerTickOptions = {}, backend: LockBackend = memoryBackend()) {
-  const state = { runs: [] as number[], work: (_: Lock): unknown => undefined };
-  @Injectable()
-  class Job {
-    constructor(readonly locks: LockService) {}
-
-    @schedule
-    @OncePerTick('report', options)
-    async send(): Promise<string | undefined> {
-      state.runs.push(Date.now() - TICK);
-      await state.work(this.locks.current()!);
-      return 'sent';
-    }
-
-    /** Sets the fake time to `ms` milliseconds after `TICK`, and calls the job. */
-    at(ms: number): Promise<string | undefined> {
-      jest.setSystemTime(TICK + ms);
-      return this.send();
-    }
-  }
-  const start = (...more: object[]) =>
-    boot({ imports: [LockModule.forRoot({ backend }), ...(more as never[])], providers: [Job] });
-  const instances = async (): Promise<[Job, Job, Job]> => [
-    (await start()).get(Job),
-    (await start()).get(Job),
-    (await start()).get(Job),
-  ];
-  return Object.assign(state, { Job, start, instances });
-}
-
-/** Blocks the next run of the job until the test calls `finish()`. Later runs are not blocked. */
-function holdNextRun(jobs: { work: (lock: Lock) => unknown }, end = (): void => undefined) {
-  const [started, finish] = [gate(), gate()];
-  jobs.work = () => {
-    jobs.work = () => undefined;
-    started.open();
-    return finish.passed.then(end);
-  };
-  return { started: started.passed, finish: finish.open };
-}
-
-const fail = (): never => {
-  throw new Error('failed');
-};
 
 describe('with the scheduler', () => {
   it.each(POSITIONS)('runs each tick once on three instances, with the decorator %s', async (position) => {
@@ -176,7 +122,9 @@ describe('a tick', () => {
     const jobs = fleet(DAILY, { ttl: 1_000 }, backend);
     const [a] = await jobs.instances();
     jest.spyOn(backend, 'remember').mockRejectedValue(new LockUnavailableError('timeout'));
-    expect([await errorOf(a.at(0)), jobs.runs]).toEqual([expect.any(LockUnavailableError), []]);
+    const failure = errorOf(a.at(5 * MINUTE - SECOND));
+    await advanceTo(5 * MINUTE); // the end of the retries
+    expect([await failure, jobs.runs]).toEqual([expect.any(LockUnavailableError), []]);
   });
 
   it('fails with an error if an instance with a wrong clock has recorded a future tick', async () => {
@@ -416,7 +364,9 @@ describe('invalid input', () => {
     [[], /Expected "key" to be a string/],
     [[['a', 'b']], /Expected "key" to be a string/],
     [[{ key: 'report' }], /Expected "key" to be a string/],
-    [['report', { minHold: '5s' }], /Unknown option "minHold" of @OncePerTick/],
+    [['report', { minHold: '5s' }], /Unknown option "minHold" of @OncePerTick(?!.*Did you mean)/],
+    [['report', { startingDeadlineSeconds: 60 }], /Did you mean "catchUp"/],
+    [['report', { catchUp: true }], /Expected "catchUp"/],
     [['report', { takeover: 'yes' }], /Expected "takeover"/],
     [['report', { period: 'daily' }], /Expected "period"/],
     [['report', { ttl: 5 }], /Expected "ttl"/],

@@ -1,6 +1,7 @@
 import { channel, tracingChannel } from 'node:diagnostics_channel';
 import type { LockMode, Loss } from '../backend';
 import type { Clock } from '../runtime/clock';
+import { LockTimeoutError } from '../errors';
 import type { Lease } from './lease';
 import type { ResolvedOptions } from '../input/options';
 
@@ -51,6 +52,25 @@ export interface LockTrace extends Pick<LockEvent, 'name' | 'mode' | 'backend' |
   readonly error?: unknown;
 }
 
+/** The message that `@OncePerTick` publishes on the `node:diagnostics_channel` channel `nestlock:job`, once for each tick on each instance. */
+export interface JobEvent extends Pick<LockEvent, 'key' | 'name' | 'backend' | 'instance'> {
+  /** The time of the tick, as a Unix timestamp in ms. */
+  readonly scheduledAt: number;
+  /** How long the job ran on this instance, in ms, or 0 if it did not start. */
+  readonly duration: number;
+  /**
+   * - `'succeeded'`, `'failed'`: this instance ran the job.
+   * - `'skipped'`: another instance started the tick.
+   * - `'overlapped'`: the tick fell during an earlier run.
+   * - `'missed'`: this instance gave up, without evidence that another instance started the tick.
+   */
+  readonly outcome: 'succeeded' | 'failed' | 'skipped' | 'overlapped' | 'missed';
+  /** The error of a failed run, or the error that caused a missed tick. */
+  readonly error?: unknown;
+}
+
+export type TickEnd = Pick<JobEvent, 'scheduledAt' | 'duration' | 'outcome' | 'error'>;
+
 /** Adds a `toJSON` method, because JSON has no bigint. Events stay plain objects, for `structuredClone` and `assert.deepEqual`. */
 export function withJson<T extends object>(message: T): T {
   return Object.defineProperty(message, 'toJSON', { value: toJSON }); // not enumerable, since functions cannot be cloned
@@ -79,6 +99,7 @@ const renew = channel('nestlock:renew');
 const lost = channel('nestlock:lost');
 const release = channel('nestlock:release');
 const releaseFailed = channel('nestlock:release-failed');
+const job = channel('nestlock:job');
 
 /** Publishes the events of one service, and logs lost locks and failed releases. */
 export class LockEvents {
@@ -92,8 +113,17 @@ export class LockEvents {
     return calls.hasSubscribers;
   }
 
-  traceCall<T>(keys: readonly string[], { name, mode }: ResolvedOptions, call: () => Promise<T>): Promise<T> {
-    return calls.tracePromise(call, { name, keys, mode, ...this.origin });
+  traceCall<T>(keys: readonly string[], { name, mode, isJob }: ResolvedOptions, call: () => Promise<T>): Promise<T> {
+    const trace = { name, keys, mode, ...this.origin };
+    if (!isJob) return calls.tracePromise(call, trace);
+    // Keep a busy lock out of the trace: all instances but one find it busy at each tick.
+    let called!: Promise<T>;
+    const hideBusy = (error: unknown) => (error instanceof LockTimeoutError ? undefined : called);
+    return calls.tracePromise(() => (called = call()).catch(hideBusy), trace).then(() => called);
+  }
+
+  tickEnded(key: string, name: string | undefined, end: TickEnd): void {
+    if (job.hasSubscribers) job.publish(withJson({ key, name, ...this.origin, ...end }));
   }
 
   traceSection<T>(keys: readonly string[], { name, mode }: ResolvedOptions, section: () => Promise<T>): Promise<T> {

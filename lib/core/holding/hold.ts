@@ -331,7 +331,10 @@ export class Hold implements Lock, Indexed {
     try {
       lease.owner.leave(lease);
       const claim = new OwnClaim(key, { ...options, ttl: Math.max(1, Math.ceil(ms)) }, { from: holder });
-      return this.onAnswer((await context.backend.resume!(claim)) ? 'released' : 'lost');
+      const expiry = context.clock.now() + ms;
+      if (await context.backend.resume!(claim)) return this.onAnswer('released');
+      // If the first reply was lost, a retry can find that the shortened lease has expired.
+      return this.onAnswer(context.clock.now() < expiry ? 'lost' : 'unknown');
     } catch (error) {
       context.events.releaseFailed(lease, error, this);
       onFailure?.();

@@ -1,5 +1,6 @@
 /** Maps option names from other libraries to nestlock's equivalents. */
 const SYNONYMS: readonly (readonly [words: RegExp, names: readonly string[]])[] = [
+  [/deadline|persistent|misfire|missed/i, ['catchUp']],
   [/least/i, ['minHold']],
   [/lease|expir|duration|atMost|^lockT|^[ep]x$/i, ['ttl', 'sessionTimeout']],
   [/^((command|query|request|response)?_?timeout(ms)?)$/i, ['waitTimeout', 'wait', 'commandTimeout']],
@@ -53,8 +54,9 @@ export function adviceOn(name: string, known: object): string {
 /** Returns the known name with the closest spelling or, if none is close, a known name with the same meaning. */
 export function suggestName(name: string, known: readonly string[]): string | undefined {
   const isNegated = (text: string): boolean => /^no(?!t)/i.test(text);
+  const isOpposite = (candidate: string): boolean => /^(min.* max|max.* min)/i.test(`${name} ${candidate}`);
   const [best] = known
-    .filter((candidate) => isNegated(candidate) === isNegated(name))
+    .filter((candidate) => isNegated(candidate) === isNegated(name) && !isOpposite(candidate))
     .map((candidate) => ({ candidate, edits: editDistance(name.toLowerCase(), candidate.toLowerCase()) }))
     .sort((a, b) => a.edits - b.edits);
   const isClose = (best?.edits ?? Infinity) <= Math.max(2, name.length / 3);

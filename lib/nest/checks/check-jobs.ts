@@ -6,11 +6,15 @@ import { resolveCall, SERVICE_OPTIONS } from '../../core/input/options';
 import { isRepeated } from '../methods/called-by-nest';
 import type { LockedMethod } from '../methods/locked-method';
 import type { MethodLocks } from '../methods/method-locks';
-import { scheduleOf } from '../jobs/schedule';
+import { cronOptionsOf, scheduleOf } from '../jobs/schedule';
 
 /** Checks at boot that a method with `@OncePerTick` can run. @throws LockConfigError */
 export function checkJob(method: object, { job, template }: LockedMethod, where: string, backend?: LockBackend): void {
   if (!job) return;
+  if (job.catchUp && (job.period !== undefined || typeof cronOptionsOf(method)?.cronTime !== 'string'))
+    throw new LockConfigError(
+      `The option "catchUp" of ${where} needs @Cron with an expression, and no "period". Use such a schedule, or remove "catchUp".`,
+    );
   scheduleOf(method, where, job.period);
   if (isRepeated(method) && template.includes('{'))
     throw new LockConfigError(
@@ -18,6 +22,7 @@ export function checkJob(method: object, { job, template }: LockedMethod, where:
     );
   if (backend) checkCapability(backend, 'jobs', `@OncePerTick on ${where}`);
   if (backend && job.takeover) checkCapability(backend, 'once', `The option "takeover" of ${where}`);
+  if (backend && job.catchUp) checkCapability(backend, 'once', `The option "catchUp" of ${where}`);
 }
 
 /** Returns a warning if a scheduled method with `@DistributedLock` would not run once per tick. */

@@ -3,6 +3,7 @@ import { ModuleRef } from '@nestjs/core';
 import { memoryBackend } from '../../backends/memory/memory.backend';
 import { sameInAllCopies, inAllCopies } from '../../core/runtime/copies';
 import { LockNotReadyError } from '../../core/errors';
+import { jobsOf, testBackends } from '../../core/jobs/jobs';
 import { LockService } from '../../core/lock-service';
 import { getLockServiceToken, getServiceRefKey, getServiceRefToken, importAdvice } from './lock.tokens';
 
@@ -105,7 +106,9 @@ export function providedLocks(object: object, instance: string | undefined): Loc
 
 /** Returns an in-memory `LockService`, for tests in which Nest's `useMocker` has replaced the `LockServiceRef` with a mock. */
 function locksForMocks(): LockService {
-  return (locksInMocks ??= new LockService({ backend: memoryBackend() }));
+  locksInMocks ??= new LockService({ backend: memoryBackend() });
+  testBackends.add(jobsOf.get(locksInMocks)!.backend);
+  return locksInMocks;
 }
 let locksInMocks: LockService | undefined;
 

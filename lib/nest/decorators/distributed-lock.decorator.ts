@@ -127,6 +127,7 @@ export function lockDecorator(name: string, key: unknown, options: DistributedLo
     const locked: LockedMethod = {
       ...checked,
       job,
+      isJob: job !== undefined,
       runOnce: job ? runJob : checked.once === undefined ? undefined : runOnce,
       target,
       property,

@@ -1,17 +1,25 @@
 import { createRequire } from 'node:module';
+import type { ModulesContainer } from '@nestjs/core';
 import { LockConfigError } from '../../core/errors';
-import type { Tick } from '../../core/locked-body';
-import { MAX_SKEW } from '../../core/ticks';
+import type { TickSchedule, TickTimes } from '../../core/locked-body';
+import { MAX_SKEW } from '../../core/jobs/ticks';
 import { metadataOf } from '../container/nest-metadata';
 
-/** When a job is due. */
-export interface Schedule {
+export interface Schedule extends TickSchedule {
   /** Whether all instances fire at the same times, as with `@Cron`. The timers of `@Interval` start when each instance starts. */
   readonly isAligned: boolean;
-  /** Returns the shortest time between two of the next ticks, in ms. */
-  gap(): number;
-  /** Returns the tick that a call at this Unix timestamp belongs to, or `undefined` for a manual call. */
-  tickAt(now: number): Omit<Tick, 'takeover'> | undefined;
+  /** Returns the shortest time between two of the next `count` ticks, in ms. Default: 32 ticks. */
+  gap(count?: number): number;
+}
+
+/** The arguments of `@Cron`. */
+type CronOptions = Record<'cronTime' | 'timeZone' | 'utcOffset' | 'name' | 'disabled', unknown> & {
+  readonly initialDelay?: number;
+};
+
+/** The public API of `SchedulerRegistry`. `cron` 4 has renamed `running` to `isActive`. */
+interface Registry {
+  getCronJobs(): Map<string, { isActive?: boolean; running?: boolean; cronTime: { source: unknown } }>;
 }
 
 /** The public API of `CronTime` in the package `cron`, versions 3 and 4. */
@@ -28,22 +36,38 @@ const EARLY = 50;
 /** How far back the search for a tick may start, in ms. `cron` reports a tick that daylight saving has moved only from before the change. */
 const MAX_LOOKBACK = 5 * 3_600_000;
 
+export const cronOptionsOf = (method: object) => metadataOf(method, 'cron') as CronOptions | undefined;
+
+/** Returns a function that checks whether the application has a scheduler and, for `@Cron`, whether the method's job is started. */
+export function schedulerOf(modules: ModulesContainer): (method: object) => boolean {
+  const providers = [...modules.values()].flatMap((module) => [...module.providers.values()]);
+  const registries = providers.filter(({ name }) => name === 'SchedulerRegistry');
+  return (method) => {
+    const cron = cronOptionsOf(method);
+    if (!cron) return registries.length > 0;
+    // The scheduler gives an unnamed job a random name, so only its expression identifies it.
+    return registries
+      .flatMap(({ instance }) => [...((instance as Partial<Registry> | undefined)?.getCronJobs?.() ?? [])])
+      .filter(([name]) => (cron.name ? name === cron.name : !cron.disabled))
+      .some(([, job]) => (job.isActive ?? job.running) && job.cronTime.source === cron.cronTime);
+  };
+}
+
 /** Reads the schedule of a method, unless `period` replaces it. @throws LockConfigError if the schedule cannot be read */
 export function scheduleOf(method: object, where: string, period?: number): Schedule {
   const interval = metadataOf(method, 'interval') as { timeout: unknown } | undefined;
-  const cron = metadataOf(method, 'cron') as Record<string, unknown> | undefined;
+  const cron = cronOptionsOf(method);
   const ms = period ?? Number(interval?.timeout);
   if (ms >= 1) {
     const tickAt = (time: number) => ({ time, next: time + ms, tolerance: 0.9 * ms, period: ms });
-    return { isAligned: false, gap: () => ms, tickAt };
+    return { isAligned: false, gap: () => ms, tickAt, lastTick: tickAt };
   }
   try {
-    if (typeof cron?.['cronTime'] !== 'string')
-      throw new Error('it has neither @Interval nor @Cron with an expression');
+    if (typeof cron?.cronTime !== 'string') throw new Error('it has neither @Interval nor @Cron with an expression');
     // Use the copy of `cron` that fires the job: versions differ in their handling of daylight saving.
     const load = createRequire(createRequire(__filename).resolve('@nestjs/schedule'));
     const { CronTime } = load('cron') as { CronTime: new (...args: unknown[]) => CronTime };
-    return cronSchedule(new CronTime(cron['cronTime'], cron['timeZone'], cron['utcOffset']));
+    return cronSchedule(new CronTime(cron.cronTime, cron.timeZone, cron.utcOffset));
   } catch (cause) {
     throw new LockConfigError(
       `@OncePerTick cannot read the schedule of ${where}: ${(cause as Error).message.split(/\.?\n|\.$/)[0]}. ` +
@@ -57,24 +81,28 @@ function cronSchedule(cron: CronTime): Schedule {
   const { zone } = cron.sendAt();
   const after = (time: number): number => cron.getNextDateFrom(new Date(time - (time % 1_000)), zone).toMillis();
   /** Finds the last tick up to `time`. `cron` only searches forwards, so start ever earlier. */
-  const last = (time: number): number => {
+  const last = (time: number, lookback = MAX_LOOKBACK): number => {
     let found = -Infinity;
-    for (let back = 1_000; found === -Infinity && back < MAX_LOOKBACK; back *= 2)
+    for (let back = 1_000; found === -Infinity && back < lookback; back *= 2)
       for (let tick = after(time - back); tick <= time && tick > found; tick = after(tick)) found = tick;
     return found;
   };
+  const tickOf = (time: number): TickTimes => {
+    return { time, next: after(time), tolerance: Math.min((time - last(time - 1)) / 2, MAX_SKEW), period: 0 };
+  };
   return {
     isAligned: true,
-    gap() {
-      const times = cron.sendAt(32).map((each) => each.toMillis());
+    lastTick: (now) => tickOf(last(now, now)),
+    gap(count = 32) {
+      const times = cron.sendAt(count).map((each) => each.toMillis());
       return Math.min(...times.slice(1).map((time, i) => time - times[i]!));
     },
     tickAt(now) {
       const time = last(now + EARLY);
       if (now - time > MAX_SKEW) return undefined;
-      const [next, tolerance] = [after(time), Math.min((time - last(time - 1)) / 2, MAX_SKEW)];
+      const tick = tickOf(time);
       // A call shortly before the next tick may come from a late timer, so it must not run the last tick again.
-      return now - time > tolerance && next - now > tolerance ? undefined : { time, next, tolerance, period: 0 };
+      return now - time > tick.tolerance && tick.next - now > tick.tolerance ? undefined : tick;
     },
   };
 }

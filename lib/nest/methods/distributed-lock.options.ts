@@ -50,7 +50,9 @@ export type KeyFunction<A extends unknown[]> = (this: never, ...args: A) => Lock
 export type LockedKey<A extends unknown[]> = string | readonly string[] | KeyFunction<A>;
 
 /** A method that can be locked: it returns a promise or an Observable. */
-export type LockableMethod = (...args: never[]) => PromiseLike<unknown> | Observable<unknown>;
+export type LockableMethod = (
+  ...args: never[]
+) => PromiseLike<unknown> | Observable<unknown> | Mismatch<'declare the method async'>;
 
 /** The value that a locked method resolves with or emits. */
 type ResultOf<T extends LockableMethod> =
@@ -110,7 +112,9 @@ export type Fits<T extends LockableMethod, A extends unknown[], Busy> = [(...arg
 ]
   ? [Busy] extends [Answerable<ResultOf<T>>]
     ? unknown
-    : Mismatch<'onBusy returns a type that the method does not return; with "skip" or "once", that is undefined'>
+    : [Busy] extends [undefined]
+      ? Mismatch<'a skipped call resolves with undefined: return nothing, or add "| undefined" to the result type'>
+      : Mismatch<'onBusy returns a type that the method does not return; with "skip" or "once", that is undefined'>
   : Mismatch<'the parameters of the key function do not match those of the method'>;
 
 /** The method decorator that `DistributedLock()` returns. The descriptor is optional, because `applyDecorators` requires that. */

@@ -32,11 +32,12 @@ export interface LockedMethod extends LockedBy {
   readonly runOnce: ((call: MethodCall) => Promise<unknown>) | undefined;
 }
 
-/** The options that only `@OncePerTick` has. `period` is in ms. */
+/** The options that only `@OncePerTick` has. Durations are in ms. */
 export interface Job {
   readonly takeover: boolean;
   readonly period: number | undefined;
-  /** For `@Interval`: the Unix timestamp at which each application's timer last fired, or else at which the application started. */
+  readonly catchUp: number | undefined;
+  /** The Unix timestamp at which each application started or, for `@Interval`, at which its timer last fired. */
   readonly firedAt: WeakMap<Locks, number>;
 }
 

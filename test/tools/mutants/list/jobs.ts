@@ -4,7 +4,7 @@ export const jobs: readonly Mutant[] = [
   {
     name: 'tick-repeated',
     breaks: 'A late instance does not repeat a tick.',
-    file: 'core/ticks.ts',
+    file: 'core/jobs/ticks.ts',
     from: 'began > time - tolerance || ',
     to: '',
     suspects: ['nest/once-per-tick.test.ts'],
@@ -12,7 +12,7 @@ export const jobs: readonly Mutant[] = [
   {
     name: 'tick-queued',
     breaks: 'With takeover, a tick that falls during a successful run is skipped.',
-    file: 'core/ticks.ts',
+    file: 'core/jobs/ticks.ts',
     from: ' || began > this.#before',
     to: '',
     suspects: ['nest/once-per-tick.test.ts'],
@@ -20,7 +20,7 @@ export const jobs: readonly Mutant[] = [
   {
     name: 'tick-recorded-late',
     breaks: 'Without takeover, a failed run is not repeated.',
-    file: 'core/ticks.ts',
+    file: 'core/jobs/ticks.ts',
     from: 'await super.rememberUnder(hold, holding!, this.clock);',
     to: '',
     suspects: ['nest/once-per-tick.test.ts'],
@@ -28,7 +28,7 @@ export const jobs: readonly Mutant[] = [
   {
     name: 'takeover-not-recorded',
     breaks: 'With takeover, a successful run is not repeated.',
-    file: 'core/ticks.ts',
+    file: 'core/jobs/ticks.ts',
     from: 'if (this.tick.takeover) await',
     to: 'if (false as boolean) await',
     suspects: ['nest/once-per-tick.test.ts'],
@@ -36,7 +36,7 @@ export const jobs: readonly Mutant[] = [
   {
     name: 'takeover-recorded-early',
     breaks: 'With takeover, a failed run is repeated.',
-    file: 'core/ticks.ts',
+    file: 'core/jobs/ticks.ts',
     from: 'if (!hold || takeover) return',
     to: 'if (!hold) return',
     suspects: ['nest/once-per-tick.test.ts'],
@@ -52,7 +52,7 @@ export const jobs: readonly Mutant[] = [
   {
     name: 'interval-runs-early',
     breaks: 'An @Interval job runs once per interval on average, with many instances.',
-    file: 'core/ticks.ts',
+    file: 'core/jobs/ticks.ts',
     from: 'Math.max(time, began + period)',
     to: 'time',
     suspects: ['nest/once-per-tick.test.ts'],
@@ -68,7 +68,7 @@ export const jobs: readonly Mutant[] = [
   {
     name: 'future-tick-silent',
     breaks: 'A record in the future causes an error instead of silently skipped ticks.',
-    file: 'core/ticks.ts',
+    file: 'core/jobs/ticks.ts',
     from: 'throw clockError(began);',
     to: 'void clockError;',
     suspects: ['nest/once-per-tick.test.ts'],
@@ -92,7 +92,7 @@ export const jobs: readonly Mutant[] = [
   {
     name: 'tick-without-marker',
     breaks: 'A late instance does not repeat a tick on ZooKeeper.',
-    file: 'core/ticks.ts',
+    file: 'core/jobs/ticks.ts',
     from: 'return !marker;',
     to: 'return false;',
     suspects: ['backends/all/jobs.test.ts'],
@@ -108,7 +108,7 @@ export const jobs: readonly Mutant[] = [
   {
     name: 'tick-lock-not-kept',
     breaks: 'Instances that still use minHold skip a tick that has just run.',
-    file: 'core/ticks.ts',
+    file: 'core/jobs/ticks.ts',
     from: 'if (!isFake(setTimeout))',
     to: 'if (isFake(setTimeout))',
     suspects: ['backends/all/jobs.test.ts'],

@@ -1,0 +1,123 @@
+import { LockShutdownError, LockTimeoutError } from '../errors';
+import type { JobEvent } from '../holding/events';
+import type { LockedBy, Tick } from '../locked-body';
+import type { OnceResult } from '../once';
+import { callerClock, scheduleNow, sleep } from '../runtime/clock';
+import type { Jobs } from './jobs';
+import { isoTime, isWatched, MAX_SKEW, type TickRecord } from './ticks';
+
+/** How long a call waits for another instance to record the tick, and how often it reads the record meanwhile, in ms. */
+const [RECORD_WAIT, RECORD_POLL] = [2_000, 200];
+
+/** The error codes after which a job that has not started is retried. */
+const RETRIED = /^LOCK_(UNAVAILABLE|LOST|TRANSACTION)$/;
+
+const NOT_RUN = { ran: false } as const;
+
+/** Acquires the job's lock, checks the record again, and runs the job. `onStart` is called just before the job. */
+type RunLocked<T> = (waited: number, onStart: () => void) => Promise<OnceResult<T>>;
+
+/** One tick of a job on one instance: retries until the job has started or the tick is no longer due, and reports the outcome. */
+export class TickRun<T> {
+  readonly #since = scheduleNow();
+  #attempts = 0;
+  #startedAt: number | undefined;
+  /** The last error of the store. */
+  #outage: Error | undefined;
+  /** Whether a holder of the lock probably runs this tick, although the record does not say so. Never permits a second run. */
+  #mayBeRunning: boolean | undefined;
+
+  constructor(
+    private readonly jobs: Jobs,
+    private readonly job: { readonly key: string; readonly method: LockedBy; readonly tick: Tick },
+    private readonly record: TickRecord,
+    private readonly runLocked: RunLocked<T>,
+  ) {}
+
+  /** @throws the errors of `LockService.once`, except the LockTimeoutError of the job's own lock */
+  async run(): Promise<OnceResult<T>> {
+    let result;
+    try {
+      result = await this.#retry();
+    } catch (error) {
+      this.#report(this.#startedAt === undefined ? 'missed' : 'failed', error);
+      throw error;
+    }
+    const outcome = result.ran ? 'succeeded' : this.record.outcome;
+    this.#report(outcome, outcome === 'missed' ? this.#outage : undefined);
+    return result;
+  }
+
+  async #retry(): Promise<OnceResult<T>> {
+    const { jobs, record } = this;
+    const { time, next, catchUp = 0, isCatchUp, isManual } = this.job.tick;
+    const until = isManual ? 0 : Math.min(next, time + Math.max(catchUp, isCatchUp ? 0 : MAX_SKEW));
+    for (; ; this.#attempts++) {
+      record.isLate = Boolean(isCatchUp) || (this.#attempts > 0 && scheduleNow() > time + MAX_SKEW);
+      try {
+        const result = await this.#attempt();
+        if (result) return result;
+      } catch (error) {
+        if (this.#startedAt !== undefined || !RETRIED.test(Object(error).code)) throw error;
+        if (!this.#outage && scheduleNow() < until - 500 && !jobs.isStopping)
+          jobs.warn(`${this.job.method.where} cannot start, and is retried until ${isoTime(until)}: ${String(error)}`);
+        this.#outage = error as Error;
+        if (await jobs.backOff(this.#since, until)) continue;
+        throw error;
+      }
+      // After an outage, the holder may be a failed request of this call, which no other instance would wait for.
+      const waitsUntil = this.#outage ? until : record.isDue() ? Math.min(until, time + catchUp) : 0;
+      if (await jobs.backOff(this.#since, waitsUntil)) continue;
+      record.outcome = 'overlapped';
+      return NOT_RUN;
+    }
+  }
+
+  /** Resolves with `undefined` if the lock is busy, and no instance has started this tick. */
+  async #attempt(): Promise<OnceResult<T> | undefined> {
+    const { jobs, record } = this;
+    const { key, method, tick } = this.job;
+    // An instance that is shutting down may have closed what the job needs. With `catchUp`, it leaves the tick to its successor.
+    const yields = jobs.isStopping && !tick.isManual;
+    if (await (yields ? this.#awaitRecord() : record.isDone())) return NOT_RUN;
+    if (yields && record.isDue()) throw new LockShutdownError(key);
+    // If runs are recorded at their end, an unchanged record means that the run of an earlier tick has not succeeded.
+    const state = `${key} ${record.before}`;
+    this.#mayBeRunning ??= record.hidesRuns && jobs.seen.get(method) !== state;
+    jobs.seen.set(method, state);
+    try {
+      return await this.runLocked(scheduleNow() - this.#since, () => {
+        this.#startedAt = jobs.engine.clock.now();
+        if (tick.isCatchUp || this.#attempts > 0) tick.onLateStart?.();
+      });
+    } catch (error) {
+      if (this.#startedAt !== undefined || !(error instanceof LockTimeoutError)) throw error;
+      const isDone = await (this.#attempts === 0 ? this.#awaitRecord() : record.isDone());
+      return isDone || (this.#mayBeRunning && !this.#outage) ? NOT_RUN : undefined;
+    }
+  }
+
+  /** Checks whether another instance records the tick shortly. A shutdown ends the wait, but lets this call report its outcome. */
+  #awaitRecord(): Promise<boolean> {
+    const ms = Math.min(RECORD_WAIT, (this.job.tick.next - scheduleNow()) / 2);
+    return this.jobs.engine.during(async () => {
+      for (let left = ms; !(await this.record.isDone()); left -= RECORD_POLL) {
+        if (left < RECORD_POLL) return false;
+        await sleep(callerClock, RECORD_POLL);
+      }
+      return true;
+    });
+  }
+
+  #report(outcome: JobEvent['outcome'], error: unknown): void {
+    const { engine, warn } = this.jobs;
+    const { key, method, tick } = this.job;
+    if (tick.isRepeat && this.#startedAt === undefined) return; // this instance has already reported the tick
+    const duration = this.#startedAt === undefined ? 0 : engine.clock.now() - this.#startedAt;
+    const what = `${method.where} has not run its tick of ${isoTime(tick.time)} on this instance`;
+    if (outcome === 'overlapped' && isWatched(tick)) warn(`${what}: an earlier run has held its lock.`);
+    if (outcome === 'missed' && (isWatched(tick) || this.record.doubt))
+      warn(`${what}: ${this.record.doubt ?? String(error)}`);
+    engine.tickEnded(key, method, { scheduledAt: tick.time, duration, outcome, ...(error !== undefined && { error }) });
+  }
+}

@@ -1,0 +1,146 @@
+// Deduplicates the ticks of a scheduled job. The job's lock only prevents overlap. A second entry in the store says which tick has started:
+// the record of `once`, or a marker lock if the store has no records. Both identify the tick by its scheduled time, which is the same on
+// all instances. Clock skew, a slow store or a paused process therefore cannot make one tick look like the next.
+import type { Holding } from '../backend';
+import { LockConfigError, LockTimeoutError } from '../errors';
+import type { Hold } from '../holding/hold';
+import type { JobEvent } from '../holding/events';
+import type { Tick, TickSchedule } from '../locked-body';
+import { OnceCall, type OnceRecords } from '../once';
+import { type Clock, isFake, MAX_TIMER_MS, scheduleNow } from '../runtime/clock';
+
+/** The longest supported difference between the clocks of two instances, and the longest delay of a timer, in ms. */
+export const MAX_SKEW = 300_000;
+
+/** The longest time for which a short run keeps its lock, in ms. */
+const MAX_MIN_HOLD = 5_000;
+
+/** How long the record of a watched job outlives its next tick, in ms, as evidence of missed ticks: 31 days. */
+const EVIDENCE_RETENTION = 31 * 86_400_000;
+
+const UNCONFIRMED =
+  'the store failed while it recorded the tick, which now counts as done. Check whether another instance has run it.';
+
+const NO_EVIDENCE =
+  'the store has no record of an earlier tick, so nestlock cannot tell whether another instance has run it.';
+
+/** What the store knows about one tick. */
+export interface TickRecord extends Pick<OnceCall, 'isDone' | 'rememberUnder'> {
+  /** The outcome of the call if `isDone` returns `true`. */
+  outcome: JobEvent['outcome'];
+  /** Why `isDone` has returned `true` although the tick may not have run. */
+  readonly doubt?: string | undefined;
+  /** The record at the start of this call. */
+  readonly before?: number | undefined;
+  /** Whether a run in progress is invisible to `isDone`. */
+  readonly hidesRuns: boolean;
+  /** Whether the tick is so old that a missing record proves nothing. The tick then only runs after the record of an earlier tick. */
+  isLate?: boolean;
+  /** Checks whether `catchUp` applies to this tick, according to the last record that was read. */
+  isDue(): boolean;
+}
+
+/** One call of a job, on a backend with records. The record holds the time of the last tick, on the clock of its instance. */
+export class TickCall extends OnceCall implements TickRecord {
+  outcome: TickRecord['outcome'] = 'skipped';
+  doubt: string | undefined;
+  before: number | undefined;
+  isLate = false;
+  readonly hidesRuns: boolean;
+  #began: number | undefined;
+  /** Whether this call may have recorded the tick. */
+  #hasWritten = false;
+
+  constructor(
+    memory: OnceRecords,
+    private readonly tick: Tick,
+    clock: Clock,
+    private readonly isTest: boolean,
+  ) {
+    const evidence = tick.schedule && isWatched(tick) ? Math.max(tick.catchUp ?? 0, EVIDENCE_RETENTION) : 0;
+    super(memory, tick.next - tick.time + evidence, clock);
+    this.hidesRuns = tick.takeover || memory.isTransactional;
+    if (!tick.takeover) this.failure = 'The job was not run, since the store did not record its tick';
+  }
+
+  isDue(): boolean {
+    return Boolean(this.tick.catchUp) && tickAfter(this.tick.schedule!, this.#began) !== undefined;
+  }
+
+  /** Checks whether the tick is done. If not, and there is no takeover, records it at once: a failed or crashed run then counts too. */
+  override async isDone(holding?: Holding, hold?: Hold): Promise<boolean> {
+    const { time, tolerance, next, period, takeover, catchUp = 0 } = this.tick;
+    const { began = -Infinity } = await this.memory.recall(holding);
+    if (began > scheduleNow() + period + 2 * MAX_SKEW) throw clockError(began);
+    this.before ??= began;
+    this.#began = began;
+    if (began > time - tolerance) return this.#hasWritten ? this.#skip('missed', UNCONFIRMED) : true;
+    // If the record has changed during the wait for the lock, this tick fell during a successful run.
+    if (began > this.before && scheduleNow() >= time + catchUp) return this.#skip('overlapped');
+    if (this.isLate && !this.isDue()) return this.#skip('missed', NO_EVIDENCE);
+    this.madeAt = Math.max(time, began + period); // an early run delays the next one, so that the average is one run per period
+    if (!hold || takeover) return false;
+    this.#hasWritten = !this.memory.isTransactional;
+    await super.rememberUnder(hold, holding!, this.clock);
+    // Instances that still use `minHold` for this job do not read the record. In a test, the next call may follow at once.
+    if (!isFake(setTimeout) && !this.isTest) hold.keepFor(Math.min(MAX_MIN_HOLD, (time + next) / 2 - scheduleNow()));
+    return false;
+  }
+
+  override async rememberUnder(...args: Parameters<OnceCall['rememberUnder']>): Promise<void> {
+    if (this.tick.takeover) await super.rememberUnder(...args);
+  }
+
+  #skip(outcome: TickRecord['outcome'], doubt?: string): true {
+    [this.outcome, this.doubt] = [outcome, doubt];
+    return true;
+  }
+}
+
+/** The requests for a marker lock. `isHeld` is `undefined` if the store does not support inspection. */
+interface Markers {
+  /** Acquires the marker for `minHold` ms. @throws LockTimeoutError if it is held */
+  set(key: string, minHold: number): Promise<void>;
+  readonly isHeld: ((key: string) => Promise<boolean>) | undefined;
+}
+
+/** Returns one call of a job, on a backend without records. Each tick has its own marker, so a stale marker never blocks the next tick. */
+export function markerCall(key: string, { time, next, period }: Tick, markers: Markers): TickRecord {
+  const marker = `${key}@${isoTime(period ? time - (time % period) : time)}`;
+  const minHold = Math.min(2 * (period || Math.min(next - time, MAX_SKEW)), MAX_TIMER_MS);
+  return {
+    outcome: 'skipped',
+    hidesRuns: !markers.isHeld,
+    isDue: () => false,
+    async isDone(holding) {
+      if (!holding) return markers.isHeld?.(marker) ?? false;
+      return markers.set(marker, minHold).then(
+        () => false,
+        (error: unknown) => error instanceof LockTimeoutError || Promise.reject(error as Error),
+      );
+    },
+    rememberUnder: () => Promise.resolve(),
+  };
+}
+
+/** Checks whether a tick that does not run needs a warning. Without `catchUp`, a frequent job simply runs again soon. */
+export function isWatched({ time, next, catchUp }: Tick): boolean {
+  return Boolean(catchUp) || next - time > MAX_SKEW;
+}
+
+/** Returns the tick after the recorded one, or `undefined` if there is no record of a tick of this schedule. */
+export function tickAfter(schedule: TickSchedule, began = -Infinity): number | undefined {
+  const recorded = began === -Infinity ? undefined : schedule.tickAt(began);
+  return recorded?.time === began ? recorded.next : undefined;
+}
+
+export function isoTime(time: number): string {
+  return new Date(time).toISOString();
+}
+
+function clockError(recorded: number): Error {
+  return new LockConfigError(
+    `The job was not run, because its last tick is recorded for ${isoTime(recorded)}, which is in the future. ` +
+      "Correct the clocks of your instances. If this instance's clock is right, delete the record with locks.forget(key).",
+  );
+}
