@@ -34,7 +34,7 @@ const RELEASE_TESTS = [
   'test/backends/redis/(conformance/(grace|ioredis5|node-redis)|configuration/.+-ioredis5|iovalkey)\\.test',
   'test/backends/sql/(postgres/pgbouncer-conformance|orms|transactions/(calls-.+|decorators))\\.test',
   // Earlier releases. Each change still runs the `earlier-releases` test of every store against the last release.
-  'test/compat/(mixed-versions/starvation|types)\\.test',
+  'test/compat/(mixed-versions/(jobs|starvation)|types)\\.test',
 ];
 
 /** Checks whether a path with forward slashes matches one of the patterns. */

@@ -4,7 +4,6 @@ import type {
   MiddlewareConsumer,
   NestInterceptor,
   NestModule,
-  OnApplicationBootstrap,
   OnApplicationShutdown,
   OnModuleInit,
 } from '@nestjs/common';
@@ -24,9 +23,9 @@ import { ConfigurableModuleClass, INTERCEPTOR, OWN_REF, OWN_SERVICE } from './lo
 import { checkMethods, warnIfOnceUnsupported } from './checks/check-methods';
 import { startElections } from './decorators/leader.decorator';
 import { catchUpJobs } from './jobs/catch-up';
+import { schedulerOf } from './jobs/schedule';
 import { warnOfMixedVersions } from './container/package-versions';
-import { lockedMethodsOf } from './methods/method-locks';
-import { attachProvided, classesWith, warnOfUnlockedOverrides } from './container/provided-instances';
+import { attachProvided, warnOfUnlockedOverrides } from './container/provided-instances';
 import { flushOutages } from './requests/log-outage';
 import { useGuardForRoutes } from './requests/route-guard';
 import { warnOfSameKeys } from './checks/same-keys';
@@ -104,6 +103,8 @@ export class LockModule
     warnOfSameKeys(this.modules, this.ref);
     warnIfOnceUnsupported(this.modules, this.ref);
     checkMethods(this.modules, this.config!, this.ref);
+    const jobs = jobsOf.get(this.locks!);
+    if (jobs) jobs.isScheduled = schedulerOf(this.modules);
   }
 
   /** Starts the `shutdownTimeout` countdown. Nest then closes its servers and waits for open requests. */
@@ -137,10 +138,7 @@ export class LockModule
     // This hook runs after all other modules have started.
     const onApplicationBootstrap = (): void => {
       startElections(modules, ref);
-      const hasJobs = [...classesWith(modules, ref)]
-        .flatMap(lockedMethodsOf)
-        .some(({ locks }) => locks.some(({ job }) => job));
-      if (hasJobs) afterBootstrap(root!.instance as object, () => catchUpJobs(modules, ref));
+      catchUpJobs(modules, ref, root!.instance as object);
     };
     // The first `onModuleInit` hook runs after Nest has built the routes, and before `GraphQLModule` builds the resolvers.
     const onModuleInit = (): void => {
@@ -166,13 +164,4 @@ export class LockModule
         : `LockModule.forRoot({ instance: "${instance}" }) was imported twice. Import it once, in the root module.`,
     );
   }
-}
-
-/** Calls `start` after the hook `onApplicationBootstrap` of the root module's class, which is the last hook that Nest calls at boot. */
-function afterBootstrap(root: Partial<OnApplicationBootstrap>, start: () => void): void {
-  const own = root.onApplicationBootstrap?.bind(root);
-  root.onApplicationBootstrap = async (): Promise<void> => {
-    await own?.();
-    start();
-  };
 }

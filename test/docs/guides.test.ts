@@ -9,6 +9,7 @@ import { format } from 'node:util';
 import { createInterface } from 'node:readline';
 import { Controller, Get, Module, type ModuleMetadata, type Type } from '@nestjs/common';
 import { NestFactory } from '@nestjs/core';
+import { ScheduleModule } from '@nestjs/schedule';
 import { ClsPluginTransactional, TransactionHost } from '@nestjs-cls/transactional';
 import { TransactionalAdapterTypeOrm } from '@nestjs-cls/transactional-adapter-typeorm';
 import {
@@ -115,12 +116,23 @@ it('cron.md: of two instances, one runs the tick, and a manual call runs too', a
   const works = { 'async send() {}': "async send() { console.log('works'); }" };
   const start = async () => provided((await load(example('cron', 'ReportJob'), works)).ReportJob);
   const jobs = [await start(), await start()];
-  const now = jest.spyOn(Date, 'now').mockReturnValue(new Date(2027, 0, 4, 3, 0).getTime());
+  const now = jest.spyOn(Date, 'now').mockReturnValue(Date.UTC(2027, 0, 4, 3, 0));
   await Promise.all(jobs.map((job) => job.send()));
   await jobs[1].send();
   expect(printed).toEqual(['works']);
-  now.mockReturnValue(new Date(2027, 0, 4, 3, 6).getTime());
+  now.mockReturnValue(Date.UTC(2027, 0, 4, 3, 6));
   await until('the manual run', async () => (await jobs[1].send(), printed.length === 2), 30_000);
+});
+
+it('cron.md: an instance that boots before 09:00 catches up the tick', async () => {
+  const works = { 'async bill() {}': "async bill() { console.log('works'); }" };
+  const { BillingJob } = await load(example('cron', 'BillingJob'), works);
+  const now = jest.spyOn(Date, 'now').mockReturnValue(Date.UTC(2027, 0, 4, 3, 0));
+  await (await provided(BillingJob)).bill();
+  now.mockReturnValue(Date.UTC(2027, 0, 5, 8, 59));
+  await boot({ imports: [ScheduleModule.forRoot(), locked()], providers: [BillingJob] });
+  await until('the catch-up', () => printed.length > 1, 60_000);
+  expect(printed).toEqual(['works', 'works']);
 });
 
 it("nestjs-locks.md: the store is registered, and excludes nestlock's locks", async () => {

@@ -1,14 +1,23 @@
+import { Cron } from '@nestjs/schedule';
 import { TerminusModule } from '@nestjs/terminus';
-import { LockLostError, LockService, LockTimeoutError, LockUnavailableError } from 'nestlock';
+import {
+  LockLostError,
+  LockModule,
+  LockService,
+  LockTimeoutError,
+  LockUnavailableError,
+  memoryBackend,
+  OncePerTick,
+} from 'nestlock';
 import { LockTestingModule, TestLockBackend } from 'nestlock/testing';
-import { serve } from '../nest/support';
+import { boot, serve } from '../nest/support';
 import { readPage } from './pages';
 import { expectAllToHaveRun, run } from './run';
 import { recordSubscriptions } from './subscriptions';
 
 afterAll(recordSubscriptions());
 
-it('the metrics route reports waits, timeouts, outages and lost locks, each with a name', async () => {
+it('the metrics route reports waits, timeouts, outages, lost locks and ticks, each with a name', async () => {
   const { MetricsController } = await run(readPage('docs/guide/prometheus.md').blocks[0]!);
   const { HealthController } = await run(readPage('docs/guide/health.md').blocks[0]!);
   const { app, url } = await serve({
@@ -40,6 +49,27 @@ it('the metrics route reports waits, timeouts, outages and lost locks, each with
     'nestlock_wait_seconds_count{name="report"} 1',
     'nestlock_wait_seconds_count{name="unnamed"} 1',
   ]);
+
+  class Job {
+    @Cron('0 3 * * *', { timeZone: 'UTC' })
+    @OncePerTick('nightly-report')
+    async send() {}
+  }
+  const shared = memoryBackend();
+  const start = async () =>
+    (await boot({ imports: [LockModule.forRoot({ backend: shared })], providers: [Job] })).get(Job);
+  const jobs = [await start(), await start()];
+  const now = jest.spyOn(Date, 'now').mockReturnValue(Date.UTC(2027, 0, 4, 3));
+  await Promise.all(jobs.map((job) => job.send()));
+  now.mockRestore();
+  const series = /nestlock_job_\w+{.*?}/.exec(readPage('docs/guide/prometheus.md').blocks[1]!.text)![0];
+  expect((await scrape()).filter((line) => line.includes('nightly-report') && !line.includes('_wait_')).sort()).toEqual(
+    [
+      `${series} ${Date.UTC(2027, 0, 4, 3) / 1_000}`,
+      'nestlock_job_ticks_total{name="nightly-report",outcome="skipped"} 1',
+      'nestlock_job_ticks_total{name="nightly-report",outcome="succeeded"} 1',
+    ],
+  );
 });
 
 expectAllToHaveRun('prometheus');

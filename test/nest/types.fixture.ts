@@ -1,7 +1,7 @@
 // Never run: types.test.ts has the compiler check that exactly the lines below an @ts-expect-error are errors.
 import { applyDecorators } from '@nestjs/common';
 import { Cron } from '@nestjs/schedule';
-import { DistributedLock, type DistributedLockOptions, type Lock, type LockService } from 'nestlock';
+import { DistributedLock, type DistributedLockOptions, type Lock, type LockService, OncePerTick } from 'nestlock';
 import type { Observable } from 'rxjs';
 
 interface Order {
@@ -328,6 +328,16 @@ export class Refused {
   // @ts-expect-error onBusy returns a value, but the method returns undefined
   @DistributedLock('k', { onBusy: () => 1 })
   async answeringUndefined(): Promise<undefined> {}
+
+  // @ts-expect-error a job that is not async
+  @OncePerTick('k')
+  syncJob() {}
+
+  // @ts-expect-error a job with a result, which a skipped call does not have
+  @OncePerTick('k')
+  async jobWithResult() {
+    return { affected: 3 };
+  }
 
   // @ts-expect-error no such value
   @DistributedLock('k', { onBusy: 'retry' })

@@ -45,4 +45,6 @@ it('the errors of the compiler say what does not match', () => {
   expect(shown).toHaveLength(source.split('// @ts-expect-error').length - 1);
   expect(shown.join('\n')).toContain('the parameters of the key function do not match those of the method');
   expect(shown.join('\n')).toContain('onBusy returns a type that the method does not return');
+  expect(shown.join('\n')).toContain('declare the method async');
+  expect(shown.join('\n')).toContain('a skipped call resolves with undefined');
 });

@@ -135,7 +135,10 @@ export class Calls {
     const pauses = system.durationOf('pause', 'suspend', 'freeze');
     const retries = op === 'tick' ? system.program.settings.ttl : 0; // recording a tick is retried for up to one ttl
     const delay = isCalm ? 0 : (requests + (pauses && system.program.faults.length)) * timeout + pauses + retries;
-    const limit = ((options.waitTimeout ?? 0) + delay) * 1.01 + slack + 200;
+    // A tick may wait for its record, and is retried until the next tick.
+    const { period = 0, catchUp } = op === 'tick' ? system.program.job! : {};
+    const wait = Math.max(options.waitTimeout ?? 0, isCalm && !catchUp ? Math.min(period, 4_500) : period);
+    const limit = (wait + delay) * 1.01 + slack + 200;
     if (world.now - call.since > limit) this.fail(call, 'late result', `has exceeded ${limit.toFixed(0)} ms`);
   }
 
@@ -185,6 +188,8 @@ export class Calls {
     // Count the keys of a waiting multi-key call as used, because the call may already hold some of them.
     for (const { spec } of this.waiting) if (spec.keys.length > 1) for (const key of spec.keys) this.markUsed(key);
     for (const call of this.waiting) {
+      const { op, options } = call.spec;
+      if (op === 'tick' && (!options.waitTimeout || call.owner.closingSince < Infinity)) continue; // waits for the record or a retry
       const since = Math.max(call.since, this.#usedUntil.get(call.spec.keys[0]!) ?? 0);
       if (world.now - since > this.#idleLimit)
         this.fail(call, 'idle lock', `waits for a lock that is unused since ${since.toFixed(0)}`);

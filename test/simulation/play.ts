@@ -2,6 +2,7 @@ import { Calls } from './calls';
 import { Holders } from './holders';
 import { type Program, simplifications } from './program';
 import { START, System } from './system';
+import { Ticks } from './ticks';
 import { Workload } from './workload';
 import { World } from './world';
 
@@ -22,13 +23,15 @@ export async function play(program: Program, trace?: string[]): Promise<Result> 
   const system = new System(world, program);
   const calls = new Calls(system);
   const holders = new Holders(system, calls);
-  const workload = new Workload(system, calls, holders);
+  const ticks = new Ticks(system, calls);
+  const workload = new Workload(system, calls, holders, ticks);
   const onRejection = (error: any): void => world.fail('unhandled rejection', String(error?.stack));
   process.on('unhandledRejection', onRejection);
   world.afterStep = () => holders.check();
   system.onClosed = (instance) => holders.checkClosed(instance);
   for (const spec of program.calls) workload.schedule(spec, START + spec.at);
   await runToEnd(system).catch((error: Error) => world.fail('exception', String(error.stack)));
+  ticks.check();
   process.off('unhandledRejection', onRejection);
   return { violations: world.violations, sections: holders.sections, overlap: holders.overlap };
 }

@@ -23,6 +23,8 @@ export interface CallSpec {
   /** The nested calls: re-entrant calls for `run`, calls by interceptors for `request`, and attempts to resume for `ticket`. */
   inner?: CallSpec[];
   awaitsInner?: true;
+  /** For `tick`: whether the instance looks for a missed tick, as it does at boot, instead of firing one. */
+  boots?: true;
   /**
    * A duration whose meaning depends on `op`:
    * - `ticket`: the ttl that is passed to `detach`
@@ -100,8 +102,8 @@ export interface Program {
   isMixed?: true;
   latency: number;
   settings: { ttl: number; maxLocalHandoffs?: number; reentry?: 'explicit' | 'infer'; shutdownTimeout?: number };
-  /** The schedule of the `tick` calls. Each call belongs to the nearest tick of a cron expression, unless `isInterval` is set. */
-  job?: { period: number; isInterval: boolean; takeover: boolean };
+  /** The schedule of the `tick` calls. Each call belongs to the last tick of a cron expression, unless `isInterval` is set. */
+  job?: { period: number; isInterval: boolean; takeover: boolean; catchUp?: number | undefined };
   calls: CallSpec[];
   faults: Fault[];
 }
@@ -213,11 +215,47 @@ export function generate(seed: number): Program {
     const at = pick(0, 0, 0, ttl / 3) + (latency * random.between(0, pick(20, 60))) / 10;
     return { ...what, at, after: `${(one.op === 'run' ? other : one).id!} ${step}` };
   };
-  return {
+  const program = {
     ...{ seed, store, processes, latency, ...flag('isMixed', store === 'memory' ? 0 : 20) },
     settings: { ttl, maxLocalHandoffs: pick(0, 2, 32, 32), reentry: pick('explicit', 'infer'), shutdownTimeout },
     ...{ ...(job && { job }), calls, faults: kinds.length === 0 ? [] : list(1, 6, () => (previous = fault())) },
   };
+  return job && !job.isInterval && seed % 5 < 3 ? withSlowJob(program, hasGrace) : program;
+}
+
+/** Replaces the cron job with one whose ticks are far enough apart for retries and `catchUp`, and adds faults at its ticks. */
+function withSlowJob(program: Program, hasGrace: boolean): Program {
+  const { seed, store, processes, latency } = program;
+  const random = seeded(seed + 1e8);
+  const pick = <const T>(...items: T[]): T => random.pick(items);
+  const period = pick(200_000, 600_000);
+  const calls = program.calls.filter(({ keys }) => keys[0] !== 'job');
+  const faults = [...program.faults];
+  const kinds: Fault['kind'][] = store === 'memory' ? ['close'] : ['cut', 'mute', 'refuse', 'restart', 'kill', 'close'];
+  if (store !== 'memory' && !hasGrace) kinds.push('wipe');
+  const add = (at: number, by: number, more = {}): unknown => {
+    const lasts = random.chance(3) ? period * 1.2 : pick(0, 200, 8_000);
+    const spec: CallSpec = { id: 1_000 + calls.length, op: 'tick', at, by, keys: ['job'], lasts, options: {} };
+    return calls.push({ ...spec, ...(random.chance(15) && { fails: true }), ...more });
+  };
+  for (let tick = 0; tick < 4; tick++) {
+    const at = tick * period;
+    const isDeployed = tick === 0 || random.chance(60); // otherwise, no instance is running at the tick
+    for (let by = 0; by < processes; by++) {
+      if (isDeployed) add(at + pick(0, 0, 3, 400), by);
+      if (random.chance(isDeployed ? 15 : 60)) add(at + period * pick(0.001, 0.1, 0.6, 0.99), by, { boots: true });
+    }
+    if (tick === 0 || random.chance(20)) continue;
+    const fault = {
+      kind: random.pick(kinds),
+      at: at + latency * random.between(-2, 12),
+      ms: pick(300, 5_000, 40_000, period * 0.55),
+    };
+    const isForAll = /cut|mute|refuse/.test(fault.kind) && random.chance(75);
+    for (let by = 0; by < (isForAll ? processes : 1); by++) faults.push({ ...fault, by });
+  }
+  const job = { ...program.job!, period, catchUp: pick(undefined, period * 0.3, period * 2, period * 2) };
+  return { ...program, job, calls, faults };
 }
 
 /** Yields slightly simpler variants of the program, for shrinking a failing program. */

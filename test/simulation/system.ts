@@ -15,6 +15,7 @@ const MAX_PROCESSES = 7;
 export class Instance extends Process {
   locks!: LockService;
   closingSince = Infinity;
+  diedAt = Infinity;
   isClosed = false;
 
   /** Starts `handle` as a request handler. Returns the locks that the request keeps, and the result of `handle`. */
@@ -45,6 +46,10 @@ export class System {
   readonly longest: number;
   /** Called when an instance has closed. */
   onClosed = (_: Instance): void => undefined;
+  /** Called when an instance sends a request to record the work that `began` at this Unix time. */
+  onRemember = (_began: number, _confirmed: Promise<void>): void => undefined;
+  /** The faults that have begun, with their times. */
+  readonly injected: { readonly since: number; readonly until: number }[] = [];
   /** The time of each claim's first `acquire`, keyed by the prefix of the holder ID, which stays the same when a ticket is resumed. */
   readonly #claimedAt = new Map<string, number>();
   /** Claims made up to this time may overlap with another holder, because of a force-release or a fault listed in docs/safety.md. */
@@ -62,7 +67,7 @@ export class System {
   ) {
     const { calls, faults, settings, latency, processes } = program;
     const ttls = calls.map(({ op, options, keeps = 0 }) => Math.max(options.ttl ?? 0, op === 'ticket' ? keeps : 0));
-    const minHolds = calls.map(({ op, options }) => (op === 'tick' ? 2_500 : (options.minHold ?? 0)));
+    const minHolds = calls.map(({ op, options }) => (op === 'tick' ? this.keptAfterTick : (options.minHold ?? 0)));
     this.longest = Math.max(settings.ttl, ...ttls, ...minHolds);
     this.store = STORES[program.store](world, this.longest);
     this.isCalm = faults.every(({ kind }) => kind === 'close');
@@ -76,6 +81,11 @@ export class System {
     this.#pendingFaults = new Set(faults);
     for (const fault of faults) if (!fault.after) this.#schedule(fault, START);
     this.current = Array.from({ length: processes }, (_, i) => this.#start(i === processes - 1 && program.isMixed));
+  }
+
+  /** The longest time for which a short run of the job keeps its lock, in ms. */
+  get keptAfterTick(): number {
+    return Math.min(Math.max(2_500, (this.program.job?.period ?? 0) / 2), 5_000);
   }
 
   has(...kinds: Fault['kind'][]): boolean {
@@ -150,6 +160,7 @@ export class System {
     const { world, store, instances } = this;
     const instance = this.current[by]!;
     const hasGrace = (store as RedisStore).settings?.grace !== undefined;
+    this.injected.push({ since: world.now, until: world.now + (/kill|close|drop/.test(kind) ? 0 : ms) });
     world.log?.(`FAULT ${kind} ${instance.name} ${ms} ms`);
     switch (kind) {
       case 'kill':
@@ -158,7 +169,7 @@ export class System {
         // tell a wiped server from a new installation: see docs/internals/decisions/0019-redis-failovers.md.
         if (instances.length === MAX_PROCESSES || (hasGrace && this.has('wipe'))) return;
         if (kind === 'close') this.close(instance);
-        else Object.assign(instance, { isDead: true }).disconnect();
+        else Object.assign(instance, { isDead: true, diedAt: world.now }).disconnect();
         this.current[by] = this.#start();
         return;
       case 'pause':
@@ -204,6 +215,12 @@ export class System {
     backend.acquire = (claim) => {
       if (!this.#claimedAt.has(claim.holder.slice(0, 24))) this.#claimedAt.set(claim.holder.slice(0, 24), world.now);
       return acquire(claim);
+    };
+    const remember = backend.remember!.bind(backend);
+    backend.remember = (key, work, holding) => {
+      const confirmed = remember(key, work, holding);
+      if (key === 'job') this.onRemember(work.began, confirmed);
+      return confirmed;
     };
     const warn = (text: string) => world.log?.(`${instance.name} warns: ${text.split('\n')[0]}`);
     const Service = instance.copy.get<typeof LockService>('core/lock-service', 'LockService');

@@ -6,6 +6,7 @@ import { type Holders, holdsOf } from './holders';
 import { Once } from './once';
 import type { CallSpec } from './program';
 import type { Instance, System } from './system';
+import type { Ticks } from './ticks';
 
 interface Ticket {
   /** The number of calls that use the lock or try to resume it. */
@@ -28,8 +29,9 @@ export class Workload {
     private readonly system: System,
     private readonly calls: Calls,
     private readonly holders: Holders,
+    ticks: Ticks,
   ) {
-    this.#once = new Once(system, calls, holders, (call, lock) => this.#section(call, lock));
+    this.#once = new Once(system, calls, holders, ticks, (call, lock) => this.#section(call, lock));
   }
 
   /**
@@ -37,7 +39,7 @@ export class Workload {
    */
   schedule(spec: CallSpec, time: number, perform = (owner: Instance) => this.#repeat(spec, owner)): void {
     const { current } = this.system;
-    const isNew = spec.inner || spec.op === 'tick' || (/resume|once/.test(spec.op) && spec.keeps);
+    const isNew = spec.inner || spec.boots || (/resume|once/.test(spec.op) && spec.keeps);
     this.system.schedule(time, () => current[isNew && current[spec.by]!.options.isOld ? 0 : spec.by]!, perform);
   }
 

@@ -16,7 +16,7 @@ export const testBackends = inAllCopies('test backends', () => new WeakSet<objec
 export class Jobs {
   /** Whether the application has begun to shut down. */
   isStopping = false;
-  /** Checks whether the application's scheduler fires this method. Set when the application has booted. */
+  /** Checks whether the application's scheduler fires this method. Set at boot. */
   isScheduled: (method: object) => boolean = () => false;
   /** The tick that the next call of a job catches up, by key. Not an argument, since the call passes through other decorators. */
   readonly due = new Map<string, Tick>();
@@ -46,7 +46,7 @@ export class Jobs {
     return !this.isStopping;
   }
 
-  /** Waits before a retry, for longer the longer it has failed `since`. Resolves with `false` at shutdown, or if `until` is too close. */
+  /** Waits before a retry, for a tenth of the time `since` the first attempt. Resolves with `false` at shutdown, or if `until` is too close. */
   async backOff(since: number, until = Infinity): Promise<boolean> {
     const ms = Math.min(Math.max((scheduleNow() - since) / 10, 250), 5_000);
     return scheduleNow() + ms + 250 < until && this.pause(ms);

@@ -1,4 +1,4 @@
-import { LockShutdownError, LockTimeoutError } from '../errors';
+import { type LockError, LockShutdownError, LockTimeoutError } from '../errors';
 import type { JobEvent } from '../holding/events';
 import type { LockedBy, Tick } from '../locked-body';
 import type { OnceResult } from '../once';
@@ -58,7 +58,7 @@ export class TickRun<T> {
         const result = await this.#attempt();
         if (result) return result;
       } catch (error) {
-        if (this.#startedAt !== undefined || !RETRIED.test(Object(error).code)) throw error;
+        if (this.#startedAt !== undefined || !RETRIED.test((error as LockError | null)?.code ?? '')) throw error;
         if (!this.#outage && scheduleNow() < until - 500 && !jobs.isStopping)
           jobs.warn(`${this.job.method.where} cannot start, and is retried until ${isoTime(until)}: ${String(error)}`);
         this.#outage = error as Error;

@@ -38,7 +38,7 @@ const OPTIONS = { takeover: 1, catchUp: 1, period: 1, ttl: 1, maxHold: 1, label:
  * @param key - the name of the job's lock, or a function that returns the name. It must be unique among the services that share the store
  * @throws LockKeyError, LockConfigError when the class is defined, if the key or an option is invalid
  * @example
- * \@Cron('0 3 * * *')
+ * \@Cron('0 3 * * *', { timeZone: 'UTC' })
  * \@OncePerTick('nightly-report')
  * async send() {}
  */

@@ -1,4 +1,5 @@
 import { inspect } from 'node:util';
+import type { OnApplicationBootstrap } from '@nestjs/common';
 import type { ModulesContainer } from '@nestjs/core';
 import { type Jobs, jobsOf } from '../../core/jobs/jobs';
 import { MAX_SKEW } from '../../core/jobs/ticks';
@@ -8,28 +9,43 @@ import { loggerOf } from '../container/nest-copies';
 import { instancesWith, parent } from '../container/provided-instances';
 import type { LockedMethod } from '../methods/locked-method';
 import { lockedMethodsOf } from '../methods/method-locks';
-import { cronOptionsOf, scheduleOf, schedulerOf } from './schedule';
+import { cronOptionsOf, scheduleOf } from './schedule';
 
-/** Looks for the ticks that the application's cron jobs have missed, in the background. Call it when the application has booted. */
-export function catchUpJobs(modules: ModulesContainer, ref: LockServiceRef): void {
-  const jobs = jobsOf.get(ref.service!);
-  if (!jobs) return;
-  jobs.isScheduled = schedulerOf(modules);
-  if (!canRemember(jobs.backend)) return;
-  const keys = new Set<string>(); // a class can have several instances
-  for (const { instance, isSingleton } of instancesWith(modules, ref))
-    for (const { method, locks } of isSingleton ? lockedMethodsOf(parent(instance)!) : [])
-      for (const locked of locks.filter(({ job, instance: name }) => job && name === ref.instance))
-        catchUp(jobs, { self: instance, method, locked }, keys).catch((error: unknown) =>
-          loggerOf('DistributedLock', String).error(`${locked.where} has failed to catch up: ${inspect(error)}`),
-        );
+/** A method with `@OncePerTick`, and its object. */
+interface JobMethod {
+  readonly self: object;
+  readonly method: object;
+  readonly locked: LockedMethod;
 }
 
-async function catchUp(
-  jobs: Jobs,
-  { self, method, locked }: { self: object; method: object; locked: LockedMethod },
-  keys: Set<string>,
-): Promise<void> {
+/**
+ * Looks for the ticks that the application's cron jobs have missed, in the background. Starts after the hook `onApplicationBootstrap` of
+ * the root module's class, which is the last hook that Nest calls at boot.
+ */
+export function catchUpJobs(
+  modules: ModulesContainer,
+  ref: LockServiceRef,
+  root: Partial<OnApplicationBootstrap>,
+): void {
+  const jobs = jobsOf.get(ref.service!);
+  const found: JobMethod[] = [];
+  for (const { instance: self, isSingleton } of instancesWith(modules, ref))
+    for (const { method, locks } of isSingleton ? lockedMethodsOf(parent(self)!) : [])
+      for (const locked of locks)
+        if (locked.job && locked.instance === ref.instance) found.push({ self, method, locked });
+  if (found.length === 0 || !jobs || !canRemember(jobs.backend)) return;
+  const own = root.onApplicationBootstrap?.bind(root);
+  root.onApplicationBootstrap = async (): Promise<void> => {
+    await own?.();
+    const keys = new Set<string>(); // a class can have several instances
+    for (const each of found)
+      catchUp(jobs, each, keys).catch((error: unknown) =>
+        loggerOf('DistributedLock', String).error(`${each.locked.where} has failed to catch up: ${inspect(error)}`),
+      );
+  };
+}
+
+async function catchUp(jobs: Jobs, { self, method, locked }: JobMethod, keys: Set<string>): Promise<void> {
   const { takeover, period, catchUp: window } = locked.job!;
   const schedule = scheduleOf(method, locked.where, period);
   if (!schedule.isAligned || (!window && schedule.gap(2) <= MAX_SKEW)) return;

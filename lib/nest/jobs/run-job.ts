@@ -8,7 +8,7 @@ import { logSkipped } from '../methods/log-skipped';
 import { loggerOf } from '../container/nest-copies';
 import { scheduleOf } from './schedule';
 
-/** For each object with jobs, the time of the last tick that each key was called for. */
+/** For each object with jobs, the last tick that each job was called for. */
 const lastTicks = new WeakMap<object, Map<Job, { readonly key: string; readonly time: number }>>();
 
 /** Runs one call of a method with `@OncePerTick`, unless its tick is done. @throws the errors of `LockService.once` */

@@ -5,6 +5,7 @@ import type { TickSchedule, TickTimes } from '../../core/locked-body';
 import { MAX_SKEW } from '../../core/jobs/ticks';
 import { metadataOf } from '../container/nest-metadata';
 
+/** The schedule of a method. */
 export interface Schedule extends TickSchedule {
   /** Whether all instances fire at the same times, as with `@Cron`. The timers of `@Interval` start when each instance starts. */
   readonly isAligned: boolean;

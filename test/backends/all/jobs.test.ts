@@ -1,7 +1,9 @@
 // `@OncePerTick` on a real server of each kind.
 import { randomUUID } from 'node:crypto';
+import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import { once } from 'node:events';
 import { join } from 'node:path';
+import type { JobEvent } from '../../../lib';
 import { contended, closeLater, gate } from '../../nest/support';
 import { spawnScript } from '../../support/processes/spawn';
 import { until } from '../../support/servers/until';
@@ -20,6 +22,12 @@ const fail = (): never => {
 };
 
 jest.setTimeout(120_000);
+
+/** The outcomes on `nestlock:job` in the current test. */
+const outcomes: string[] = [];
+const onEvent = (event: unknown): void => void outcomes.push((event as JobEvent).outcome);
+beforeEach(() => ((outcomes.length = 0), subscribe('nestlock:job', onEvent)));
+afterEach(() => void unsubscribe('nestlock:job', onEvent));
 
 describe.each(Object.entries<Store>(STORES).filter(([, store]) => !store.isSkipped))('%s', (name, store) => {
   const isTransaction = name.endsWith('-transaction');
@@ -84,10 +92,13 @@ describe.each(Object.entries<Store>(STORES).filter(([, store]) => !store.isSkipp
     setTime(timeOf(0));
     const run = a.jobs.cron(() => (started.open(), finish.passed.then(fail)));
     await started.passed;
-    setTime(timeOf(1));
-    expect(await b.jobs.cron(nothing)).toBeUndefined();
+    for (const tick of [0, 1]) {
+      setTime(timeOf(tick, 9_500)); // shortens the wait for the record
+      expect(await b.jobs.cron(nothing)).toBeUndefined();
+    }
     finish.open();
     await expect(run).rejects.toThrow('failed');
+    expect(outcomes).toEqual(['skipped', 'overlapped', 'failed']);
     await released();
     setTime(timeOf(0));
     expect(await b.jobs.cron(nothing)).toBe(isTransaction || undefined);

@@ -6,7 +6,7 @@ import type { Version } from '../versions';
 import type { Commands, StoreAddresses } from './member.fixture';
 
 /** A child process that uses locks with one version of nestlock. */
-export class Member {
+export class Member<C extends Record<keyof C, (...args: never[]) => unknown> = Commands> {
   private readonly ended: Promise<never>;
 
   private constructor(
@@ -20,15 +20,23 @@ export class Member {
     this.ended.catch(() => undefined);
   }
 
-  static async start(version: Version, name: string, places: StoreAddresses): Promise<Member> {
-    const args = [JSON.stringify([`${name} (${version.name})`, places])];
-    const member = new Member(version, await spawnIn(version, 'mixed-versions/member.fixture.ts', args));
+  static start(version: Version, name: string, places: StoreAddresses): Promise<Member> {
+    return Member.spawn<Commands>(version, 'member.fixture.ts', [`${name} (${version.name})`, places]);
+  }
+
+  /** Runs a fixture of this folder, and waits for its first message. */
+  static async spawn<C extends Record<keyof C, (...args: never[]) => unknown>>(
+    version: Version,
+    file: string,
+    setup: unknown,
+  ): Promise<Member<C>> {
+    const member = new Member<C>(version, await spawnIn(version, `mixed-versions/${file}`, [JSON.stringify(setup)]));
     await member.answer();
     return member;
   }
 
   /** Sends a command and returns the reply. Send only one command at a time. */
-  async ask<Name extends keyof Commands>(name: Name, ...args: Parameters<Commands[Name]>): Promise<unknown> {
+  async ask<Name extends keyof C>(name: Name, ...args: Parameters<C[Name]>): Promise<unknown> {
     this.child.send([name, ...args]);
     return this.answer();
   }
