@@ -206,7 +206,7 @@ export const jobs: readonly Mutant[] = [
     breaks: 'The record of another schedule causes no catch-up.',
     file: 'core/jobs/ticks.ts',
     from: 'recorded?.time === began ? recorded.next : undefined',
-    to: 'began === -Infinity ? undefined : began + 1',
+    to: 'began === -Infinity ? undefined : schedule.lastTick(began).next',
     suspects: ['nest/job-catch-up.test.ts'],
   },
   {
