@@ -1,6 +1,7 @@
 import { once } from 'node:events';
 import { inspect } from 'node:util';
 import type { Clock } from './runtime/clock';
+import { sleepUnlessAborted } from './runtime/signals';
 import { LockLostError } from './errors';
 import type { Lock } from './lock';
 
@@ -30,7 +31,6 @@ export class Leadership {
   readonly #stopping = new AbortController();
   readonly #ended: Promise<void>;
   #lock: Lock | undefined;
-  #endPause: (() => void) | undefined;
 
   /** Called by `LockService.lead`. Use that method to start an election. */
   constructor(key: string, work: (lock: Lock) => unknown, campaign: Campaign) {
@@ -49,7 +49,6 @@ export class Leadership {
    */
   stop(): Promise<void> {
     this.#stopping.abort();
-    this.#endPause?.();
     if (!this.#lock) return this.#ended;
     this.#campaign.callOff(this.#lock);
     return this.#campaign.isInside(this.#lock) ? Promise.resolve() : this.#ended;
@@ -82,20 +81,9 @@ export class Leadership {
       this.#lock = undefined;
       if (signal.aborted) return;
       if (clock.now() - since > MAX_PAUSE) pause = FIRST_PAUSE;
-      await this.#pause(pause);
+      await sleepUnlessAborted(clock, pause, signal);
       pause = Math.min(2 * pause, MAX_PAUSE);
     }
-  }
-
-  #pause(ms: number): Promise<void> {
-    const { clock } = this.#campaign;
-    return new Promise((resolve) => {
-      const timer = clock.setTimeout(resolve, ms);
-      this.#endPause = () => {
-        clock.clearTimeout(timer);
-        resolve();
-      };
-    });
   }
 }
 

@@ -1,29 +1,19 @@
 // Helpers for the tests of `@OncePerTick`. Fake timers set the time of the schedule. The store and the tests' own waits use real time.
-import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import { Injectable } from '@nestjs/common';
 import { Cron, ScheduleModule } from '@nestjs/schedule';
-import type { JobEvent, Lock, LockBackend, OncePerTickOptions } from 'nestlock';
+import type { Lock, LockBackend, OncePerTickOptions } from 'nestlock';
 import { LockModule, LockService, LockUnavailableError, memoryBackend, OncePerTick } from 'nestlock';
 import { type BackendFaults, faultyBackend } from 'nestlock/testing';
-import { boot, gate, settle } from './support';
+import { boot, gate, recordJobEvents, settle } from './support';
 
 export const [SECOND, MINUTE, HOUR, DAY] = [1_000, 60_000, 3_600_000, 86_400_000];
 export const TICK = Date.parse('2027-03-01T03:00:00Z');
 export const DAILY = Cron('0 3 * * *', { timeZone: 'UTC' });
 
-/** The messages on `nestlock:job` in the current test. */
-export const events: JobEvent[] = [];
-const onEvent = (event: unknown): void => void events.push(event as JobEvent);
+export const events = recordJobEvents();
 
-beforeEach(() => {
-  jest.useFakeTimers({ now: TICK, doNotFake: ['nextTick', 'setImmediate', 'performance', 'hrtime'] });
-  events.length = 0;
-  subscribe('nestlock:job', onEvent);
-});
-afterEach(() => {
-  jest.useRealTimers();
-  unsubscribe('nestlock:job', onEvent);
-});
+beforeEach(() => jest.useFakeTimers({ now: TICK, doNotFake: ['nextTick', 'setImmediate', 'performance', 'hrtime'] }));
+afterEach(() => jest.useRealTimers());
 
 export const outcomes = (): string[] => events.map(({ outcome }) => outcome).sort();
 

@@ -3,7 +3,7 @@ import { Module, applyDecorators } from '@nestjs/common';
 import { type AbstractHttpAdapter, NestFactory } from '@nestjs/core';
 import { ExpressAdapter } from '@nestjs/platform-express';
 import { FastifyAdapter } from '@nestjs/platform-fastify';
-import type { Claim, Grant, LockBackend, LockEvent, LockModuleExtras, LockModuleOptions } from 'nestlock';
+import type { Claim, Grant, JobEvent, LockBackend, LockEvent, LockModuleExtras, LockModuleOptions } from 'nestlock';
 import { LockModule, memoryBackend } from 'nestlock';
 import { TestLockBackend } from 'nestlock/testing';
 import { subscribe, unsubscribe } from 'node:diagnostics_channel';
@@ -210,6 +210,18 @@ export function contended(key: string): Promise<void> {
     };
     subscribe('nestlock:contended', listener);
   });
+}
+
+/** Returns an array that holds the messages on `nestlock:job` in the current test. Call it outside a test. */
+export function recordJobEvents(): JobEvent[] {
+  const events: JobEvent[] = [];
+  const onEvent = (event: unknown): void => void events.push(event as JobEvent);
+  beforeEach(() => {
+    events.length = 0;
+    subscribe('nestlock:job', onEvent);
+  });
+  afterEach(() => void unsubscribe('nestlock:job', onEvent));
+  return events;
 }
 
 /** Sends a GET request over a dedicated connection. `cut()` destroys the connection. */

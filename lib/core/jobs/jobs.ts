@@ -1,9 +1,10 @@
 import type { LockBackend } from '../backend';
 import { LockUnavailableError } from '../errors';
 import type { LockEngine } from '../lock-engine';
-import type { LockedBy, Tick, TickSchedule } from '../locked-body';
+import type { LockedBy, TickSchedule, TickTimes } from '../locked-body';
 import { callerClock, scheduleNow } from '../runtime/clock';
 import { inAllCopies } from '../runtime/copies';
+import { sleepUnlessAborted } from '../runtime/signals';
 import { isoTime, tickAfter } from './ticks';
 
 /** The `Jobs` of each `LockService`. A mock has none. */
@@ -14,15 +15,13 @@ export const testBackends = inAllCopies('test backends', () => new WeakSet<objec
 
 /** The state that the scheduled jobs of one service share. */
 export class Jobs {
-  /** Whether the application has begun to shut down. */
-  isStopping = false;
   /** Checks whether the application's scheduler fires this method. Set at boot. */
   isScheduled: (method: object) => boolean = () => false;
   /** The tick that the next call of a job catches up, by key. Not an argument, since the call passes through other decorators. */
-  readonly due = new Map<string, Tick>();
+  readonly due = new Map<string, TickTimes>();
   /** For each job, the record at the last tick that was not done yet. */
   readonly seen = new WeakMap<LockedBy, string>();
-  readonly #pauses = new Set<() => void>();
+  readonly #stopping = new AbortController();
 
   constructor(
     readonly engine: LockEngine,
@@ -30,19 +29,18 @@ export class Jobs {
     readonly warn: (message: string) => void,
   ) {}
 
+  /** Whether the application has begun to shut down. */
+  get isStopping(): boolean {
+    return this.#stopping.signal.aborted;
+  }
+
   stop(): void {
-    this.isStopping = true;
-    for (const end of this.#pauses) end();
+    this.#stopping.abort();
   }
 
   /** Waits for `ms`, or until the application begins to shut down. Resolves with `false` in the second case. */
   async pause(ms: number): Promise<boolean> {
-    if (ms > 0 && !this.isStopping)
-      await new Promise<void>((resolve) => {
-        const end = (): void => (callerClock.clearTimeout(timer), this.#pauses.delete(end), resolve());
-        const timer = callerClock.setTimeout(end, ms);
-        this.#pauses.add(end);
-      });
+    await sleepUnlessAborted(callerClock, ms, this.#stopping.signal);
     return !this.isStopping;
   }
 

@@ -24,7 +24,7 @@ const UNCONFIRMED =
 const NO_EVIDENCE =
   'the store has no record of an earlier tick, so nestlock cannot tell whether another instance has run it.';
 
-/** What the store knows about one tick. */
+/** Reads and writes the record or marker of one tick. */
 export interface TickRecord extends Pick<OnceCall, 'isDone' | 'rememberUnder'> {
   /** The outcome of the call if `isDone` returns `true`. */
   outcome: JobEvent['outcome'];

@@ -1,4 +1,5 @@
 import { setMaxListeners } from 'node:events';
+import type { Clock } from './clock';
 
 /**
  * Aborts the controller when the signal aborts. Returns a function that removes the listener, so that, unlike with `AbortSignal.any`,
@@ -11,4 +12,19 @@ export function abortWith(controller: AbortController, signal: AbortSignal | und
   setMaxListeners(0, signal); // any number of calls may share one signal
   signal.addEventListener('abort', abort, { once: true });
   return () => signal.removeEventListener('abort', abort);
+}
+
+/** Resolves after `ms`, or as soon as the signal aborts. */
+export async function sleepUnlessAborted(clock: Clock, ms: number, signal: AbortSignal): Promise<void> {
+  if (ms <= 0 || signal.aborted) return;
+  setMaxListeners(0, signal);
+  await new Promise<void>((resolve) => {
+    const end = (): void => {
+      clock.clearTimeout(timer);
+      signal.removeEventListener('abort', end);
+      resolve();
+    };
+    const timer = clock.setTimeout(end, ms);
+    signal.addEventListener('abort', end);
+  });
 }

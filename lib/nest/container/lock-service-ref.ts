@@ -3,7 +3,7 @@ import { ModuleRef } from '@nestjs/core';
 import { memoryBackend } from '../../backends/memory/memory.backend';
 import { sameInAllCopies, inAllCopies } from '../../core/runtime/copies';
 import { LockNotReadyError } from '../../core/errors';
-import { jobsOf, testBackends } from '../../core/jobs/jobs';
+import { testBackends } from '../../core/jobs/jobs';
 import { LockService } from '../../core/lock-service';
 import { getLockServiceToken, getServiceRefKey, getServiceRefToken, importAdvice } from './lock.tokens';
 
@@ -106,9 +106,10 @@ export function providedLocks(object: object, instance: string | undefined): Loc
 
 /** Returns an in-memory `LockService`, for tests in which Nest's `useMocker` has replaced the `LockServiceRef` with a mock. */
 function locksForMocks(): LockService {
-  locksInMocks ??= new LockService({ backend: memoryBackend() });
-  testBackends.add(jobsOf.get(locksInMocks)!.backend);
-  return locksInMocks;
+  if (locksInMocks) return locksInMocks;
+  const backend = memoryBackend();
+  testBackends.add(backend);
+  return (locksInMocks = new LockService({ backend }));
 }
 let locksInMocks: LockService | undefined;
 

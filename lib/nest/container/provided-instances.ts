@@ -44,7 +44,8 @@ export function classesWith(modules: ModulesContainer, ref: LockServiceRef): Rea
   return new Set([...built, ...declared.filter((prototype) => getServiceRefKey(ref.instance) in prototype)]);
 }
 
-function* wrappersOf(modules: ModulesContainer) {
+/** Yields the entries of Nest's container for all providers, controllers and enhancers. */
+export function* wrappersOf(modules: ModulesContainer) {
   for (const { providers, controllers, injectables } of modules.values())
     yield* [...providers.values(), ...controllers.values(), ...injectables.values()];
 }

@@ -46,7 +46,7 @@ export function catchUpJobs(
 }
 
 async function catchUp(jobs: Jobs, { self, method, locked }: JobMethod, keys: Set<string>): Promise<void> {
-  const { takeover, period, catchUp: window } = locked.job!;
+  const { period, catchUp: window } = locked.job!;
   const schedule = scheduleOf(method, locked.where, period);
   if (!schedule.isAligned || (!window && schedule.gap(2) <= MAX_SKEW)) return;
   if (!(await jobs.pause(cronOptionsOf(method)?.initialDelay ?? 0)) || !jobs.isScheduled(method)) return;
@@ -54,6 +54,6 @@ async function catchUp(jobs: Jobs, { self, method, locked }: JobMethod, keys: Se
   if (keys.size === keys.add(key).size) return;
   const tick = await jobs.findMissed(key, locked, schedule, window);
   if (!tick || jobs.isStopping || !jobs.isScheduled(method)) return;
-  jobs.due.set(key, { ...tick, takeover, isCatchUp: true });
+  jobs.due.set(key, tick);
   await (self as Record<PropertyKey, () => unknown>)[locked.property]!();
 }

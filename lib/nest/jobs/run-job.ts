@@ -22,6 +22,7 @@ export async function runJob(call: MethodCall): Promise<unknown> {
   const [current, due] = [schedule.tickAt(now), jobs?.due.get(key)];
   jobs?.due.delete(key);
   const tick = due && now < due.next && current?.time !== due.next ? due : current;
+  const isCatchUp = tick === due;
   const isTest = jobs !== undefined && testBackends.has(jobs.backend);
   const isInterval = !schedule.isAligned && period === undefined;
   const firedAt = job.firedAt.get(locks) ?? -Infinity;
@@ -33,10 +34,10 @@ export async function runJob(call: MethodCall): Promise<unknown> {
   // The scheduler fires each tick once, and none before the boot. With `period`, the application may have its own scheduler.
   const isEarly = tick.time < firedAt + (isInterval ? tick.tolerance : 0);
   const isUnscheduled = jobs?.isScheduled(method) === false && (isTest || period === undefined);
-  const isDirect = tick !== due && (isRepeat || isEarly || isUnscheduled);
+  const isDirect = !isCatchUp && (isRepeat || isEarly || isUnscheduled);
   if (isDirect && isTest && !(period && call.request)) return runManually(call, isTest); // such a route is the scheduler
 
-  const isManual = tick !== due && (isRepeat || call.request !== undefined);
+  const isManual = !isCatchUp && (isRepeat || call.request !== undefined);
   const onLateStart = (): void =>
     loggerOf('DistributedLock').log(`${where} catches up its tick of ${isoTime(tick.time)}.`);
   body.tick = {
@@ -44,6 +45,7 @@ export async function runJob(call: MethodCall): Promise<unknown> {
     takeover,
     catchUp,
     schedule: schedule.isAligned ? schedule : undefined,
+    isCatchUp,
     isRepeat,
     isManual,
     onLateStart,

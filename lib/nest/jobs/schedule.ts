@@ -4,6 +4,7 @@ import { LockConfigError } from '../../core/errors';
 import type { TickSchedule, TickTimes } from '../../core/locked-body';
 import { MAX_SKEW } from '../../core/jobs/ticks';
 import { metadataOf } from '../container/nest-metadata';
+import { wrappersOf } from '../container/provided-instances';
 
 /** The schedule of a method. */
 export interface Schedule extends TickSchedule {
@@ -41,9 +42,9 @@ export const cronOptionsOf = (method: object) => metadataOf(method, 'cron') as C
 
 /** Returns a function that checks whether the application has a scheduler and, for `@Cron`, whether the method's job is started. */
 export function schedulerOf(modules: ModulesContainer): (method: object) => boolean {
-  const providers = [...modules.values()].flatMap((module) => [...module.providers.values()]);
-  const registries = providers.filter(({ name }) => name === 'SchedulerRegistry');
+  let registries: readonly { instance: unknown }[] | undefined; // found at the first use, since most applications have no jobs
   return (method) => {
+    registries ??= [...wrappersOf(modules)].filter(({ name }) => name === 'SchedulerRegistry');
     const cron = cronOptionsOf(method);
     if (!cron) return registries.length > 0;
     // The scheduler gives an unnamed job a random name, so only its expression identifies it.

@@ -1,10 +1,8 @@
 // `@OncePerTick` on a real server of each kind.
 import { randomUUID } from 'node:crypto';
-import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import { once } from 'node:events';
 import { join } from 'node:path';
-import type { JobEvent } from '../../../lib';
-import { contended, closeLater, gate } from '../../nest/support';
+import { contended, closeLater, gate, recordJobEvents } from '../../nest/support';
 import { spawnScript } from '../../support/processes/spawn';
 import { until } from '../../support/servers/until';
 import { type JobSetup, startInstance } from './job.fixture';
@@ -23,11 +21,7 @@ const fail = (): never => {
 
 jest.setTimeout(120_000);
 
-/** The outcomes on `nestlock:job` in the current test. */
-const outcomes: string[] = [];
-const onEvent = (event: unknown): void => void outcomes.push((event as JobEvent).outcome);
-beforeEach(() => ((outcomes.length = 0), subscribe('nestlock:job', onEvent)));
-afterEach(() => void unsubscribe('nestlock:job', onEvent));
+const events = recordJobEvents();
 
 describe.each(Object.entries<Store>(STORES).filter(([, store]) => !store.isSkipped))('%s', (name, store) => {
   const isTransaction = name.endsWith('-transaction');
@@ -98,7 +92,7 @@ describe.each(Object.entries<Store>(STORES).filter(([, store]) => !store.isSkipp
     }
     finish.open();
     await expect(run).rejects.toThrow('failed');
-    expect(outcomes).toEqual(['skipped', 'overlapped', 'failed']);
+    expect(events.map(({ outcome }) => outcome)).toEqual(['skipped', 'overlapped', 'failed']);
     await released();
     setTime(timeOf(0));
     expect(await b.jobs.cron(nothing)).toBe(isTransaction || undefined);
