@@ -15,9 +15,10 @@ import {
   unavailable,
 } from './connection/failures';
 import type { Membership } from './failover/membership';
-import type { RedisSettings, Replicas } from './connection/options';
+import type { RedisSettings } from './connection/options';
 import { addressOf } from './connection/location';
 import { ConnectionProbe } from './connection/probe';
+import { ReplicaWaits } from './replica-waits';
 import { SCRIPT } from './script';
 import { type Topology, topologyOf } from './topology';
 
@@ -132,6 +133,7 @@ export class Batcher {
   /** The timeouts of all pending operations. */
   readonly #timeouts = new Timeouts<Operation>(systemClock);
   readonly #probe: ConnectionProbe;
+  readonly #waits: ReplicaWaits | undefined;
   /** The releases that were sent while a failover blocked new locks. They were sent as `drop`, which does not pass the lock to a waiter. */
   readonly #dropped: Operation[] = [];
   #onIdle: (() => void) | undefined;
@@ -154,6 +156,8 @@ export class Batcher {
     this.hasSeveralSlots = this.#isCluster = isCluster(client);
     if (!settings.notifications) this.#topology = 'unknown'; // the option is meant for proxies
     this.#probe = new ConnectionProbe(client, settings.commandTimeout / PARTS);
+    const requeue = (): void => this.#queue.splice(0).forEach((operation) => this.enqueue(operation));
+    this.#waits = settings.replicas && new ReplicaWaits(client, settings.replicas, requeue);
     client.on(
       'error',
       (error: unknown) => (this.connectionError = withAddress(explainHost(error, settings.options), addressOf(client))),
@@ -239,6 +243,7 @@ export class Batcher {
   }
 
   readonly #flush = (): void => {
+    if (this.#waits?.isBlocked) return;
     const operations: Operation[] = []; // releases first, so that the same command can grant the released locks
     const others: Operation[] = [];
     const now = systemClock.now();
@@ -250,8 +255,7 @@ export class Batcher {
     }
     operations.push(...others);
     this.#queue = [];
-    // With `replicas`, every command waits for the replicas, so use as few commands as possible.
-    const spread = this.settings.replicas ? Infinity : Math.max(MIN_BATCH, Math.ceil(operations.length / BATCHES));
+    const spread = Math.max(MIN_BATCH, Math.ceil(operations.length / BATCHES));
     const size = this.hasSeveralSlots || this.#topology !== 'single' ? 1 : Math.min(MAX_BATCH, spread);
     for (let i = 0; i < operations.length; i += size) this.#send(operations.slice(i, i + size), 'evalsha', now);
   };
@@ -267,7 +271,6 @@ export class Batcher {
   }
 
   #send(batch: readonly Operation[], command: 'evalsha' | 'eval', sentAt: number): void {
-    const { replicas } = this.settings;
     const disconnects = this.#disconnects;
     const keys: string[] = [];
     const args: string[] = [];
@@ -282,14 +285,15 @@ export class Batcher {
     const script = command === 'eval' ? SCRIPT : SHA;
     // Skip the wait for replicas if the batch is one two-argument operation, such as `release`: a lost release only prolongs the lock.
     const request =
-      replicas && args.length > 2
-        ? this.#replicate(replicas, [command, script, keys.length, ...keys, ...args], batch)
+      this.#waits && args.length > 2
+        ? this.#replicate([command, script, keys.length, ...keys, ...args], batch)
         : this.client[command](script, keys.length, ...keys, ...args);
     for (const operation of batch) {
       operation.request = request;
       operation.sentAt = sentAt;
     }
     const onReply = (values: unknown): void => {
+      this.#probe.onReply(sentAt);
       const wasResent =
         disconnects !== this.#disconnects || (this.#isCluster && systemClock.now() - sentAt >= RESEND_DELAY);
       const replies = Array.isArray(values) ? values : [values]; // the reply to a single operation may not be in a list
@@ -318,13 +322,8 @@ export class Batcher {
     for (const { keys, args } of this.#dropped.splice(0)) this.request(keys, args).catch(() => undefined);
   }
 
-  /** Runs a command, and waits for replicas on the same connection. */
-  async #replicate({ atLeast, timeout }: Replicas, command: unknown[], batch: readonly Operation[]): Promise<unknown> {
-    const results = await this.client.pipeline([command, ['wait', atLeast, timeout]]).exec();
-    const [[scriptError, values], [waitError, confirmed]] = results as [[unknown, unknown], [unknown, unknown]];
-    if (scriptError ?? waitError) throw scriptError ?? waitError;
-    const what = `Only ${Number(confirmed)} of ${atLeast} replicas confirmed the lock within ${timeout} ms`;
-    const unconfirmed = Number(confirmed) < atLeast ? unavailable(what) : undefined;
+  async #replicate(command: unknown[], batch: readonly Operation[]): Promise<unknown> {
+    const { values, unconfirmed } = await this.#waits!.run(command);
     for (const operation of batch) operation.unconfirmed = unconfirmed;
     return values;
   }

@@ -5,7 +5,7 @@ import { LockService, type LockServiceInit } from '../../../lib/core/lock-servic
 import { keysIn } from './conformance/harness';
 import { Worker } from '../../support/processes/worker';
 import type { RedisCluster } from '../../support/servers/cluster';
-import { startProxy, subscribers, type TcpProxy } from '../../support/servers/proxy';
+import { startProxy, subscribers, type Target, type TcpProxy } from '../../support/servers/proxy';
 import { type RedisOptions, type RedisServer, startRedis } from '../../support/servers/redis';
 import { until } from '../../support/servers/until';
 
@@ -88,7 +88,7 @@ export async function proxiesOf({
 }
 
 /** Makes the server a replica, and waits until it has the data of its primary. */
-export async function follow(server: RedisServer, primary: RedisServer): Promise<void> {
+export async function follow(server: RedisServer, primary: Target): Promise<void> {
   await server.command('replicaof', primary.host, primary.port);
   await until('a replica', async () => `${await server.command('info', 'replication')}`.includes('link_status:up'));
 }

@@ -3,7 +3,9 @@ import { isCluster, type OwnRedisClient } from './client';
 
 /** Replaces connections that have died silently. ioredis would use them until TCP times out, after about 15 minutes. */
 export class ConnectionProbe {
-  #isChecking = false;
+  /** When the running check began, and when a reply to an earlier command last arrived. */
+  #startedAt = -Infinity;
+  #repliedAt = 0;
 
   constructor(
     private readonly client: OwnRedisClient,
@@ -11,19 +13,29 @@ export class ConnectionProbe {
     private readonly timeout: number,
   ) {}
 
+  /**
+   * Reports a reply to a command that was sent at `sentAt`. A connection answers in order, so a reply to a command that precedes the probe
+   * comes from a connection that is alive but has a backlog. On a Cluster, a silent node is then replaced when that backlog has ended.
+   */
+  onReply(sentAt: number): void {
+    if (sentAt <= this.#startedAt) this.#repliedAt = systemClock.now();
+  }
+
   /** Checks all connections, unless a check is already running. */
   check(): void {
-    if (this.#isChecking) return;
-    this.#isChecking = true;
+    if (this.#startedAt > -Infinity) return;
+    this.#startedAt = this.#repliedAt = systemClock.now();
     const { client } = this;
     const nodes = (isCluster(client) ? client.nodes('all') : [client]) as OwnRedisClient[];
     const reconnects = nodes.map(ping);
     const finish = (): void => {
-      this.#isChecking = false;
+      const left = this.#repliedAt + this.timeout - systemClock.now();
+      // `setImmediate` lets the client first read the replies that arrived while the event loop was blocked.
+      if (left > 0) return void systemClock.setTimeout(() => setImmediate(finish), left).unref?.();
+      this.#startedAt = -Infinity;
       for (const reconnectIfDead of reconnects) reconnectIfDead();
     };
-    // `setImmediate` lets the client first read the replies that arrived while the event loop was blocked.
-    systemClock.setTimeout(() => setImmediate(finish), this.timeout).unref?.();
+    finish();
   }
 }
 
