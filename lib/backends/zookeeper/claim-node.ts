@@ -9,6 +9,8 @@ import type { Session } from './session';
 /** The parts of `ZooKeeperStore` that a claim's node uses. */
 export interface NodeContext {
   readonly settings: ZooKeeperSettings;
+  /** Returns `false` if this process has recently used the lock, whose node then probably exists. */
+  isNew(lockPath: string): boolean;
   /** Deletes the node in the background. */
   cancel(node: ClaimNode): void;
 }
@@ -47,6 +49,9 @@ export class ClaimNode {
     if (found) return this.#cancelOthers(found);
     for (;;) {
       throwIfSettled();
+      // A session's requests run in order, so a new key costs no further round trip. With `auth`, the node must first be restricted.
+      if (store.settings.auth === undefined && store.isNew(lockPath))
+        requests.create(lockPath, '', Flags.container).catch(() => undefined); // the next request fails too if the node is needed
       this.isUnconfirmed = true;
       const path = join(lockPath, prefixOf(this.id) + tag);
       const creating = requests.create(path, label ?? '', Flags.ephemeralSequential);

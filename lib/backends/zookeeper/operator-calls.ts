@@ -12,6 +12,8 @@ import type { Sessions } from './sessions';
 
 /** The delay before a request is repeated after the connection was lost, in ms. */
 const RETRY_DELAY = 20;
+/** How many locks `list` inspects at once. */
+const LIST_BATCH = 100;
 
 /** Implements `inspect`, `list` and `free` for nestlock's and Curator's locks. Tolerates unrelated nodes below the root. */
 export class OperatorCalls {
@@ -29,11 +31,12 @@ export class OperatorCalls {
   async *list(prefix: string): ReturnType<NonNullable<LockBackend['list']>> {
     const { root } = this.settings;
     const nodes = await this.#run((requests) => requests.children(root).catch(ignoreNoNode));
-    for (const name of nodes?.names ?? []) {
-      const key = keyOf(name);
-      if (key?.startsWith(prefix) !== true) continue;
-      const state = await this.#run((requests) => this.#inspect(requests, key).catch(ignoreNoAuth));
-      if (state && state.holders.length + state.waiters > 0) yield { key, ...state };
+    const keys = (nodes?.names ?? []).map(keyOf).filter((key): key is string => key?.startsWith(prefix) === true);
+    for (let i = 0; i < keys.length; i += LIST_BATCH) {
+      const batch = keys.slice(i, i + LIST_BATCH);
+      const inspect = (key: string) => this.#run((requests) => this.#inspect(requests, key).catch(ignoreNoAuth));
+      for (const [at, state] of (await Promise.all(batch.map(inspect))).entries())
+        if (state && state.holders.length + state.waiters > 0) yield { key: batch[at]!, ...state };
     }
   }
 

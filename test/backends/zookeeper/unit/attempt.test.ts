@@ -36,6 +36,7 @@ function scene(heartbeats: number, { zxid = 7, fences = 1 } = {}) {
     timeouts: new Timeouts(clock),
     settings: resolveZooKeeperOptions({ connect: 'localhost:2181', commandTimeout: '2s' }),
     sessions: { current: session, isClosed: false, onChange() {}, offChange() {} },
+    isNew: () => false,
     cancel: jest.fn(),
   } as unknown as AttemptContext;
   const claim: Claim = {
