@@ -11,7 +11,7 @@ export interface RowRange {
 const FIRST_SIZE = 100;
 /** The maximum number of rows that one statement reads or changes. */
 const MAX_SIZE = 50_000;
-/** How long a batch should take, in ms. */
+/** How long the server should work on a batch, in ms. */
 const TARGET_DURATION = 100;
 
 /**
@@ -26,6 +26,7 @@ export async function* inBatches<T extends { readonly next: string | undefined }
   use: (from: string, size: number) => Promise<T>,
 ): AsyncGenerator<T> {
   let next: string | undefined = from;
+  let latency: number | undefined; // the duration of a batch of one row, which is measured if a larger batch is slow
   for (let size = FIRST_SIZE; next !== undefined;) {
     const since = clock.now();
     let batch: T;
@@ -38,7 +39,10 @@ export async function* inBatches<T extends { readonly next: string | undefined }
       size = Math.ceil(size / FIRST_SIZE);
       continue;
     }
-    size = Math.ceil(Math.min(MAX_SIZE, size * Math.min(4, TARGET_DURATION / (clock.now() - since))));
+    const took = clock.now() - since;
+    if (size === 1 || took < (latency ?? 0)) latency = took;
+    const factor = Math.min(4, TARGET_DURATION / (took - (latency ?? 0)));
+    size = latency === undefined && factor < 4 ? 1 : Math.max(1, Math.min(MAX_SIZE, Math.floor(size * factor)));
     next = batch.next;
     yield batch;
   }

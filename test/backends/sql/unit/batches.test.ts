@@ -1,14 +1,14 @@
 import { inBatches } from '../../../../lib/backends/sql/database/batches';
 import { FakeClock } from '../../../../lib/testing';
 
-/** Scans a table in batches, and returns the batch sizes. Each row takes `ms`, and a batch times out after `limit` ms. */
-async function walk(rows: number, ms: number, limit = 1_000): Promise<readonly number[]> {
+/** Scans a table in batches, and returns the batch sizes. Each row takes `ms`, and a batch times out after 1 s. */
+async function walk(rows: number, ms: number, latency = (_batch: number) => 0): Promise<readonly number[]> {
   const clock = new FakeClock();
   const sizes: number[] = [];
   const use = async (from: string, size: number): Promise<{ next: string | undefined }> => {
-    sizes.push(size);
-    await clock.advance(Math.min(limit, size * ms));
-    if (size * ms > limit) throw new Error('no answer');
+    const duration = size * ms + latency(sizes.push(size));
+    await clock.advance(Math.min(1_000, duration));
+    if (duration > 1_000) throw new Error('no answer');
     const next = Number(from) + size;
     return { next: next < rows ? String(next) : undefined };
   };
@@ -24,8 +24,16 @@ test('the parts of a table get greater while the database is fast, but never so 
 });
 
 test('the parts get smaller if the database is slow, also if it does not answer in time', async () => {
-  expect(Math.max(...(await walk(500, 4)).slice(1))).toBe(25);
+  expect(Math.max(...(await walk(500, 4)).slice(1))).toBe(26); // 100 ms more than one row takes
   expect((await walk(100, 20)).slice(0, 2)).toEqual([100, 1]);
+});
+
+test.each([45, 98, 160, 600])('a latency of %d ms does not keep the batches small', async (latency) => {
+  expect((await walk(200_000, 0.001, () => latency)).length).toBeLessThan(15);
+});
+
+test('the batches grow again after the latency has risen', async () => {
+  expect((await walk(2_000_000, 0.001, (batch) => (batch > 5 ? 160 : 0))).length).toBeLessThan(80);
 });
 
 test('a database that is too slow for a single row is not asked for ever', async () => {
