@@ -107,6 +107,7 @@ export class Calls {
         (refusedFrom <= world.now && /shutdown|NOT_READY/.test(kind) && !(isCalm && spec.op === 'free')) ||
         (kind === 'stolen' && (call.ticket || this.system.uses('free'))) ||
         (!isCalm &&
+          !this.system.isSteadySince(Math.min(call.since, call.queuedSince)) && // a healthy store never fails a call
           !(this.system.isBrief && (kind === 'stolen' || /could not be acquired/.test(error.message))) &&
           /^LOCK_(LOST|UNAVAILABLE)$/.test(error.code) &&
           !(/^(free|once|tick)$/.test(spec.op) && error.message.startsWith('The backend was closed')));

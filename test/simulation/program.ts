@@ -101,6 +101,8 @@ export interface Program {
   /** Whether the last of the processes runs the previous release. */
   isMixed?: true;
   latency: number;
+  /** The one-way latency of the first process, if that process is further from the store than the others. */
+  distance?: number;
   settings: { ttl: number; maxLocalHandoffs?: number; reentry?: 'explicit' | 'infer'; shutdownTimeout?: number };
   /** The schedule of the `tick` calls. Each call belongs to the last tick of a cron expression, unless `isInterval` is set. */
   job?: { period: number; isInterval: boolean; takeover: boolean; catchUp?: number | undefined };
@@ -220,7 +222,24 @@ export function generate(seed: number): Program {
     settings: { ttl, maxLocalHandoffs: pick(0, 2, 32, 32), reentry: pick('explicit', 'infer'), shutdownTimeout },
     ...{ ...(job && { job }), calls, faults: kinds.length === 0 ? [] : list(1, 6, () => (previous = fault())) },
   };
+  if (seed % 19 === 0 && !job) return withDistantProcess(program);
   return job && !job.isInterval && seed % 5 < 3 ? withSlowJob(program, hasGrace) : program;
+}
+
+/** Moves the first process away from the store. After the faults, it uses a key that the second process changes in every round trip. */
+function withDistantProcess(program: Program): Program {
+  const random = seeded(program.seed + 2e8);
+  const modes = [{}, { mode: 'shared' }, { mode: 'shared' }, { permits: 2 }, { permits: 50 }, { permits: 50 }];
+  const [near, distance] = [random.pick(modes), random.pick([10, 20, 30])];
+  const [at, calls] = [program.faults.length > 0 ? 150_000 : 0, [...program.calls]];
+  const add = (count: number, spec: Pick<CallSpec, 'at' | 'by' | 'lasts' | 'times'>, mode: object): void => {
+    for (let i = 0; i < count; i++)
+      calls.push({ ...spec, id: 1_000 + calls.length, op: 'run', keys: ['d'], options: { waitTimeout: 1e6, ...mode } });
+  };
+  for (const offset of [0, 7, 15]) add(1, { at: at + offset, by: 1, lasts: 20, times: 110 }, near);
+  const lasts = random.pick([5, program.settings.ttl * 1.2]);
+  add(random.pick([1, 3, 30]), { at: at + 100, by: 0, lasts }, random.chance(70) ? near : random.pick(modes));
+  return { ...program, latency: Math.min(program.latency, 1), distance, calls };
 }
 
 /** Replaces the cron job with one whose ticks are far enough apart for retries and `catchUp`, and adds faults at its ticks. */

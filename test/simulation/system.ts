@@ -77,7 +77,7 @@ export class System {
       ({ kind, ms }) => kind === 'drop' || (/refuse|restart/.test(kind) && ms * faults.length < 700),
     );
     this.losesData = this.has('failover', 'split', 'wipe');
-    this.slack = 40 * latency + 250;
+    this.slack = 40 * (program.distance ?? latency) + 250;
     this.#pendingFaults = new Set(faults);
     for (const fault of faults) if (!fault.after) this.#schedule(fault, START);
     this.current = Array.from({ length: processes }, (_, i) => this.#start(i === processes - 1 && program.isMixed));
@@ -99,6 +99,12 @@ export class System {
   /** The total duration of these faults, in ms. */
   durationOf(...kinds: Fault['kind'][]): number {
     return this.program.faults.reduce((sum, { kind, ms }) => sum + (kinds.includes(kind) ? ms : 0), 0);
+  }
+
+  /** Returns whether no fault has been active since this time, and the effects of earlier faults had ended by then. */
+  isSteadySince(time: number): boolean {
+    const recovery = 2 * this.longest + 2 * this.store.commandTimeout + 20_000;
+    return this.injected.every(({ until }) => until + recovery < time);
   }
 
   isUnprotected(holder: string): boolean {
@@ -206,7 +212,8 @@ export class System {
 
   #start(isOld = false): Instance {
     const { world, store, program } = this;
-    const { seed, latency, settings } = program;
+    const { seed, settings } = program;
+    const latency = (this.instances.length === 0 && program.distance) || program.latency;
     const hasOwnClock = !(store instanceof MemoryStore);
     const instance = new Instance(world, this.instances.length, { seed, latency, isOld, hasOwnClock });
     if (!hasOwnClock) instance.pausedUntil = store.host.pausedUntil;

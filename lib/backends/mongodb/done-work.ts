@@ -5,7 +5,8 @@ import type { LeaseGrant } from '../kit/lease/grant';
 import { micros } from '../kit/lease/row';
 import { rowName } from '../kit/row-names';
 import type { LockCollection } from './collection';
-import { find, heldBy, purgeAfter } from './statements';
+import { find, heldBy } from './statements';
+import { purgeAfter } from './updates';
 
 export function doneWork({ retry }: LockCollection): Pick<LockBackend, 'recall' | 'remember' | 'forget'> {
   return {

@@ -78,11 +78,16 @@ whereMongoRuns(describe)('the statements of MongoDB', () => {
     expect(await serviceOn({ url: server.url }).tryAcquire('no pipelines')).toBeNull();
     await first.release();
     expect(await locks.run('no pipelines', (lock) => lock.fencingToken)).toBeGreaterThan(first.fencingToken);
+    const permit = await locks.acquire('no pipelines', { permits: 1 });
+    expect(await serviceOn({ url: server.url }).tryAcquire('no pipelines', { permits: 1 })).toBeNull();
+    await permit.release();
+    expect(await locks.inspect('no pipelines')).toMatchObject({ holders: [] });
   });
 
   test.each(['exclusive', 'shared'] as const)('a label that looks like a field path stays text: %s', async (mode) => {
     const [collection, claim] = [connect(), claimOf(`label ${mode}`, { mode, permits: 2, label: '$fence' })];
-    await statements[mode === 'shared' ? 'share' : 'take'](collection, claim);
+    const share = { row: claim.row, claims: [claim], yields: true, needed: 1, limit: 2, fences: 1 };
+    await (mode === 'shared' ? statements.share(collection, share) : statements.take(collection, claim));
     const { label, shared, expiresAt } = await statements.read(collection, claim.row);
     expect(label).toBe('$fence');
     expect(shared).toEqual(mode === 'shared' ? { [claim.holder]: [expiresAt, 2, '$fence'] } : {});

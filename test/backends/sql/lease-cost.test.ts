@@ -23,7 +23,7 @@ describe.each(DATABASES)('$name: a lease', (database) => {
 
   it.each([
     ['exclusive', 2],
-    ['shared', 4],
+    ['shared', 2],
   ] as const)('takes as many statements for a new key as for a used key: %s', async (mode, expected) => {
     const locks = await on().service({}, { ttl: '10m' });
     const count = (): Promise<number> => countStatements(mode, () => locks.run(mode, () => undefined, { mode }));

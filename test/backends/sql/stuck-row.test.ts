@@ -1,6 +1,6 @@
-import { until } from '../../support/servers/until';
-import { DATABASES } from './databases';
-import { useDatabase } from './support';
+import { until, untilRenewed } from '../../support/servers/until';
+import { DATABASES, type Row } from './databases';
+import { transactionOn, useDatabase } from './support';
 
 /** The TTL of the locks, in ms. */
 const TTL = 9_000;
@@ -37,5 +37,20 @@ describe.each(DATABASES)('$name', (database) => {
       operator.release();
     }
     await Promise.all([...others, stuck].map((lock) => lock.release()));
+  });
+
+  it("lease: a reader's renewal waits for its row, which other readers may keep locked, but does not delay other locks", async () => {
+    const locks = await on().service({ commandTimeout: '1m' }, { ttl: 2 * TTL });
+    const [reader, other] = await Promise.all([locks.acquire('read', { mode: 'shared' }), locks.acquire('other')]);
+    const operator = await on().pool(1).connect();
+    await transactionOn(operator, database.begin, async () => {
+      await operator.query(`SELECT * FROM nestlock WHERE ${key} = 'lease:nestlock:read' FOR UPDATE`);
+      const isRenewal = ({ query, state }: Row) =>
+        /active|Query/.test(`${state}`) && /UPDATE .* SET used_at/.test(`${query}`);
+      const waiting = until('a renewal that waits', async () => (await on().query(database.sessions)).some(isRenewal));
+      await Promise.all([waiting, untilRenewed(other)]);
+    });
+    await untilRenewed(reader);
+    await Promise.all([reader.release(), other.release()]);
   });
 });

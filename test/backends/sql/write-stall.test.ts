@@ -1,5 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { LockService } from '../../../lib/core/lock-service';
+import { rowsUsedBy } from '../../support/lease-rows';
 import { startPgBouncer } from '../../support/servers/pgbouncer';
 import type { PostgresServer } from '../../support/servers/postgres';
 import { until } from '../../support/servers/until';
@@ -257,5 +258,53 @@ describe.each(DATABASES)('$name', (database) => {
     }
     expect(proxy.dropped).toBeGreaterThanOrEqual(5);
     await proxy.restore();
+  });
+});
+
+describe('PostgreSQL, while the synchronous standby is down', () => {
+  const on = useDatabase(POSTGRES);
+
+  const stalled = "SELECT 1 FROM pg_stat_activity WHERE wait_event = 'SyncRep' AND query LIKE '%nestlock%'";
+  const untilStalled = () => until('a commit that waits', async () => (await on().query(stalled)).length > 0);
+
+  // PostgreSQL commits transactions with NOTIFY one at a time, so such a commit must not wait for a standby or a disk.
+  it.each(['exclusive', 'shared'] as const)('a release with a waiter ends, but grants no lock: %s', async (mode) => {
+    const warn = jest.fn();
+    const open = () => on().service({ commandTimeout: '30s' }, { ttl: '5m', warn });
+    const [lock, waiter] = [await (await open()).acquire(mode, { mode }), await open()];
+    const section = jest.fn();
+    const waiting = waiter.run(mode, section);
+    await until(
+      'a mark',
+      async () => (await on().query(`SELECT 1 FROM nestlock WHERE awaited AND key LIKE '%${mode}'`)).length,
+    );
+    const resume = await standbyDown(on());
+    try {
+      await lock.release();
+      await untilStalled();
+      expect([warn.mock.calls, section.mock.calls]).toEqual([[], []]);
+    } finally {
+      await resume();
+    }
+    await waiting;
+  });
+
+  it('a reader leaves without waiting, but its renewal waits for the standby', async () => {
+    const warn = jest.fn();
+    const locks = await on().service({ commandTimeout: '30s' }, { ttl: '5m', warn });
+    const acquire = () => locks.acquire('readers', { mode: 'shared' });
+    const [leaving, staying] = [await acquire(), await acquire()];
+    const rows = await rowsUsedBy(() => locks.inspect('readers'));
+    const resume = await standbyDown(on());
+    try {
+      await leaving.release();
+      const { name, shared } = await rows.read('lease:nestlock:readers');
+      void rows.send((statements, db) => statements.amend(db, name, Object.keys(shared), 600_000));
+      await untilStalled();
+    } finally {
+      await resume();
+    }
+    await staying.release();
+    expect(warn).not.toHaveBeenCalled();
   });
 });

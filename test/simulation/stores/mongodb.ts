@@ -1,9 +1,8 @@
 // The real MongoDB backend on a simulated collection. The package mingo evaluates the backend's filters, updates and pipelines.
 import { Aggregator } from 'mingo/aggregator';
 import { Context } from 'mingo/core';
-import { $add, $arrayToObject, $literal, $multiply, $toDouble } from 'mingo/operators/expression';
-import { $max } from 'mingo/operators/accumulator';
-import { $addFields, $facet, $limit, $match, $set } from 'mingo/operators/pipeline';
+import * as expressions from 'mingo/operators/expression';
+import { $addFields, $facet, $limit, $match, $replaceRoot, $set, $unset } from 'mingo/operators/pipeline';
 import { $and, $eq, $exists, $gt, $gte, $lt, $ne, $or } from 'mingo/operators/query';
 import { update } from 'mingo/updater';
 import type { LockBackend } from '../../../lib/core/backend';
@@ -14,11 +13,21 @@ import { backendOf } from './store';
 
 type Document = Partial<Row> & Record<string, any>;
 
+const EXPRESSIONS =
+  '$add $and $arrayElemAt $arrayToObject $concatArrays $cond $filter $gt $ifNull $in $let $literal $lte $map ' +
+  '$mergeObjects $multiply $not $objectToArray $or $size $toDouble';
+
+/** Implements `$max` or `$min`. Unlike MongoDB, mingo does not ignore missing values. */
+const ofNumbers = (choose: (...numbers: number[]) => number) => (values: unknown[]) => {
+  const numbers = values.filter((value) => typeof value === 'number');
+  return numbers.length > 0 ? choose(...numbers) : null;
+};
+
 /** Registers only the operators that the backend uses, because registering all of mingo's operators makes requests several times slower. */
 const context = Context.init({
-  accumulator: { $max },
-  expression: { $add, $arrayToObject, $literal, $multiply, $toDouble },
-  pipeline: { $addFields, $facet, $limit, $match, $set },
+  accumulator: { $max: ofNumbers(Math.max), $min: ofNumbers(Math.min) },
+  expression: Object.fromEntries(EXPRESSIONS.split(' ').map((name) => [name, (expressions as any)[name]])),
+  pipeline: { $addFields, $facet, $limit, $match, $replaceRoot, $set, $unset },
   query: { $and, $eq, $exists, $gt, $gte, $lt, $ne, $or },
 });
 const aggregate = (documents: Iterable<Document>, pipeline: any[]) =>
@@ -76,7 +85,7 @@ export class MongoStore extends Database<Document> {
     const isMatch = before !== undefined && aggregate([before], [{ $match: filter }]).length > 0;
     if (!isMatch && !upsert) return { matchedCount: 0, upsertedCount: 0 };
     if (!isMatch && before) return Object.assign(new Error('duplicate key'), { code: 11_000 });
-    // A new document starts with `purgeAt: 0`, because mingo's `$max` does not ignore a missing field.
+    // A new document starts with `purgeAt: 0`, because mingo's update operator `$max` does not ignore a missing field.
     let value: Document = plain(before ?? { _id, purgeAt: 0 }, 0);
     if (Array.isArray(changes)) value = aggregate([value], changes)[0]!;
     else update(value, changes);

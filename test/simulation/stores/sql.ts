@@ -3,11 +3,12 @@ import { EventEmitter } from 'node:events';
 import type { LockStore } from '../../../lib/backends/kit/connecting-backend';
 import type { LeaseGrant } from '../../../lib/backends/kit/lease/grant';
 import type { LeaseStrategy } from '../../../lib/backends/kit/lease/lease.strategy';
-import { type Entry, type LeaseRow, limitOf, MARK_TTL, micros } from '../../../lib/backends/kit/lease/row';
-import type { LeaseStatements, Mark, Take } from '../../../lib/backends/kit/lease/statements';
+import { type Entry, type LeaseRow, MARK_TTL, micros } from '../../../lib/backends/kit/lease/row';
+import type { LeaseStatements, Mark, Share, Take } from '../../../lib/backends/kit/lease/statements';
 import { type RowClaim, rowName } from '../../../lib/backends/kit/row-names';
 import type { LockBackend } from '../../../lib/core/backend';
 import { LockLostError } from '../../../lib/core/errors';
+import { afterAmend, afterShare } from '../../support/lease-model';
 import type { Process } from '../process';
 import type { World } from '../world';
 import { Database, type Row } from './database';
@@ -53,7 +54,7 @@ export class SqlStore extends Database<Row> {
       ? new Listener(this.#notifier(owner, send), clock, timeouts, commandTimeout)
       : kit('lease/wakeups', 'noWakeups');
     const statements: Record<string, unknown> = {};
-    for (const [name, run] of Object.entries(this.#statements()))
+    for (const [name, run] of Object.entries(this.#statements(owner.options.isOld)))
       statements[name] = (_: unknown, ...args: any[]) => send([name, ...args], (now) => run(now, ...args));
     const heldRows = async function* (this: SqlStore) {
       const rows = await retry(['list'], (now) => [...this.rows.keys()].map((name) => this.#read(now, name)));
@@ -107,10 +108,12 @@ export class SqlStore extends Database<Row> {
     return { ...row, name, now, stamp, awaited: !this.isPostgres || row.awaited, isMissing: !this.rows.has(name) };
   }
 
-  #statements(): Statements {
+  #statements(isOld = false): Statements {
     const { isPostgres } = this;
     const update = (name: string, changes: Partial<Row>) =>
       this.rows.put(name, { ...(this.rows.get(name) ?? EMPTY), ...changes });
+    const write = ({ name, holder, label, fence, expiresAt, shared, awaited }: LeaseRow) =>
+      update(name, { holder, label, fence, expiresAt, shared, awaited: isPostgres && awaited });
     const grant = (now: number, { row, fences, ttl, label }: RowClaim, changes: Partial<Row>): bigint => {
       const first = Math.max(this.#read(now, row).fence + 1, now);
       update(row, { label, expiresAt: now + micros(ttl), fence: first + fences - 1, ...changes });
@@ -136,10 +139,20 @@ export class SqlStore extends Database<Row> {
         const shared = isPostgres ? Object.fromEntries(marks) : row.shared;
         return grant(now, claim, { holder, shared, awaited: isPostgres && marks.length > 0 });
       },
-      share: (now, claim: RowClaim) => {
-        if ((this.rows.get(claim.row)?.expiresAt ?? Infinity) > now) return undefined;
-        const entry = [now + micros(claim.ttl), limitOf(claim), claim.label] as const;
-        return grant(now, claim, { holder: null, shared: { [claim.holder]: entry } });
+      share: (now, given: Share | RowClaim) => {
+        const row = this.#read(now, given.row);
+        // The previous release shares only a free row, with one claim, and removes all marks.
+        if (isOld && (row.isMissing || row.expiresAt > now)) return undefined;
+        const share = 'claims' in given ? given : { ...given, claims: [given], yields: false, needed: 1, limit: 1 };
+        const after = afterShare(isOld ? { ...row, shared: {} } : row, share);
+        if (after) write(after);
+        return after && BigInt(after.fence - share.fences + 1);
+      },
+      amend: (now, name: string, ids: readonly string[], ttl?: number) => {
+        const after = afterAmend(this.#read(now, name), ids, ttl);
+        if (after) write(after);
+        if (after?.awaited && after.wakes) this.notify(name);
+        return after !== undefined;
       },
       release: (now, { row: name, holder }: RowClaim) => {
         const row = this.rows.get(name);
@@ -150,12 +163,12 @@ export class SqlStore extends Database<Row> {
         if (row.awaited) this.notify(name);
         return true;
       },
-      replace: (now, before: LeaseRow, { holder, label, fence, expiresAt, shared, awaited, wakes }: LeaseRow) => {
+      replace: (now, before: LeaseRow, after: LeaseRow) => {
         const row = this.#read(now, before.name);
         const compared = ['isMissing', 'fence', 'expiresAt', 'awaited', 'stamp'] as const;
         if (compared.some((name) => row[name] !== before[name])) return false;
-        update(before.name, { holder, label, fence, expiresAt, shared, awaited: isPostgres && awaited });
-        if (awaited && wakes && !before.isMissing) this.notify(before.name);
+        write(after);
+        if (after.awaited && after.wakes && !before.isMissing) this.notify(before.name);
         return true;
       },
       renew: (now, claims: readonly RowClaim[]) => {

@@ -1,4 +1,5 @@
 import { CALLER_FAULTS, SERVER_FAULTS } from './cases';
+import { DISTANCE } from './distance';
 import { OUTAGES } from './outages';
 import { type Case, Scenario } from './scenario';
 import { type Place, type Store, STORES } from './stores';
@@ -19,6 +20,7 @@ export function describeFaults(name: keyof typeof STORES): void {
   (store.isSkipped ? describe.skip : describe)(name, () => {
     for (const fault of [...OUTAGES, ...CALLER_FAULTS].filter(canHappen))
       test.concurrent(fault.name, () => Scenario.play(store, place, fault));
-    for (const fault of SERVER_FAULTS.filter(canHappen)) test(fault.name, () => Scenario.play(store, place, fault));
+    for (const fault of [DISTANCE, ...SERVER_FAULTS].filter(canHappen))
+      test(fault.name, () => Scenario.play(store, place, fault));
   });
 }

@@ -57,6 +57,10 @@ const MONGODB: Suite = {
     ...['access', 'change-stream', 'statements'].map((name) => `backends/mongodb/${name}`),
   ],
 };
+const SHARED_LEASES: Suite = {
+  uses: [...SQL_POOLS.uses, ...MONGODB.uses],
+  files: ['backends/kit/shared-statements'],
+};
 /** These tests need MongoDB 4.4 or later, because they use Mongoose, whose own driver requires that version. */
 const MONGODB_CLIENTS: Suite = { uses: MONGODB.uses, files: ['backends/mongodb/connections'] };
 const MONGODB_FAILOVER: Suite = { uses: MONGODB.uses, files: ['backends/mongodb/failover'] };
@@ -106,6 +110,7 @@ export const ROWS: readonly Row[] = [
       redisClients('Redis'),
       ...SQL,
       SQL_POOLS,
+      SHARED_LEASES,
       MONGODB,
       MONGODB_FAILOVER,
       ZOOKEEPER,
@@ -143,7 +148,7 @@ export const ROWS: readonly Row[] = [
       mysql2: '3.27.0',
       mongodb: '8.0.0',
     },
-    suites: [redis('Redis'), ...SQL, MONGODB, MONGODB_CLIENTS, MONGODB_FAILOVER, sqlite('node:sqlite')],
+    suites: [redis('Redis'), ...SQL, SHARED_LEASES, MONGODB, MONGODB_CLIENTS, MONGODB_FAILOVER, sqlite('node:sqlite')],
   },
   {
     name: 'latest',

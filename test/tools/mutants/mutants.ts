@@ -1,5 +1,6 @@
 import { core } from './list/core';
 import { jobs } from './list/jobs';
+import { latency } from './list/latency';
 import { mongodb } from './list/mongodb';
 import { nest } from './list/nest';
 import { sqliteAndCli } from './list/sqlite-and-cli';
@@ -17,6 +18,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...sql,
   ...mongodb,
   ...zookeeper,
+  ...latency,
   ...sqliteAndCli,
   ...simulated,
 ];

@@ -5,30 +5,23 @@ import { type RowClaim, rowClaimOf } from '../row-names';
 import { LeaseGrant } from './grant';
 import { PlaceInLine } from './place-in-line';
 import type { Releases } from './releases';
-import {
-  acquiredBy,
-  type Changed,
-  firstToken,
-  isNext,
-  type LeaseRow,
-  MARK_RETRY,
-  sharedBy,
-  withoutEntries,
-} from './row';
-import type { RowQueue, RowWaiter } from './row-queue';
+import { acquiredBy, firstToken, isNext, type LeaseRow, MARK_RETRY, withoutEntries } from './row';
+import type { Reason as RetryReason, RowQueue, RowWaiter } from './row-queue';
 import type { LeaseRows, ReadRow } from './rows';
+import type { Joiner, SharedHolders } from './shared-holders';
 import type { LeaseContext } from './statements';
 
 interface AttemptContext {
   readonly context: LeaseContext;
   readonly rows: LeaseRows;
+  readonly shared: SharedHolders;
   readonly releases: Releases;
   hasWaiters(row: string): boolean;
   queueOf(row: string): RowQueue;
 }
 
-/** Why a request is sent: it is the claim's first request, a notification arrived, or a retry is due. See `RowWaiter.tryAcquire`. */
-type Reason = 'new' | 'notified' | 'due';
+/** Why a request is sent: it is the claim's first request, or `RowQueue` has asked for it. */
+type Reason = 'new' | RetryReason;
 
 /** Tracks a claim until it is granted, refused or cancelled. */
 export class LeaseAttempt implements RowWaiter {
@@ -41,8 +34,7 @@ export class LeaseAttempt implements RowWaiter {
   #sentAt = 0;
   /** Whether this claim may have added a mark to the row. */
   #isMarked = false;
-  /** Whether this shared claim must take the lock with a single statement, because writers take it back to back. */
-  #isNext = false;
+  #turn: Joiner['turn'] = 'unknown';
   /** Created on first use, because an uncontended claim does not need it. */
   #placeInLine: PlaceInLine | undefined;
   /** Whether a failed request may have acquired the lock. */
@@ -90,13 +82,12 @@ export class LeaseAttempt implements RowWaiter {
     this.result.then(leave, leave);
   }
 
-  /** Retries the acquisition. `RowQueue` calls this when the claim is its first waiter. */
-  tryAcquire(isNotified: boolean): Promise<number | undefined> {
+  tryAcquire(reason: RetryReason): Promise<number | undefined> {
     this.#outage.onWait();
-    return this.#sendRequest(isNotified ? 'notified' : 'due');
+    return this.#sendRequest(reason);
   }
 
-  /** Sends an acquire request. @param released - a pending release of the row, awaited so that the request cannot overtake it */
+  /** Sends an acquire request. @param released - a pending release of the row, which must not cause a refusal */
   #sendRequest(reason: Reason, released?: Promise<unknown>): Promise<number | undefined> {
     const { strategy } = this;
     const send = (): Promise<number | undefined> => {
@@ -114,9 +105,14 @@ export class LeaseAttempt implements RowWaiter {
   /** Acquires the lock if it is free, or else records the waiter in the row. See `RowWaiter.tryAcquire` for the result. */
   async #takeOrWait(reason: Reason, released?: Promise<unknown>): Promise<number | undefined> {
     try {
-      if (released) await released;
+      if (released) {
+        // A release blocks a shared claim only if it is that of a writer, or of the last permit.
+        if (this.claim.mode === 'shared' && (await this.#share(reason)) === undefined) return undefined;
+        this.#turn = 'unknown';
+        await released;
+      }
       if (this.#pending.isSettled) return undefined;
-      if (this.claim.mode === 'shared') return await this.#share();
+      if (this.claim.mode === 'shared') return await this.#share(reason);
       if (reason !== 'due') {
         const fence = await this.#take(this.claim.wait && reason === 'new');
         if (fence !== undefined) return this.#grant(fence, this.#sentAt);
@@ -131,23 +127,21 @@ export class LeaseAttempt implements RowWaiter {
     }
   }
 
-  async #share(): Promise<number | undefined> {
-    const { strategy } = this;
-    this.#sentAt = strategy.context.clock.now();
-    if (this.#isNext) {
-      const fence = await strategy.rows.send(
-        (statements, database) => statements.share(database, this.rowClaim),
-        this.#onUnknownOutcome,
-      );
-      if (fence !== undefined) return this.#grant(fence, this.#sentAt);
-    }
-    const { row, result } = await strategy.rows.change(this.rowClaim.row, shareOrWait, this, this.#onUnknownOutcome);
-    if (result !== undefined) return this.#grant(result, row.readAt);
+  async #share(reason: Reason): Promise<number | undefined> {
+    const { context, rows, shared } = this.strategy;
+    this.#sentAt = context.clock.now();
+    const joiner = { claim: this.rowClaim, waited: this.waited, turn: this.#turn };
+    const row = await shared.join(this.rowClaim.row, joiner, this.#onUnknownOutcome);
+    if ('sentAt' in row) return this.#grant(row.fence, row.sentAt);
     const place = this.#place;
     place.observe(row);
-    this.#isNext = place.hasChanged && !row.shared[place.markId] && isNext(this.rowClaim, row, this.waited);
-    if (this.claim.wait && !this.#pending.isSettled && place.mustMark(row)) await this.#mark();
-    return this.#wait(row);
+    // Send the next statement without a read: between back-to-back writers, the row is not free for long enough to be read first.
+    const isFirst = place.hasChanged && !row.shared[place.markId] && isNext(this.rowClaim, row, this.waited);
+    this.#turn = isFirst ? 'next' : 'blocked';
+    if (reason === 'new' || reason === 'following' || this.#pending.isSettled) return 0; // only the first waiter writes to the row
+    const isAwaited = row.awaited || (await rows.replace(row, { ...row, awaited: true }));
+    if (!this.#pending.isSettled && place.mustMark({ ...row, awaited: isAwaited })) await this.#mark();
+    return isAwaited ? this.#wait(row) : MARK_RETRY;
   }
 
   #take(yields: boolean): Promise<bigint | undefined> {
@@ -208,7 +202,7 @@ export class LeaseAttempt implements RowWaiter {
   async #wait(row: LeaseRow): Promise<number> {
     const id = this.#place.obsoleteMark(row);
     if (id === undefined) return this.#place.retryDelay(row);
-    const after = { ...withoutEntries(row, [id]).row, wakes: id !== this.#place.markId };
+    const after = { ...withoutEntries(row, [id]), wakes: id !== this.#place.markId };
     return (await this.strategy.rows.replace(row, after)) ? 0 : MARK_RETRY;
   }
 
@@ -237,14 +231,4 @@ export class LeaseAttempt implements RowWaiter {
     const { commandTimeout } = this.strategy.context;
     this.strategy.releases.cancel(this.rowClaim, this.#sentAt + this.claim.ttl + commandTimeout);
   }
-}
-
-/** Grants the lease to as many shared claims as possible, and sets the row's `awaited` flag if any of them must wait. */
-function shareOrWait(row: LeaseRow, attempts: readonly LeaseAttempt[]): Changed<bigint | undefined> {
-  const { row: after, results } = sharedBy(
-    row,
-    attempts.map(({ rowClaim, waited }) => ({ claim: rowClaim, waited })),
-  );
-  const isAwaited = attempts.some(({ claim }, i) => claim.wait && results[i] === undefined);
-  return { row: isAwaited && !after.awaited ? { ...after, awaited: true } : after, results };
 }

@@ -4,8 +4,9 @@ import { LockUnavailableError } from '../../../core/errors';
 import { PendingTasks } from '../pending-tasks';
 import { asUnavailable, orUnavailable, retry, untilExpired, withTimeout } from '../requests';
 import type { RowClaim } from '../row-names';
-import { markIdOf, withoutEntries } from './row';
+import { markIdOf } from './row';
 import type { LeaseRows } from './rows';
+import type { SharedHolders } from './shared-holders';
 
 /** The interval between attempts to release a cancelled claim that may still hold the lock, in ms. */
 const CANCEL_INTERVAL = 500;
@@ -20,7 +21,10 @@ export class Releases {
   readonly #failures = new Map<string, unknown>();
   #isClosing = false;
 
-  constructor(private readonly rows: LeaseRows) {}
+  constructor(
+    private readonly rows: LeaseRows,
+    private readonly shared: SharedHolders,
+  ) {}
 
   /** Releases the claim. After a failure, retries in the background until the lease has expired. */
   release(claim: RowClaim): Promise<ReleaseAnswer> {
@@ -44,7 +48,7 @@ export class Releases {
   unmark(claim: RowClaim, request?: Promise<unknown>): void {
     const unmark = async (): Promise<void> => {
       await request?.catch(() => undefined); // the in-flight request may add the entry again
-      await this.rows.change(claim.row, withoutEntries, markIdOf(claim)).catch(() => undefined);
+      await this.shared.remove(claim.row, markIdOf(claim)).catch(() => undefined);
     };
     void this.tasks.add(unmark());
   }
@@ -88,6 +92,6 @@ export class Releases {
   /** Removes the claim from the row's holders. Resolves with `false` if the claim was not a holder. */
   #end(claim: RowClaim, onUnknownOutcome?: () => void): Promise<boolean> {
     if (claim.mode !== 'shared') return this.rows.release(claim, onUnknownOutcome);
-    return this.rows.change(claim.row, withoutEntries, claim.holder, onUnknownOutcome).then(({ result }) => result);
+    return this.shared.remove(claim.row, claim.holder, onUnknownOutcome);
   }
 }

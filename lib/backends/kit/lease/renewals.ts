@@ -2,20 +2,26 @@ import { type LockBackend, provableUntil } from '../../../core/backend';
 import { orUnavailable } from '../requests';
 import type { LeaseGrant } from './grant';
 import type { LeaseRows } from './rows';
+import type { SharedHolders } from './shared-holders';
+import type { Renewal } from './statements';
 
 /** How many rows are renewed at once. */
 const BATCH = 100;
+/** A row with more holders than this is renewed by a statement of its own. Fewer holders go into one batch each. */
+const MAX_ROUNDS = 4;
 
-export async function renew(rows: LeaseRows, grants: readonly LeaseGrant[]): ReturnType<LockBackend['renew']> {
-  const sentAt = rows.context.clock.now();
+export async function renew(
+  rows: LeaseRows,
+  shared: SharedHolders,
+  grants: readonly LeaseGrant[],
+): ReturnType<LockBackend['renew']> {
+  const { context } = rows;
+  const sentAt = context.clock.now();
   const answers = new Map<LeaseGrant, number | null | undefined>();
   let failure: Error | undefined;
-  for (const batch of batchesOf(grants)) {
-    // Sort by row name, so that concurrent renewals cannot deadlock.
-    const claims = batch.map(({ claim }) => claim).sort((a, b) => (a.row < b.row ? -1 : 1));
+  const record = async (batch: readonly LeaseGrant[], renewing: Promise<Renewal>, ms?: number): Promise<void> => {
     try {
-      const renewing = rows.send((statements, database) => statements.renew(database, claims));
-      const { renewed, unknown } = await orUnavailable(rows.context, renewing);
+      const { renewed, unknown } = await orUnavailable(context, renewing, ms);
       for (const grant of batch) {
         const { holder, ttl } = grant.claim;
         if (renewed.has(holder)) answers.set(grant, provableUntil(sentAt, ttl));
@@ -24,9 +30,42 @@ export async function renew(rows: LeaseRows, grants: readonly LeaseGrant[]): Ret
     } catch (error) {
       failure ??= error as Error;
     }
+  };
+  // This statement waits for a locked row. The timeout keeps a stuck row from delaying the answers for other rows beyond their deadlines.
+  const patience = grants.reduce((ms, { claim }) => Math.min(ms, claim.ttl / 4), context.commandTimeout);
+  const renewRow = (holders: readonly LeaseGrant[]): Promise<void> => {
+    const [{ row, ttl }, ids] = [holders[0]!.claim, holders.map(({ claim }) => claim.holder)];
+    const renewing = shared.amend(row, ids, ttl).then((renewed) => ({ renewed, unknown: new Set<string>() }));
+    return record(holders, renewing, patience);
+  };
+
+  const groups = byRowAndTtl(grants);
+  const crowded = groups.filter(({ length }) => length > MAX_ROUNDS).map(renewRow);
+  const batched = groups.filter(({ length }) => length <= MAX_ROUNDS).flat();
+  for (const batch of batchesOf(batched)) {
+    // Sort by row name, so that concurrent renewals cannot deadlock.
+    const claims = batch.map(({ claim }) => claim).sort((a, b) => (a.row < b.row ? -1 : 1));
+    await record(
+      batch,
+      rows.send((statements, database) => statements.renew(database, claims)),
+    );
   }
+  // A batch skips locked rows, and the row of a busy shared lock may be locked all the time.
+  const skipped = batched.filter(
+    (each) => each.claim.mode === 'shared' && answers.has(each) && answers.get(each) === undefined,
+  );
+  await Promise.all([...crowded, ...byRowAndTtl(skipped).map(renewRow)]);
   if (answers.size === 0 && failure) throw failure; // reported as the `cause` if the lock is lost
   return grants.map((grant) => answers.get(grant));
+}
+
+function byRowAndTtl(grants: readonly LeaseGrant[]): LeaseGrant[][] {
+  const groups = new Map<string, LeaseGrant[]>();
+  for (const grant of grants) {
+    const name = `${grant.claim.ttl} ${grant.claim.row}`;
+    if (!groups.get(name)?.push(grant)) groups.set(name, [grant]);
+  }
+  return [...groups.values()];
 }
 
 /** Puts holders of the same row in different batches, since a statement changes each row once. */

@@ -3,15 +3,14 @@ import { RESERVATION } from './row';
 import type { LeaseContext } from './statements';
 import { NOTIFIED_WAITERS, type Wake } from './wakeups';
 
+/** Why a waiter retries: a release notification has named it, a retry is due, or it is a reader that follows a reader that is done. */
+export type Reason = 'notified' | 'due' | 'following';
+
 export interface RowWaiter {
-  /** The ID that identifies this waiter in release notifications. If it is unset, every release wakes the waiter. */
+  /** The ID that identifies a writer in release notifications. A reader has none, and every release wakes it. */
   readonly markId?: string | undefined;
-  /**
-   * Tries to acquire the lock. Resolves with the delay before the next attempt, in ms, or with `undefined` if this waiter is done.
-   *
-   * @param isNotified - true after a release notification that named this waiter as the next one
-   */
-  tryAcquire(isNotified: boolean): Promise<number | undefined>;
+  /** Tries to acquire the lock. Resolves with the delay before the next attempt, in ms, or with `undefined` if this waiter is done. */
+  tryAcquire(reason: Reason): Promise<number | undefined>;
 }
 
 /** The waiters for one row in this process. Only the first waiter retries: on a notification, when the lease expires, or periodically. */
@@ -70,14 +69,25 @@ export class RowQueue {
     let delay: number | undefined;
     let first: RowWaiter | undefined;
     do {
-      const isNotified = this.#isNotified;
+      const reason = this.#isNotified ? 'notified' : 'due';
       this.#mustTryAgain = this.#isNotified = false;
       [first] = this.#waiters;
-      delay = await first?.tryAcquire(isNotified);
+      delay = await first?.tryAcquire(reason);
+      if (delay === undefined && first?.markId === undefined) await this.#tryReaders();
     } while (this.#mustTryAgain && this.#waiters.size > 0);
     this.#isTrying = false;
     if (first && this.#waiters.has(first)) this.#wakeWithin(delay ?? 0);
     else if (this.#waiters.size > 0) this.#wake();
+  }
+
+  /** Lets all readers before the first writer try in one batch. One at a time, a distant process could not keep up with new readers. */
+  #tryReaders(): Promise<unknown> {
+    const attempts = [];
+    for (const waiter of this.#waiters) {
+      if (waiter.markId !== undefined) break;
+      attempts.push(waiter.tryAcquire('following'));
+    }
+    return Promise.all(attempts);
   }
 
   #wakeWithin(ms: number): void {

@@ -1,31 +1,18 @@
 import { hadNoEffect } from '../requests';
 import type { RowClaim } from '../row-names';
 import { Batcher } from './batcher';
-import type { Changed, LeaseRow } from './row';
-import type { LeaseContext, LeaseStatements, Mark, Take } from './statements';
-
-/** Applies a batch of changes of one kind to a row. Returns the same row if there is nothing to write. */
-type Rule<Item, Result> = (row: LeaseRow, items: readonly Item[]) => Changed<Result>;
-
-interface Change {
-  readonly rule: Rule<never, unknown>;
-  readonly item: unknown;
-  readonly onUnknownOutcome: (() => void) | undefined;
-  readonly resolve: (outcome: { row: ReadRow; result: unknown }) => void;
-  readonly reject: (error: unknown) => void;
-}
+import type { LeaseRow } from './row';
+import type { Holder, LeaseContext, LeaseStatements, Mark, Take } from './statements';
 
 export interface ReadRow extends LeaseRow {
   /** The local time just before the row was read. */
   readonly readAt: number;
 }
 
-/** Sends the statements for rows, and changes rows by compare-and-set. */
+/** Sends the statements for rows. */
 export class LeaseRows {
-  /** Changes that are queued behind an in-flight change of the same row, by row name. */
-  readonly #changes = new Map<string, Change[]>();
   readonly #take: (take: Take) => Promise<bigint | undefined>;
-  readonly #release: (claim: RowClaim) => Promise<boolean>;
+  readonly #release: (claim: Holder) => Promise<boolean>;
 
   constructor(readonly context: LeaseContext) {
     const { statements, database } = context;
@@ -59,7 +46,7 @@ export class LeaseRows {
     return this.send(() => this.#take({ row: claim.row, claim, yields }), onUnknownOutcome);
   }
 
-  release(claim: RowClaim, onUnknownOutcome?: () => void): Promise<boolean> {
+  release(claim: Holder, onUnknownOutcome?: () => void): Promise<boolean> {
     return this.send(() => this.#release(claim), onUnknownOutcome);
   }
 
@@ -93,54 +80,5 @@ export class LeaseRows {
   /** Writes `after` to the row. Resolves with `false`, and writes nothing, if the row has changed since `before` was read. */
   replace(before: LeaseRow, after: LeaseRow, onUnknownOutcome?: () => void): Promise<boolean> {
     return this.send((statements, database) => statements.replace(database, before, after), onUnknownOutcome);
-  }
-
-  /**
-   * Changes a row in one write, batched with this process's other pending changes to that row. Changes with the same `rule` function are
-   * passed to it together. Resolves with the row after all changes, and with the result for `item`.
-   */
-  change<Item, Result>(
-    name: string,
-    rule: Rule<Item, Result>,
-    item: Item,
-    onUnknownOutcome?: () => void,
-  ): Promise<{ readonly row: ReadRow; readonly result: Result }> {
-    return new Promise((resolve, reject) => {
-      const change = { rule, item, onUnknownOutcome, resolve, reject } as Change;
-      const waiting = this.#changes.get(name);
-      if (waiting) return void waiting.push(change);
-      this.#changes.set(name, [change]);
-      void this.#makeChanges(name);
-    });
-  }
-
-  async #makeChanges(name: string): Promise<void> {
-    for (let changes = this.#changes.get(name)!; changes.length > 0; changes = this.#changes.get(name)!) {
-      this.#changes.set(name, []);
-      try {
-        await this.#changeOnce(name, changes);
-      } catch (error) {
-        for (const { reject } of changes) reject(error);
-      }
-    }
-    this.#changes.delete(name);
-  }
-
-  async #changeOnce(name: string, changes: readonly Change[]): Promise<void> {
-    const onUnknownOutcome = (): void => changes.forEach((change) => change.onUnknownOutcome?.());
-    const batches = new Map<Change['rule'], Change[]>(changes.map(({ rule }) => [rule, []]));
-    for (const change of changes) batches.get(change.rule)!.push(change);
-    for (;;) {
-      const before = await this.read(name);
-      let row = before;
-      const results = new Map<Change, unknown>();
-      for (const [rule, batch] of batches) {
-        const after = rule(row, batch.map(({ item }) => item) as never[]);
-        if (after.row !== row) row = { ...after.row, readAt: before.readAt, wakes: after.row.wakes || row.wakes };
-        batch.forEach((change, i) => results.set(change, after.results[i]));
-      }
-      if (row === before || (await this.replace(before, row, onUnknownOutcome)))
-        return results.forEach((result, { resolve }) => resolve({ row, result }));
-    }
   }
 }

@@ -1,10 +1,11 @@
-import { type Entry, type LeaseRow, limitOf, MARK_TTL, micros } from '../../kit/lease/row';
-import type { Mark, Renewal } from '../../kit/lease/statements';
+import { type Entry, type LeaseRow, MARK_TTL, micros } from '../../kit/lease/row';
+import type { Holder, Mark, Renewal } from '../../kit/lease/statements';
 import type { RowClaim } from '../../kit/row-names';
 import type { Database } from '../database/database';
 import { Code, hasCode } from './errors';
+import { MysqlShared } from './shared';
 import { NOW } from './sql';
-import { LABEL_LENGTH, within } from './table';
+import { truncateLabel, within } from './table';
 import { literal } from '../database/names';
 import type { RowRange } from '../database/batches';
 import { jsonOf, rowOf, type SqlLeaseStatements } from '../lease-statements';
@@ -15,14 +16,12 @@ import { jsonOf, rowOf, type SqlLeaseStatements } from '../lease-statements';
 const MARKER = '/* lease: */';
 
 /**
- * Implements the lease statements for MySQL. Each entry in the column `shared` repeats its holder's id as the third value, which older
- * versions of nestlock need.
+ * Implements the lease statements for MySQL. Each entry in the column `shared` repeats its id as the third value, because
+ * JSON_TABLE cannot select the keys of an object.
  *
  * No assignment depends on an earlier assignment in the same statement: MySQL reads the new value, but MariaDB may read the old one.
  */
-export class MysqlLease implements SqlLeaseStatements {
-  constructor(private readonly names: { readonly table: string }) {}
-
+export class MysqlLease extends MysqlShared implements SqlLeaseStatements {
   /**
    * Acquires the row with one upsert. The affected-row count is 1 for both a new and an unchanged row, so the insert id reports the
    * outcome: the highest fencing token granted, or 0 if the row is held or has entries. Assigning `holder` does not change
@@ -51,7 +50,7 @@ export class MysqlLease implements SqlLeaseStatements {
     );
   }
 
-  async release(database: Database, { row, holder }: RowClaim): Promise<boolean> {
+  async release(database: Database, { row, holder }: Holder): Promise<boolean> {
     const [result] = await database.query(
       `UPDATE ${MARKER} ${this.names.table} SET holder = NULL, label = NULL, expires_at = 0, used_at = ${NOW} ` +
         'WHERE `key` = ? AND holder = ?',
@@ -108,18 +107,6 @@ export class MysqlLease implements SqlLeaseStatements {
     }
   }
 
-  async share(database: Database, claim: RowClaim): Promise<bigint | undefined> {
-    const { row, holder, ttl, fences, label } = claim;
-    const [end, name] = [`${NOW} + ${micros(ttl)}`, literal(truncateLabel(label))];
-    const entry = `JSON_ARRAY(${end}, ${limitOf(claim)}, ${literal(holder)}, ${name})`;
-    const [result] = await database.query(
-      `UPDATE ${this.names.table} SET expires_at = ${end}, shared = JSON_OBJECT(${literal(holder)}, ${entry}), ` +
-        `fence = LAST_INSERT_ID(GREATEST(fence + 1, ${NOW}) + ${fences - 1}), label = ${name}, used_at = ${NOW}, ` +
-        `holder = NULL WHERE \`key\` = ${literal(row)} AND expires_at <= ${NOW}`,
-    );
-    return result!.count > 0 ? result!.insertId! - BigInt(fences - 1) : undefined;
-  }
-
   async renew(database: Database, claims: readonly RowClaim[]): Promise<Renewal> {
     // Join by the primary key: a scan would lock every row of the table.
     const joined = (alias: string): string =>
@@ -170,8 +157,4 @@ function valuesOf({ row, holder, ttl }: RowClaim): string {
 
 function holdersOf(claims: readonly RowClaim[]): ReadonlySet<string> {
   return new Set(claims.map(({ holder }) => holder));
-}
-
-function truncateLabel(label: string | null): string | null {
-  return label && label.slice(0, LABEL_LENGTH);
 }

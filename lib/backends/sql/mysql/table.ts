@@ -20,7 +20,11 @@ const COLUMNS: Readonly<Record<string, readonly string[]>> = {
   used_at: ['bigint'],
 };
 
-export const LABEL_LENGTH = 255;
+const LABEL_LENGTH = 255;
+
+export function truncateLabel(label: string | null): string | null {
+  return label && label.slice(0, LABEL_LENGTH);
+}
 
 export class MysqlNames {
   /** The quoted table name. Includes the schema once it is known, so that a session's `USE` cannot select another table. */

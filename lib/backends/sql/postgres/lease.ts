@@ -1,16 +1,14 @@
-import { type LeaseRow, limitOf, MARK_TTL, micros } from '../../kit/lease/row';
-import type { Mark, Renewal, Take } from '../../kit/lease/statements';
+import { type LeaseRow, MARK_TTL, micros } from '../../kit/lease/row';
+import type { Holder, Mark, Renewal, Take } from '../../kit/lease/statements';
 import { NOTIFIED_WAITERS } from '../../kit/lease/wakeups';
 import type { RowClaim } from '../../kit/row-names';
 import type { Database, Result } from '../database/database';
 import { literal } from '../database/names';
 import type { RowRange } from '../database/batches';
-import { BY_INDEX, CHANNEL, NOW, textOf } from './sql';
+import { PostgresShared } from './shared';
+import { ASYNC_COMMIT, BY_INDEX, CHANNEL, LIMIT_WAIT, NOW, notifyIf, textOf } from './sql';
 import { within } from './table';
 import { jsonOf, rowOf, type SqlLeaseStatements } from '../lease-statements';
-
-/** An always-true WHERE condition. As a side effect, it limits the statement's wait for a row lock to `$1` ms. */
-const LIMIT_WAIT = "set_config('lock_timeout', $1, true) <> ''";
 
 /** How long a batch waits for a row that another transaction has locked, in ms. After that, its requests are sent one by one. */
 const BATCH_WAIT = 50;
@@ -37,15 +35,13 @@ const keepMarks = (holder: string): string =>
 const notify = (row: string, holder: string): string =>
   `CASE WHEN awaited THEN (SELECT pg_notify('${CHANNEL}', 'next ' || string_agg(id, ',') || ' ' || ${row})::text ` +
   `FROM (SELECT id FROM ${marks(holder)} ORDER BY entry->1 DESC LIMIT ${NOTIFIED_WAITERS}) AS first HAVING count(*) > 0) END AS called, ` +
-  `CASE WHEN awaited THEN pg_notify('${CHANNEL}', ${row})::text END AS notified`;
+  notifyIf('awaited', row);
 
 const RELEASED = `holder = NULL, label = NULL, expires_at = 0, used_at = ${NOW}`;
 
 const COLUMNS = `key AS name, holder, label, fence::text, expires_at::text, shared::text, awaited::text, (${NOW})::text AS now`;
 
-export class PostgresLease implements SqlLeaseStatements {
-  constructor(private readonly names: { readonly table: string }) {}
-
+export class PostgresLease extends PostgresShared implements SqlLeaseStatements {
   /** Acquires the row. Checks first that it is free, because an upsert would lock even a held row, and write to the WAL. */
   async take(
     database: Database,
@@ -99,13 +95,13 @@ export class PostgresLease implements SqlLeaseStatements {
     const [result] = await database.query(
       `UPDATE ${this.names.table} SET awaited = true, shared = coalesce(shared, '{}') || jsonb_build_object($3::text, ${mark}) ` +
         `WHERE key = $2 AND holder IS DISTINCT FROM $3 AND ${LIMIT_WAIT} ` +
-        `RETURNING ${COLUMNS}, set_config('synchronous_commit', 'off', true)`,
+        `RETURNING ${COLUMNS}, ${ASYNC_COMMIT}`,
       { values: [row, id, String(micros(waited)), label] },
     );
     return result!.rows.map(rowOf)[0];
   }
 
-  async release(database: Database, { row, holder }: RowClaim): Promise<boolean> {
+  async release(database: Database, { row, holder }: Holder): Promise<boolean> {
     const [result] = await database.query(
       `UPDATE ${this.names.table} AS l SET ${RELEASED} WHERE key = $2 AND holder = $3 AND ${LIMIT_WAIT} RETURNING ${notify('$2', '$3')}`,
       { values: [row, holder] },
@@ -113,7 +109,7 @@ export class PostgresLease implements SqlLeaseStatements {
     return result!.rows.length > 0;
   }
 
-  async releaseAll(database: Database, claims: readonly RowClaim[]): Promise<ReadonlyMap<string, boolean>> {
+  async releaseAll(database: Database, claims: readonly Holder[]): Promise<ReadonlyMap<string, boolean>> {
     const list = claims.map(({ row, holder }) => `(${literal(row)}, ${literal(holder)})`);
     const held = `SELECT FROM ${this.names.table} WHERE key = v.key AND holder = v.holder FOR NO KEY UPDATE SKIP LOCKED`;
     const results = await database.query(
@@ -147,22 +143,9 @@ export class PostgresLease implements SqlLeaseStatements {
         : `UPDATE ${this.names.table} SET (${columns}) = (${values}) ` +
             `WHERE key = ${literal(before.name)} AND fence = ${before.fence} AND expires_at = ${before.expiresAt} ` +
             `AND awaited = ${before.awaited} AND shared::text IS NOT DISTINCT FROM ${literal(before.stamp)} ` +
-            `RETURNING CASE WHEN ${awaited && wakes} THEN pg_notify('${CHANNEL}', key)::text END AS notified`,
+            `RETURNING ${notifyIf(String(awaited && wakes), 'key')}`,
     );
     return result!.count > 0;
-  }
-
-  async share(database: Database, claim: RowClaim): Promise<bigint | undefined> {
-    const { row, holder, ttl, fences, label } = claim;
-    const end = `${NOW} + ${micros(ttl)}`;
-    const entry = `jsonb_build_array(${end}, ${limitOf(claim)}, ${literal(label)}::text)`;
-    const [result] = await database.query(
-      `UPDATE ${this.names.table} SET holder = NULL, label = ${literal(label)}, expires_at = ${end}, used_at = ${NOW}, ` +
-        `shared = jsonb_build_object(${literal(holder)}, ${entry}), fence = greatest(fence + 1, ${NOW}) + ${fences - 1} ` +
-        `WHERE key = ${literal(row)} AND expires_at <= ${NOW} RETURNING fence::text AS fence`,
-    );
-    const [taken] = result!.rows;
-    return taken && BigInt(textOf(taken['fence'])) - BigInt(fences - 1);
   }
 
   async renew(database: Database, claims: readonly RowClaim[]): Promise<Renewal> {

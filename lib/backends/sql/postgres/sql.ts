@@ -15,6 +15,20 @@ export const BY_INDEX = 'SET LOCAL enable_seqscan = off; SET LOCAL enable_bitmap
 /** The channel that notifies waiters of a release. The payload is `<row name>`, or `next <ids of the first waiters> <row name>`. */
 export const CHANNEL = 'nestlock';
 
+/** An always-true WHERE condition. As a side effect, it limits the statement's wait for a row lock to `$1` ms. */
+export const LIMIT_WAIT = "set_config('lock_timeout', $1, true) <> ''";
+
+/**
+ * An expression that lets the statement commit without waiting for the disk or a standby. Never use it to grant or extend a lease. If a
+ * crash loses a release, the lock only lasts until it expires: the commit of the next holder flushes all earlier commits.
+ */
+export const ASYNC_COMMIT = "set_config('synchronous_commit', 'off', true)";
+
+/** Returns a result column that notifies waiters. PostgreSQL commits transactions with NOTIFY one at a time, so the commit must be fast. */
+export function notifyIf(condition: string, row: string): string {
+  return `CASE WHEN ${condition} THEN pg_notify('${CHANNEL}', ${row})::text || ${ASYNC_COMMIT} END AS notified`;
+}
+
 /** Reads a column that the statement has cast to text, since applications can set their own parsers for other types. */
 export function textOf(value: unknown): string {
   return String(value);

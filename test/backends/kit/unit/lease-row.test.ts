@@ -7,7 +7,6 @@ import {
   sharedBy,
   stateOf,
   withoutEntries,
-  withoutHolders,
 } from '../../../../lib/backends/kit/lease/row';
 import type { RowClaim } from '../../../../lib/backends/kit/row-names';
 
@@ -45,7 +44,7 @@ test('an exclusive holder excludes all others until its time has passed', () => 
 test('the lowest limit of all shared holders counts', () => {
   const row = heldBy(claimOf('a', 'shared', 3), claimOf('b', 'shared', 2));
   expect(acquiredBy(claimOf('c', 'shared', 5), row, 0)).toBeUndefined();
-  expect(acquiredBy(claimOf('c', 'shared', 5), withoutEntries(row, ['b']).row, 0)).toBeDefined();
+  expect(acquiredBy(claimOf('c', 'shared', 5), withoutEntries(row, ['b']), 0)).toBeDefined();
   expect(acquiredBy(claimOf('c'), row, 0)).toBeUndefined();
 });
 
@@ -59,7 +58,6 @@ test('a batch of readers gets increasing tokens, up to the lowest limit, and a r
   const first = BigInt(free.now);
   expect(results).toEqual([first, first + 1n, undefined, first + 2n, undefined, first + 3n]);
   expect(holdersOf(row)).toEqual(['a', 'b', 'd']);
-  expect(withoutEntries(row, ['a', 'c', 'a']).results).toEqual([true, false, false]);
   expect(sharedBy(heldBy(claimOf('writer')), readers).results).toEqual(readers.map(() => undefined));
 });
 
@@ -97,13 +95,11 @@ test('a lock that is resumed has another holder, and a greater token', () => {
   expect(resumedBy(next, { ...row, now: row.expiresAt })).toBeUndefined(); // the lease has expired
 });
 
-test('a lock is freed from the holders that were seen, not from later ones', () => {
-  const exclusive = heldBy(claimOf('a'));
-  expect(withoutHolders(holdersOf(exclusive), exclusive)).toMatchObject({ holder: null, expiresAt: 0, wakes: true });
-  expect(withoutHolders(['a'], heldBy(claimOf('b')))).toEqual(heldBy(claimOf('b')));
+test('the holders of a row exclude waiters, removed entries and expired ones', () => {
+  expect(holdersOf(heldBy(claimOf('a')))).toEqual(['a']);
   const shared = heldBy(claimOf('a', 'shared'), claimOf('b', 'shared'));
   const more = acquiredBy(claimOf('c', 'shared'), awaitedBy(claimOf('writer'), shared, 0), 5_000)!;
   expect(holdersOf(shared)).toEqual(['a', 'b']);
-  expect(holdersOf(withoutHolders(['a', 'b'], more))).toEqual(['c']);
+  expect(holdersOf(withoutEntries(more, ['a', 'b']))).toEqual(['c']);
   expect(holdersOf(later(shared, 30))).toEqual([]);
 });

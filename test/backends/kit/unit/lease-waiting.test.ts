@@ -1,14 +1,7 @@
 // Tests how `kit/lease` orders waiters that poll one row, in virtual time. `sql/lease-order.test.ts` tests each database's statements.
 import { randomInt } from 'node:crypto';
 import { LeaseStrategy } from '../../../../lib/backends/kit/lease/lease.strategy';
-import {
-  acquiredBy,
-  firstToken,
-  type LeaseRow,
-  MARK_TTL,
-  micros,
-  withoutHolders,
-} from '../../../../lib/backends/kit/lease/row';
+import { acquiredBy, firstToken, type LeaseRow, MARK_TTL, micros } from '../../../../lib/backends/kit/lease/row';
 import type { LeaseContext, LeaseStatements } from '../../../../lib/backends/kit/lease/statements';
 import { noWakeups } from '../../../../lib/backends/kit/lease/wakeups';
 import { Timeouts } from '../../../../lib/backends/kit/timeouts';
@@ -18,6 +11,7 @@ import { resolveCall, resolveSettings } from '../../../../lib/core/input/options
 import type { RunOptions } from '../../../../lib/core/options';
 import { sleep } from '../../../../lib/core/runtime/clock';
 import { FakeClock } from '../../../../lib/testing';
+import { afterAmend, afterShare } from '../../../support/lease-model';
 import { Random } from '../../../tools/chaos/random';
 
 jest.mock('node:crypto', () => ({ ...jest.requireActual<object>('node:crypto'), randomInt: jest.fn() }));
@@ -47,6 +41,8 @@ const EMPTY = {
 class Store {
   readonly clock = new FakeClock();
   readonly log: { readonly kind: keyof LeaseStatements; readonly at: number }[] = [];
+  /** The additional time that a kind of request takes to reach the store, in ms. */
+  readonly delays: Partial<Record<keyof LeaseStatements, number>> = {};
   onContended = (): void => undefined;
   #row: Omit<LeaseRow, 'now'> = EMPTY;
 
@@ -64,7 +60,7 @@ class Store {
     const statement =
       <Args extends unknown[], T>(kind: keyof LeaseStatements, run: (...args: Args) => T) =>
       async (_: unknown, ...args: Args): Promise<T> => {
-        await sleep(clock, latency);
+        await sleep(clock, latency + (this.delays[kind] ?? 0));
         this.log.push({ kind, at: clock.now() });
         const result = run(...args);
         await sleep(clock, latency);
@@ -77,10 +73,17 @@ class Store {
     };
     const statements: Omit<LeaseStatements, 'renew'> = {
       take: statement('take', take),
-      share: statement('share', take),
+      share: statement('share', (share) => {
+        const after = afterShare(this.row, share);
+        return after && BigInt((this.row = after).fence - share.fences + 1);
+      }),
+      amend: statement('amend', (_, ids, ttl) => {
+        const after = afterAmend(this.row, ids, ttl);
+        return after !== undefined && Boolean((this.row = after));
+      }),
       read: statement('read', () => this.row),
       replace: statement('replace', (before, after) => before.stamp === this.row.stamp && Boolean((this.row = after))),
-      release: statement('release', ({ holder }) => Boolean((this.row = withoutHolders([holder], this.row)))),
+      release: statement('release', () => Boolean((this.row = { ...this.row, holder: null, expiresAt: 0 }))),
       enqueue: statement('enqueue', ({ id, waited }) => {
         const { shared, now } = this.row;
         this.row = {
@@ -151,6 +154,42 @@ describe.each([20, 1_100])('beside a process with a backlog of %d ms critical se
       expect(await store.timeOf(store.process(30)(waiter))).toBeLessThan(1_000 + section);
     }
   });
+});
+
+test('a distant waiter gets a permit of a full semaphore whose row changes in every round trip', async () => {
+  for (let seed = 1; seed <= 5; seed++) {
+    seedDelays(seed);
+    const store = new Store();
+    for (const section of [5, 7, 9, 11]) store.keepBusy(section, { permits: 3 });
+    await store.clock.advance(10);
+    expect(await store.timeOf(store.process(30)({ permits: 3 }))).toBeLessThan(1_200);
+  }
+});
+
+test('a reader waits for a pending release of its process only if that release blocks it', async () => {
+  for (const [options, roundTrips] of [
+    [{ mode: 'shared' }, 1],
+    [{ permits: 1 }, 3],
+  ] as const) {
+    const store = new Store();
+    const acquire = store.process(20);
+    const first = acquire(options);
+    await store.timeOf(first);
+    store.onContended = jest.fn();
+    store.delays.amend = 10; // lets the next request overtake the release
+    void (await first).release({ ok: true });
+    expect(await store.timeOf(acquire(options))).toBe(roundTrips * 40);
+    expect(store.onContended).not.toHaveBeenCalled();
+  }
+});
+
+test('200 distant readers that wait for a writer get the lock together', async () => {
+  const store = new Store();
+  const [lock, acquire] = [await store.hold(), store.process(20)];
+  const readers = Promise.all(Array.from({ length: 200 }, () => acquire({ mode: 'shared' })));
+  await store.clock.advance(1_000);
+  void lock.release({ ok: true });
+  expect(await store.timeOf(readers)).toBeLessThan(400);
 });
 
 test('waiters that have waited long are served in order', async () => {

@@ -1,0 +1,105 @@
+import { earlierMarks, limitOf, markIdOf, type Reader, sharedBy } from './row';
+import type { LeaseRows, ReadRow } from './rows';
+
+/** A shared claim that asks for its lease. */
+export interface Joiner extends Reader {
+  /** What the claim's last read showed: only the exclusive holder blocked it (`next`), or something else did (`blocked`). */
+  readonly turn: 'unknown' | 'next' | 'blocked';
+}
+
+/** The first fencing token of a granted claim and when its request was sent, or else the row that refused the claim. */
+export type Joined = { readonly fence: bigint; readonly sentAt: number } | ReadRow;
+
+type Send<Item, Result> = (row: string, items: readonly Item[], onUnknownOutcome: () => void) => Promise<Result[]>;
+
+/**
+ * Adds, renews and removes shared holders with conditional statements. A compare-and-set would starve a distant process, because closer
+ * processes change the row in every round trip. Each statement applies to all of its holders or to none. After a refusal, a read shows for
+ * which holders the statement can be repeated.
+ */
+export class SharedHolders {
+  /** Grants the lease to a shared claim, if the waiting rule and the permits allow it. */
+  readonly join = batchedByRow<Joiner, Joined>((...args) => this.#join(...args));
+  /** Removes the entry of a shared holder or a waiter. Resolves with `false` if the row had no entry with that ID. */
+  readonly remove = batchedByRow<string, boolean>(async (name, ids, onUnknownOutcome) => {
+    const removed = await this.amend(name, ids, undefined, onUnknownOutcome);
+    return ids.map((id) => removed.delete(id));
+  });
+
+  constructor(private readonly rows: LeaseRows) {}
+
+  /** Renews the entries for `ttl` ms, or removes them if `ttl` is undefined. Resolves with the IDs that the row had. */
+  async amend(name: string, ids: readonly string[], ttl?: number, onUnknownOutcome?: () => void): Promise<Set<string>> {
+    const { rows } = this;
+    let present = [...new Set(ids)];
+    while (present.length > 0) {
+      if (await rows.send((statements, db) => statements.amend(db, name, present, ttl), onUnknownOutcome)) break;
+      const { shared } = await rows.read(name);
+      present = present.filter((id) => id in shared);
+    }
+    return new Set(present);
+  }
+
+  async #join(name: string, joiners: readonly Joiner[], onUnknownOutcome: () => void): Promise<Joined[]> {
+    const { rows } = this;
+    if (joiners.every(({ turn }) => turn !== 'blocked')) {
+      const reserved = joiners.every(({ turn }) => turn === 'next') ? 0 : undefined;
+      const granted = await this.#share(joiners, reserved, onUnknownOutcome);
+      if (granted) return granted;
+    }
+    for (;;) {
+      const row = await rows.read(name);
+      const { row: after, results } = sharedBy(row, joiners);
+      const admitted = joiners.filter((_, i) => results[i] !== undefined);
+      const [first] = admitted;
+      if (!first) return joiners.map(() => row);
+      const reserved = earlierMarks(row, markIdOf(first.claim), first.waited).length;
+      const granted = (await this.#share(admitted, reserved, onUnknownOutcome))?.reverse();
+      if (granted) return results.map((fence) => (fence === undefined ? row : granted.pop()!));
+      // The statement is stricter than `sharedBy`, and some MongoDB servers do not support it.
+      if (await rows.replace(row, after, onUnknownOutcome))
+        return results.map((fence) => (fence === undefined ? row : { fence, sentAt: row.readAt }));
+    }
+  }
+
+  async #share(joiners: readonly Joiner[], reserved: number | undefined, onUnknownOutcome: () => void) {
+    const claims = joiners.map(({ claim }) => claim);
+    const share = {
+      ...{ row: claims[0]!.row, claims, yields: reserved === undefined },
+      needed: claims.length + (reserved ?? 0),
+      limit: claims.reduce((limit, claim) => Math.min(limit, limitOf(claim)), Infinity),
+      fences: claims.reduce((sum, { fences }) => sum + fences, 0),
+    };
+    if (share.needed > share.limit) return undefined;
+    const sentAt = this.rows.context.clock.now();
+    const first = await this.rows.send((statements, db) => statements.share(db, share), onUnknownOutcome);
+    if (first === undefined) return undefined;
+    let next = first;
+    return claims.map(({ fences }) => ({ fence: (next += BigInt(fences)) - BigInt(fences), sentAt }));
+  }
+}
+
+/** Runs one `send` at a time for each row, so that a hot row occupies one connection. Items that arrive meanwhile form the next batch. */
+function batchedByRow<Item, Result>(send: Send<Item, Result>) {
+  type Batch = { items: Item[]; listeners: (() => void)[]; results: Promise<Result[]>; isSent?: true };
+  const latest = new Map<string, Batch>();
+  const open = (row: string): Batch => {
+    const start = (): Promise<Result[]> => {
+      batch.isSent = true;
+      return send(row, batch.items, () => batch.listeners.forEach((listener) => listener()));
+    };
+    const end = (): unknown => latest.get(row) === batch && latest.delete(row);
+    const previous = latest.get(row)?.results ?? Promise.resolve([]);
+    const batch: Batch = { items: [], listeners: [], results: previous.then(start, start) };
+    batch.results.then(end, end);
+    latest.set(row, batch);
+    return batch;
+  };
+  return async (row: string, item: Item, onUnknownOutcome?: () => void): Promise<Result> => {
+    let batch = latest.get(row);
+    if (!batch || batch.isSent) batch = open(row);
+    const index = batch.items.push(item) - 1;
+    if (onUnknownOutcome) batch.listeners.push(onUnknownOutcome);
+    return (await batch.results)[index]!;
+  };
+}

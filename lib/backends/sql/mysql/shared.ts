@@ -1,0 +1,63 @@
+import { entryIdsOf, limitOf, micros } from '../../kit/lease/row';
+import type { Share } from '../../kit/lease/statements';
+import type { Database } from '../database/database';
+import { literal } from '../database/names';
+import { NOW } from './sql';
+import { truncateLabel } from './table';
+
+/** Lifts MariaDB's limit on the result of JSON_OBJECTAGG. MySQL has no such limit, and ignores the comment. */
+const UNLIMITED = '/*M! SET STATEMENT group_concat_max_len = 1073741824 FOR */';
+const TEXT = 'VARCHAR(255) CHARACTER SET ascii COLLATE ascii_bin';
+
+/** Selects the entries at `path` in a JSON document. `permits` is negative for a waiter. Before 10.6.9, MariaDB selects only scalars. */
+const entriesIn = (json: string, path = '$.*'): string =>
+  `JSON_TABLE(${json}, '${path}' COLUMNS (n FOR ORDINALITY, ends BIGINT PATH '$[0]', permits BIGINT PATH '$[1]', ` +
+  `id ${TEXT} PATH '$[2]', name ${TEXT} PATH '$[3]', mark BIGINT PATH '$[4]')) e`;
+
+/** Aggregates the selected entries into an object, or NULL if there are none. Old servers select a JSON null as a string. */
+const objectOf = (ends: string): string =>
+  `JSON_OBJECTAGG(id, JSON_REMOVE(JSON_ARRAY(${ends}, permits, id, NULLIF(name, 'null'), mark), IF(mark IS NULL, '$[4]', '$[5]')))`;
+
+/** The statements for the shared holders in a row's column `shared`. */
+export class MysqlShared {
+  constructor(protected readonly names: { readonly table: string }) {}
+
+  /** Reports the outcome like `MysqlLease.take`. No assignment changes `admits`: it ignores the claims' own entries, and `holder` comes first. */
+  async share(database: Database, { row, claims, yields, needed, limit, fences }: Share): Promise<bigint | undefined> {
+    const entries = claims.map((claim) => {
+      const values = [limitOf(claim), literal(claim.holder), literal(truncateLabel(claim.label))];
+      return `JSON_ARRAY(${NOW} + ${micros(claim.ttl)}, ${values.join(', ')})`;
+    });
+    const isOther = `GREATEST(ends, COALESCE(mark, 0)) > ${NOW} AND id NOT IN (${entryIdsOf(claims).map(literal).join(', ')})`;
+    // A mark that is not ignored counts as a negative limit.
+    const admits =
+      `(holder IS NULL OR expires_at <= ${NOW}) AND (SELECT COUNT(*) + ${needed} <= LEAST(${limit}, COALESCE(MIN(permits), ${limit})) ` +
+      `FROM ${entriesIn('shared')} WHERE ${isOther}${yields ? '' : ' AND permits > 0'})`;
+    const all = `JSON_MERGE_PRESERVE(JSON_ARRAY(${entries.join(', ')}), COALESCE(JSON_EXTRACT(shared, '$.*'), '[]'))`;
+    const shared = `(SELECT ${objectOf('ends')} FROM ${entriesIn(all, '$[*]')} WHERE n <= ${claims.length} OR ${isOther})`;
+    const own = claims.map(({ holder }, i) => `${literal(holder)}, ${entries[i]}`);
+    const end = `${NOW} + ${micros(claims.reduce((longest, { ttl }) => Math.max(longest, ttl), 0))}`;
+    const label = literal(truncateLabel(claims[0]!.label));
+    const [result] = await database.query(
+      `${UNLIMITED} INSERT INTO ${this.names.table} (\`key\`, shared, label, fence, expires_at, used_at) ` +
+        `VALUES (${literal(row)}, JSON_OBJECT(${own.join(', ')}), ${label}, LAST_INSERT_ID(${NOW} + ${fences - 1}), ${end}, ${NOW}) ` +
+        `ON DUPLICATE KEY UPDATE holder = IF(${admits}, NULL, holder), label = IF(${admits}, ${label}, label), ` +
+        `fence = IF(${admits}, LAST_INSERT_ID(GREATEST(fence + 1, ${NOW}) + ${fences - 1}), fence + LAST_INSERT_ID(0)), ` +
+        `shared = IF(${admits}, ${shared}, shared), expires_at = IF(${admits}, GREATEST(expires_at, ${end}), expires_at)`,
+    );
+    return result!.insertId ? result!.insertId - BigInt(fences - 1) : undefined;
+  }
+
+  async amend(database: Database, row: string, ids: readonly string[], ttl?: number): Promise<boolean> {
+    const isListed = `id IN (${ids.map(literal).join(', ')})`;
+    const ends = ttl === undefined ? 'ends' : `IF(${isListed}, GREATEST(ends, ${NOW} + ${micros(ttl)}), ends)`;
+    const kept = `${entriesIn('shared')} WHERE ${ttl === undefined ? `NOT ${isListed}` : 'TRUE'}`;
+    const [result] = await database.query(
+      `${UNLIMITED} UPDATE ${this.names.table} SET used_at = ${NOW}, ` +
+        `expires_at = IF(holder IS NULL, (SELECT COALESCE(MAX(${ends}), 0) FROM ${kept} AND permits > 0), expires_at), ` +
+        `shared = (SELECT ${objectOf(ends)} FROM ${kept}) ` +
+        `WHERE \`key\` = ${literal(row)} AND (SELECT COUNT(*) FROM ${entriesIn('shared')} WHERE ${isListed}) = ${ids.length}`,
+    );
+    return result!.count > 0;
+  }
+}
