@@ -79,6 +79,8 @@ async function runSection(name) {
   const tables = results.flatMap((result) => result.tables ?? []);
   console.log(`\n${title}, ${secondsSince(started)}\n`);
   if (rows.length > 0) console.log(`${asText(rowsTable(rows))}\n`);
+  for (const row of smoke ? [] : rows)
+    if (row.hasRegressed) console.error(`Possible regression: "${row.title}" is ${row.result}, not ${row.guard}`);
   if (facts && writesResults) return writeSection(title, { facts, rows, tables });
   for (const table of tables) console.log(`${table.title}\n\n${asText(table)}\n`);
   for (const [label, value] of facts ?? []) console.log(`${label}: ${value}`);

@@ -1,7 +1,8 @@
 // A plan sets the durations (in ms) and repetitions of all benchmark cases.
 // `pairs` sets the rounds and process restarts of uncontended comparisons with a goal, and `sidePairs` of comparisons without a goal.
 // `patienceMs` is how long the runner waits for the last caller of a contended round.
-// `zookeeper` and `mongodb` override the plan for these stores: Java warms up slowly, and a majority write takes milliseconds.
+// Each process warms up in steps of `warmUpMs` until it has run `warmUpLocks` locks. The `contest…` values apply to contended cases.
+// `redis`, `zookeeper` and `mongodb` override the plan for these stores: Java warms up slowly, and a majority write takes milliseconds.
 
 /** `warmUpDelay` is the retry delay of polling contenders during the warm-up: 100 callers that poll faster overload the server. */
 const mongodb = { warmUpKeys: 16, contestWarmUpMs: 2_000, warmUpDelay: 400, patienceMs: 30_000 };
@@ -11,8 +12,10 @@ const quick = {
   name: 'quick',
   roundMs: 200,
   warmUpMs: 1_500,
+  warmUpLocks: 0,
   warmUpKeys: 1,
   contestWarmUpMs: 1_500,
+  contestWarmUpLocks: 0,
   pairs: { rounds: 6, restarts: 1 },
   sidePairs: { rounds: 3, restarts: 0 },
   rounds: 3,
@@ -24,6 +27,7 @@ const quick = {
   route: { warmUpRequests: 4_000, requests: 1_000, rounds: 6, restarts: 0 },
   unlockedRoute: { warmUpRequests: 4_000, requests: 1_000, rounds: 12, restarts: 0 },
   hotRow: { rounds: 5, roundMs: 300 },
+  redis: { warmUpLocks: 5_000 },
   growth: { calls: 1_000, onceItems: 200, rounds: 1, roundMs: 2_000, warmUpMs: 2_000, limitMs: 10_000 },
   zookeeper: { ...zookeeper, pairs: { rounds: 12, restarts: 0 } },
   mongodb: { ...mongodb, roundMs: 500, warmUpMs: 3_000, pairs: { rounds: 12, restarts: 0 }, rounds: 3 },
@@ -33,6 +37,10 @@ const long = {
   ...quick,
   name: 'long',
   roundMs: 300,
+  warmUpLocks: 3_000,
+  redis: { warmUpLocks: 20_000, contestWarmUpLocks: 2_000 },
+  // A starved process waits for the whole round, so longer rounds show more of its wait.
+  redisLatency: { roundMs: 1_000, pairs: { rounds: 8, restarts: 1 } },
   pairs: { rounds: 8, restarts: 2 },
   sidePairs: { rounds: 6, restarts: 0 },
   rounds: 7,
@@ -68,6 +76,7 @@ const smoke = {
   unlockedRoute: { ...once, warmUpRequests: 64, requests: 64 },
   hotRow: { rounds: 1, roundMs: 50 },
   growth: { calls: 10, onceItems: 20, rounds: 1, roundMs: 200, warmUpMs: 50, limitMs: 30_000 },
+  redis: {},
   zookeeper: { usedKeys: true },
   mongodb: { ...mongodb, contestWarmUpMs: 50 },
 };

@@ -7,16 +7,23 @@ export function number(value) {
   return format(value >= 100 ? 0 : value >= 10 ? 1 : 2).format(value);
 }
 
+/** Marks a limit as a regression guard: it was set from earlier results, so keeping it is no achievement, and gets no verdict. */
+export const guard = (limit) => ({ guard: limit });
+
+/** Returns the fields of a summary row that compare a ratio with a goal or a `guard`. @param relation - `'≥'` or `'≤'` */
+export function judged(ratio, relation, goal) {
+  if (!goal) return {};
+  const limit = goal.guard ?? goal;
+  const [text, met] = [`${relation} ${number(limit)} ×`, relation === '≥' ? ratio >= limit : ratio <= limit];
+  return goal.guard ? { guard: text, hasRegressed: !met } : { goal: text, met };
+}
+
 /** Builds the summary table, with one row for each comparison. */
 export function rowsTable(rows) {
   return {
-    head: ['case', 'nestlock', 'compared with', 'result', 'goal', 'verdict'],
-    body: rows.map(({ title, nestlock = '–', against = '–', result, goal = '–', met }) => [
-      title,
-      nestlock,
-      against,
-      result,
-      goal,
+    head: ['case', 'nestlock', 'compared with', 'result', 'guard', 'goal', 'verdict'],
+    body: rows.map(({ title, nestlock = '–', against = '–', result, guard = '–', goal = '–', met }) => [
+      ...[title, nestlock, against, result, guard, goal],
       met === undefined ? '–' : met ? 'met' : 'MISSED',
     ]),
   };
@@ -41,8 +48,8 @@ const widthsOf = (lines) => lines[0].map((_, i) => Math.max(3, ...lines.map((cel
 const pad = (cell, width, column) => (column === 0 ? cell.padEnd(width) : cell.padStart(width));
 
 const HEADER =
-  '# Results\n\nWritten by `npm run bench`. [README.md](README.md) describes the cases and the method. Some goals are only\n' +
-  '[regression guards](README.md#regression-guards), so "met" does not mean that nestlock is the fastest.';
+  '# Results\n\nWritten by `npm run bench`. [README.md](README.md) describes the cases and the method. Only goals get a verdict.\n' +
+  'A [regression guard](README.md#regression-guards) is a limit below an earlier result.';
 
 /** Returns the text of results.md with the section `title` replaced. `titles` lists all sections, in their order. */
 export function withSection(report, { titles, title, facts, rows, tables }) {

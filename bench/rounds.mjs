@@ -22,6 +22,16 @@ export async function alternate(libraries, { rounds, restarts, workersOf, warmUp
   return results;
 }
 
+/**
+ * Repeats `run`, which resolves with its number of locks, until the total has reached `locks`. V8 optimises a function after a number of
+ * calls, so after equal times, a slower library would also be the less optimised one.
+ */
+export async function untilWarm(locks, run) {
+  let total = 0;
+  do total += await run();
+  while (total < locks);
+}
+
 const ratios = (rounds, base, figure = 'rate') => rounds.map((round, i) => round[figure] / base[i][figure]);
 
 /** Returns the median of the ratios between two libraries in the same round. */

@@ -1,6 +1,6 @@
 // Each of these cases runs at two sizes, the second ten times the first, and compares the cost per lock.
 import { setTimeout as sleep } from 'node:timers/promises';
-import { number } from '../report.mjs';
+import { guard, judged, number } from '../report.mjs';
 import { median } from '../statistics.mjs';
 import { contended, poolsOf } from './measure-contention.mjs';
 import { problemsOf } from './hot-key.mjs';
@@ -18,7 +18,7 @@ export const growthCases = {
       title: 'SQLite hot key, 30 vs 3 processes',
       library: 'nestlock',
       sizes: [3, 30].map((processes) => ({ processes, waiters: 1 })),
-      cost: { figure: 'cpu', name: 'CPU time per lock', unit: ' µs', goal: 4 },
+      cost: { figure: 'cpu', name: 'CPU time per lock', unit: ' µs', goal: guard(4) },
     }),
   'growth-postgres': ({ postgres }) =>
     instances(postgres, {
@@ -92,7 +92,7 @@ async function instances(store, { title, library, sizes, cost }) {
   return {
     rows: [
       growthRow(`${title}: ${cost.name}`, small[cost.figure], large[cost.figure], cost.unit, cost.goal),
-      { ...growthRow(`${title}: max wait`, small.longest, large.longest, ' ms'), goal: undefined, met: undefined },
+      growthRow(`${title}: max wait`, small.longest, large.longest, ' ms', null),
       { title: `${title}: starved callers`, result: String(starved), goal: '0', met: starved === 0 },
     ],
     tables: [
@@ -140,6 +140,5 @@ const growthRow = (title, small, large, unit, goal = GOAL) => ({
   nestlock: `${number(large)}${unit}`,
   against: Number.isNaN(small) ? '–' : `${number(small)}${unit}`,
   result: `${number(large / small)} ×`,
-  goal: `≤ ${number(goal)} ×`,
-  met: large / small <= goal,
+  ...judged(large / small, '≤', goal),
 });

@@ -1,4 +1,4 @@
-import { number } from '../report.mjs';
+import { judged, number } from '../report.mjs';
 import { contended, poolsOf } from './measure-contention.mjs';
 
 /**
@@ -70,10 +70,10 @@ export async function nextInLine(bench, { title, sectionMs }) {
  * Measures the hand-off between processes with one caller each. A polling library has a higher rate here, because its holder takes the lock
  * again while the other processes sleep. The rows therefore also show the longest wait.
  */
-export async function handOver(bench, { title, processes, goal }) {
+export async function handOver(bench, { title, processes, sectionMs = 0, goal }) {
   const contenders = bench.contenders.filter(({ setting }) => bench.plan.allRivals || setting !== 'default');
   const pools = poolsOf(bench, contenders, processes);
-  const shape = { waiters: 1, sectionMs: 0, bursts: false, rounds: bench.plan.rounds };
+  const shape = { waiters: 1, sectionMs, bursts: false, rounds: bench.plan.rounds };
   const figures = await contended(bench, { contenders, pools, ...shape });
   for (const pool of pools.values()) pool.stop();
   const [nestlock, ...rivals] = figures;
@@ -88,8 +88,14 @@ export async function handOver(bench, { title, processes, goal }) {
   return {
     rows: [
       row('', 'rate', '/s'),
-      row(': p99 wait', 'p99', ' ms'),
       row(': max wait', 'longest', ' ms'),
+      row(': p99 wait', 'p99', ' ms'),
+      {
+        title: `${title}: starved processes`,
+        nestlock: String(nestlock.starved),
+        against: `${nameOf(fastest)} ${fastest.starved}`,
+        result: '–',
+      },
       { ...row(': commands per lock', 'perSection', ''), ...commands },
     ],
     tables: [figuresTable(title, figures)],
@@ -117,14 +123,14 @@ function compareOne(title, nestlock, rivals, { goal, waitGoal } = {}) {
       nestlock: `${number(nestlock.rate)}/s`,
       against: `${nameOf(fastest)} ${number(fastest.rate)}/s`,
       result: `${number(rates)} ×`,
-      ...(goal && { goal: `≥ ${goal} ×`, met: rates >= goal }),
+      ...judged(rates, '≥', goal),
     },
     {
       title: `${title}: p99 wait`,
       nestlock: `${number(nestlock.p99)} ms`,
       against: `${nameOf(promptest)} ${number(promptest.p99)} ms`,
       result: `${number(waits)} ×`,
-      ...(waitGoal && { goal: `≤ ${number(waitGoal)} ×`, met: waits <= waitGoal }),
+      ...judged(waits, '≤', waitGoal),
     },
   ];
 }

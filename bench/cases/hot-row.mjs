@@ -1,4 +1,4 @@
-import { number } from '../report.mjs';
+import { judged, number } from '../report.mjs';
 import { ratioOf } from '../rounds.mjs';
 import { contended, poolsOf } from './measure-contention.mjs';
 import { figuresTable, problemsOf } from './hot-key.mjs';
@@ -28,7 +28,7 @@ export async function hotRow(bench, { title, goal }) {
     result: `${number(ratioTo(rival))} ×`,
   });
   return {
-    rows: [{ ...rowOf(lockRow), goal: `≥ ${number(goal)} ×`, met: ratioTo(lockRow) >= goal }, rowOf(dataRow)],
+    rows: [{ ...rowOf(lockRow), ...judged(ratioTo(lockRow), '≥', goal) }, rowOf(dataRow)],
     tables: [figuresTable(title, figures)],
     problems: problemsOf(figures),
   };

@@ -1,4 +1,5 @@
 import { rivals } from '../contenders/redis/index.mjs';
+import { guard } from '../report.mjs';
 import { openGrowth } from '../systems/growth.mjs';
 import { openMongo } from '../systems/mongodb.mjs';
 import { openRedis } from '../systems/redis.mjs';
@@ -10,8 +11,9 @@ import { handOver, hotKey, nextInLine } from './hot-key.mjs';
 import { mongoCases } from './mongodb.mjs';
 import { route, unlockedRoute } from './route.mjs';
 import { sqlCases } from './sql.mjs';
-import { freeLock, uncontended } from './uncontended.mjs';
+import { againstRivals, freeLock, uncontended } from './uncontended.mjs';
 
+const LATENCY = '0.5 ms away';
 const floor = { library: 'floor', name: 'floor' };
 const curator = { library: 'curator', name: 'Curator' };
 const bares = ['bare', 'bare (Java)'];
@@ -25,28 +27,38 @@ export const systems = {
     title: 'Redis and SQLite',
     open: openRedis,
     cases: {
+      'cycle-latency': async (bench) =>
+        againstRivals(await bench.withLatency(), { title: `Uncontended, sequential, ${LATENCY}`, rivals }),
+      'handover-latency': async (bench) =>
+        handOver(await bench.withLatency(), {
+          title: `Hot key, 8 processes × 1, 1 ms critical section, ${LATENCY}`,
+          processes: 8,
+          sectionMs: 1,
+          goal: 2.1,
+        }),
       unlocked: (bench) => unlockedRoute(bench, { title: 'Nest route without a lock, 32 connections', goal: 0.95 }),
-      route: (bench) => route(bench, { title: 'Nest route, 32 connections', goal: 0.65 }),
+      route: (bench) => route(bench, { title: 'Nest route, 32 connections', goal: guard(0.65) }),
       cycle: (bench) =>
         freeLock(bench, {
           title: 'Uncontended, sequential',
           rivals,
-          goal: 0.35,
-          unconfirmedGoal: 0.45,
-          fileGoal: 0.75,
+          goal: guard(0.35),
+          unconfirmedGoal: guard(0.45),
+          fileGoal: guard(0.75),
         }),
       next: (bench) => nextInLine(bench, { title: 'Wait of the second of two callers', sectionMs: 25 }),
       keys: (bench) =>
         uncontended(bench, {
           title: 'Uncontended, 64 concurrent',
           keys: 64,
-          goal: 0.45,
+          goal: guard(0.45),
           against: floor,
           rivals: ['bare', ...rivals],
         }),
-      process: (bench) => hotKey(bench, { title: 'Hot key, 1 process × 50', processes: 1, waiters: 50, goal: 25 }),
+      process: (bench) =>
+        hotKey(bench, { title: 'Hot key, 1 process × 50', processes: 1, waiters: 50, goal: guard(25) }),
       processes: (bench) =>
-        hotKey(bench, { title: 'Hot key, 4 processes × 25', processes: 4, waiters: 25, goal: 8, waitGoal: 0.2 }),
+        hotKey(bench, { title: 'Hot key, 4 processes × 25', processes: 4, waiters: 25, goal: guard(8), waitGoal: 0.2 }),
       handover: (bench) => handOver(bench, { title: 'Hot key, 8 processes × 1', processes: 8, goal: 2.1 }),
       waiting: (bench) =>
         waiting(bench, { title: 'Held lock, 1,000 waiters in 4 processes', processes: 4, waiters: 1_000, goal: 1 }),

@@ -1,4 +1,5 @@
 import { now } from '../clock.mjs';
+import { untilWarm } from '../rounds.mjs';
 import { median, overlaps, percentile, sum } from '../statistics.mjs';
 
 /** Creates a separate pool of worker processes for each library. */
@@ -29,14 +30,18 @@ export async function contended(bench, { contenders, pools, rounds, ...shape }) 
 
 let keys = 0;
 
-/** Warms up the worker processes, by letting their callers compete for one lock for `contestWarmUpMs`. */
+/** Warms up the worker processes, by letting their callers compete for one lock. */
 async function warmUp(bench, pool, { waiters, increments, retryDelay }) {
   const params = { key: `bench:warm-up:${keys++}`, sectionMs: 0, increments, retryDelay };
   await pool.start();
   // Open the connections before the warm-up timer starts, so that connecting does not use up the warm-up time.
   await acquireOnce(pool, params);
-  const until = now() + bench.plan.contestWarmUpMs;
-  await pool.call('contend', { ...params, waiters, until, giveUpAt: until + 60_000 });
+  await untilWarm(bench.plan.contestWarmUpLocks, async () => {
+    const until = now() + bench.plan.contestWarmUpMs;
+    const results = await pool.call('contend', { ...params, waiters, until, giveUpAt: until + 60_000 });
+    const [failure] = results.flatMap(({ failures }) => failures);
+    return failure ? Infinity : sum(results.map(({ sections }) => sections.length)) / results.length;
+  });
 }
 
 const acquireOnce = (pool, params) =>

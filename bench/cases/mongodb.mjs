@@ -1,3 +1,4 @@
+import { guard } from '../report.mjs';
 import { hotKeyBursts } from './hot-key.mjs';
 import { countedCycle } from './uncontended.mjs';
 
@@ -7,7 +8,7 @@ export const mongoCases = {
     hotKey(replicaSet, 'Replica set', { waiters: 25, goal: 1, delays: { short: 200, medium: 400, long: 800 } }),
   'mongodb-handover': ({ replicaSet }) =>
     hotKey(replicaSet, 'Replica set', { waiters: 1, delays: { short: 1, medium: 5, long: 25 } }),
-  'mongodb-standalone-cycle': ({ standalone }) => freeLock(standalone, 'Standalone', 0.5),
+  'mongodb-standalone-cycle': ({ standalone }) => freeLock(standalone, 'Standalone', guard(0.5)),
   'mongodb-standalone-processes': ({ standalone }) =>
     hotKey(standalone, 'Standalone', { waiters: 25, goal: 1, delays: { short: 50, medium: 150, long: 450 } }),
 };

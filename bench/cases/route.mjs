@@ -1,5 +1,5 @@
 import { now } from '../clock.mjs';
-import { number } from '../report.mjs';
+import { judged, number } from '../report.mjs';
 import { alternate, interquartileRange, ratioOf } from '../rounds.mjs';
 import { median } from '../statistics.mjs';
 
@@ -29,10 +29,9 @@ async function compare(bench, { title, goal, libraries, plan: { warmUpRequests, 
     against: `${rival} ${number(medianOf(rival, figure))}${unit}`,
     result: `${number(ratioOf(rounds[own], rounds[rival], figure))} ×`,
   });
-  const met = ratioOf(rounds[own], rounds[base]) >= goal;
   return {
     rows: [
-      { ...row('', base, 'rate', '/s'), goal: `≥ ${number(goal)} ×`, met },
+      { ...row('', base, 'rate', '/s'), ...judged(ratioOf(rounds[own], rounds[base]), '≥', goal) },
       ...others.map((other) => row('', other, 'rate', '/s')),
       row(': app CPU time per request', base, 'cpu', ' µs'),
     ],

@@ -1,4 +1,5 @@
 import { strategies } from '../contenders/sql.mjs';
+import { guard } from '../report.mjs';
 import { hotKey } from './hot-key.mjs';
 import { hotRow } from './hot-row.mjs';
 import { roundTrips } from './round-trips.mjs';
@@ -7,13 +8,10 @@ import { uncontended } from './uncontended.mjs';
 const HOT_ROW = 'Hot key, 4 processes × 25, transaction with read and write';
 const LATENCY = '1 ms round trip';
 
-/**
- * The minimum ratios of nestlock's rate to the rate of handwritten SQL, by database, case and strategy.
- * README.md says which of these goals only guard against regressions.
- */
+/** The minimum ratios of nestlock's rate to the rate of handwritten SQL, by database, case and strategy. */
 const GOALS = {
-  postgres: { cycle: { transaction: 0.7, lease: 0.65 }, keys: { lease: 2 } },
-  mysql: { cycle: { transaction: 0.25, lease: 0.65 } },
+  postgres: { cycle: { transaction: 0.7, lease: guard(0.65) }, keys: { lease: 2 } },
+  mysql: { cycle: { transaction: guard(0.25), lease: guard(0.65) } },
 };
 
 /** Returns the cases of one database, with `system` as the prefix of their names. */
@@ -33,8 +31,9 @@ export function sqlCases(system) {
     process: (bench) => hotKey(bench, { title: 'Hot key, 1 process × 50', processes: 1, waiters: 50, sideRows: false }),
     processes: (bench) =>
       hotKey(bench, { title: 'Hot key, 4 processes × 25', processes: 4, waiters: 25, sideRows: false }),
-    row: (bench) => hotRow(bench, { title: HOT_ROW, goal: 0.35 }),
-    'row-latency': async (bench) => hotRow(await bench.withLatency(), { title: `${HOT_ROW}, ${LATENCY}`, goal: 0.6 }),
+    row: (bench) => hotRow(bench, { title: HOT_ROW, goal: guard(0.35) }),
+    'row-latency': async (bench) =>
+      hotRow(await bench.withLatency(), { title: `${HOT_ROW}, ${LATENCY}`, goal: guard(0.6) }),
   };
   return Object.fromEntries(Object.entries(cases).map(([name, run]) => [`${system}-${name}`, run]));
 }

@@ -1,6 +1,6 @@
 import { now } from '../clock.mjs';
-import { number } from '../report.mjs';
-import { alternate, interquartileRange, ratioOf } from '../rounds.mjs';
+import { judged, number } from '../report.mjs';
+import { alternate, interquartileRange, ratioOf, untilWarm } from '../rounds.mjs';
 import { median, sum } from '../statistics.mjs';
 
 /**
@@ -35,7 +35,7 @@ export async function freeLock(bench, { title, rivals, goal, unconfirmedGoal, fi
   const shape = { keys: 1, rivalPairs: pairs, ownPairs: pairs };
   const figures = await allInTurn(bench, { base: 'floor', own, rivals: ['bare', ...rivals], ...shape });
   const { floor, nestlock, 'nestlock-unconfirmed': unconfirmed, 'nestlock-sqlite': file } = figures;
-  const fastest = rivals.reduce((best, rival) => (figures[rival].ratio > figures[best].ratio ? rival : best));
+  const fastest = fastestOf(rivals, figures);
   const row = (suffix, { rate, ratio }, rival, atLeast) =>
     rateRow(
       title + suffix,
@@ -60,6 +60,21 @@ export async function freeLock(bench, { title, rivals, goal, unconfirmedGoal, fi
     tables: [figuresTable(title, figures, 'floor')],
   };
 }
+
+/** Compares nestlock's sequential uncontended locks with those of the fastest rival library. All alternate in the same rounds. */
+export async function againstRivals(bench, { title, rivals }) {
+  const libraries = ['nestlock', ...rivals];
+  const figures = await inTurn(bench, { libraries, base: 'nestlock', ...bench.plan.pairs, keys: 1 });
+  const fastest = fastestOf(rivals, figures);
+  const { rate, ratio } = figures[fastest];
+  return {
+    rows: [rateRow(title, figures.nestlock, 1 / ratio, `${fastest} ${number(rate)}/s`)],
+    tables: [figuresTable(title, figures, 'nestlock')],
+  };
+}
+
+const fastestOf = (rivals, figures) =>
+  rivals.reduce((best, rival) => (figures[rival].ratio > figures[best].ratio ? rival : best));
 
 /**
  * Runs sequential uncontended locks, and counts the requests to the store. All contenders alternate in the same rounds.
@@ -95,7 +110,7 @@ const rateRow = (title, { rate }, ratio, against, goal) => ({
   nestlock: `${number(rate)}/s`,
   against,
   result: `${number(ratio)} ×`,
-  ...(goal && { goal: `≥ ${number(goal)} ×`, met: ratio >= goal }),
+  ...judged(ratio, '≥', goal),
 });
 
 const figuresTable = (title, figures, base) => ({
@@ -122,7 +137,7 @@ async function allInTurn(bench, { base, own, rivals, keys, rivalPairs, ownPairs 
 }
 
 async function inTurn(bench, { libraries, base, rounds, restarts, keys }) {
-  const { warmUpKeys, warmUpMs, roundMs } = bench.plan;
+  const { warmUpKeys, warmUpLocks, warmUpMs, roundMs } = bench.plan;
   const cycle = async (pool, ms, loops) => {
     const prefixes = Array.from({ length: loops }, (_, i) => `bench:free:${i}`);
     const [result] = await pool.call('cycle', { keys: prefixes, until: now() + ms });
@@ -132,7 +147,8 @@ async function inTurn(bench, { libraries, base, rounds, restarts, keys }) {
     rounds,
     restarts,
     workersOf: bench.workers,
-    warmUp: (pool) => cycle(pool, warmUpMs, Math.max(keys, warmUpKeys)),
+    warmUp: (pool) =>
+      untilWarm(warmUpLocks, async () => (await cycle(pool, warmUpMs, Math.max(keys, warmUpKeys))).cycles),
     measure: (pool) => cycle(pool, roundMs, keys),
   });
   return Object.fromEntries(libraries.map((library) => [library, summary(results[library], results[base])]));

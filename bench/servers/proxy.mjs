@@ -1,13 +1,17 @@
 import { fork } from 'node:child_process';
+import { now } from '../clock.mjs';
+import { number } from '../report.mjs';
+import { median } from '../statistics.mjs';
 import { Workers } from '../worker-pool.mjs';
 
 /**
  * Starts a TCP proxy that adds `ms` to each round trip to a local server. Calibrates the delay, because forwarding takes time too.
  *
- * @param measure - resolves to the round-trip time to a URL, in ms
- * @returns the URL of the proxy, and the measured round-trip times with and without the proxy
+ * @param connect - connects to a URL, and returns the functions `ping` and `close`
+ * @returns the URL of the proxy, and a description of the measured round-trip times with and without the proxy
  */
-export async function startProxy(serverUrl, ms, measure) {
+export async function startProxy(serverUrl, ms, connect) {
+  const measure = (address) => roundTripTime(connect(address));
   const url = new URL(serverUrl);
   const target = url.port;
   const proxy = new Workers('proxy', 1, () => fork(new URL('proxy-process.mjs', import.meta.url), [target]));
@@ -18,5 +22,17 @@ export async function startProxy(serverUrl, ms, measure) {
   const direct = await measure(serverUrl);
   const overhead = (await measureWith(ms)) - direct - ms;
   const delayed = await measureWith(Math.max(ms / 2, ms - overhead));
-  return { url: url.href, direct, delayed, stop: () => proxy.stop() };
+  const times = `${number(direct)} ms on loopback, ${number(delayed)} ms through the proxy`;
+  return { url: url.href, times, stop: () => proxy.stop() };
+}
+
+async function roundTripTime({ ping, close }) {
+  const times = [];
+  for (let i = 0; i < 2_000; i++) {
+    const started = now();
+    await ping();
+    times.push(now() - started);
+  }
+  await close();
+  return median(times);
 }

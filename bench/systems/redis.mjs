@@ -2,12 +2,15 @@ import { fork } from 'node:child_process';
 import { Redis } from 'ioredis';
 import { allContenders } from '../contenders/redis/index.mjs';
 import { versionsOf } from '../environment.mjs';
+import { startProxy } from '../servers/proxy.mjs';
 import { startRedis } from '../servers/redis.mjs';
 import { temporaryFile } from '../servers/sqlite.mjs';
 import { sum } from '../statistics.mjs';
 import { nodeWorker, Workers } from '../worker-pool.mjs';
 
 const TTL = 30_000;
+/** The round-trip time within one cloud region, in ms. */
+const LATENCY_MS = 0.5;
 const APP = new URL('../contenders/route/app.mjs', import.meta.url);
 const LIBRARIES = [
   '@nestjs/core',
@@ -27,16 +30,30 @@ export async function openRedis({ url: given, plan }) {
   const { url, stop } = given ? { url: given } : await startRedis();
   const redis = new Redis(url);
   const file = temporaryFile();
-  const startOne = (library, ttl) =>
-    library === 'nestlock-sqlite'
-      ? nodeWorker('sqlite', 'nestlock', file, ttl)
-      : nodeWorker('redis', library, url, ttl);
+  const workersAt =
+    (address) =>
+    (library, count = 1, ttl = TTL) =>
+      new Workers(library, count, () =>
+        library === 'nestlock-sqlite'
+          ? nodeWorker('sqlite', 'nestlock', file, String(ttl))
+          : nodeWorker('redis', library, address, String(ttl)),
+      );
+  let proxy;
   return {
-    plan,
+    plan: { ...plan, ...plan.redis },
     contenders: await allContenders(),
     variants: [{ library: 'nestlock-sqlite', variant: 'SQLite' }],
-    workers: (library, count = 1, ttl = TTL) => new Workers(library, count, () => startOne(library, String(ttl))),
+    workers: workersAt(url),
     app: (library) => new Workers(library, 1, () => fork(APP, [library, url])),
+
+    /** Returns the same context, with all connections going through the proxy. */
+    async withLatency() {
+      proxy ??= await startProxy(url, LATENCY_MS, (address) => {
+        const client = new Redis(address);
+        return { ping: () => client.ping(), close: () => client.disconnect() };
+      });
+      return { ...this, plan: { ...this.plan, ...plan.redisLatency }, workers: workersAt(proxy.url) };
+    },
 
     /** Starts counting commands. Returns a function that computes the total from the results of all processes. */
     async startCount() {
@@ -51,10 +68,15 @@ export async function openRedis({ url: given, plan }) {
 
     async facts() {
       const [, version] = /redis_version:(\S+)/.exec(await redis.info('server'));
-      return [...versionsOf(...LIBRARIES), ['Redis', version]];
+      return [
+        ...versionsOf(...LIBRARIES),
+        ['Redis', version],
+        ...(proxy ? [['Median round trip of `PING`', proxy.times]] : []),
+      ];
     },
 
     close() {
+      proxy?.stop();
       redis.disconnect();
       stop?.();
     },

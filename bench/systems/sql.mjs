@@ -1,11 +1,9 @@
-import { now } from '../clock.mjs';
 import { allContenders } from '../contenders/sql.mjs';
 import { versionsOf } from '../environment.mjs';
-import { number } from '../report.mjs';
 import { startMariaDb } from '../servers/mariadb.mjs';
 import { startPostgres } from '../servers/postgres.mjs';
 import { startProxy } from '../servers/proxy.mjs';
-import { median, sum } from '../statistics.mjs';
+import { sum } from '../statistics.mjs';
 import { nodeWorker, Workers } from '../worker-pool.mjs';
 
 const TTL = 30_000;
@@ -39,16 +37,18 @@ async function openSql({ system, start, plan, driver }) {
 
     /** Returns the same context, with all connections going through the proxy. */
     async withLatency() {
-      proxy ??= await startProxy(url, LATENCY_MS, (address) => roundTripTime(connect(address)));
+      proxy ??= await startProxy(url, LATENCY_MS, (address) => {
+        const pool = connect(address);
+        return { ping: () => pool.query('SELECT 1'), close: () => pool.end() };
+      });
       return benchAt(proxy.url);
     },
 
     async facts() {
-      const times = proxy && `${number(proxy.direct)} ms on loopback, ${number(proxy.delayed)} ms through the proxy`;
       return [
         [system === 'mysql' ? 'MariaDB' : 'PostgreSQL', version],
         ...versionsOf(driver),
-        ...(times ? [['Median round trip of `SELECT 1`', times]] : []),
+        ...(proxy ? [['Median round trip of `SELECT 1`', proxy.times]] : []),
       ];
     },
 
@@ -67,15 +67,4 @@ async function createTables(system, pool) {
   await pool.end();
   const { version } = (answer.rows ?? answer[0])[0];
   return /[\d.]+/.exec(version)[0];
-}
-
-async function roundTripTime(pool) {
-  const times = [];
-  for (let i = 0; i < 500; i++) {
-    const started = now();
-    await pool.query('SELECT 1');
-    times.push(now() - started);
-  }
-  await pool.end();
-  return median(times);
 }

@@ -90,7 +90,7 @@ public final class CuratorBench {
         }
         int cycles = 0;
         for (Future<Integer> loop : threads.invokeAll(loops)) cycles += loop.get();
-        return String.format("{\"rate\":%f}", cycles / (now() - started) * 1e3);
+        return String.format("{\"cycles\":%d,\"rate\":%f}", cycles, cycles / (now() - started) * 1e3);
     }
 
     /** Lets the waiters compete for one lock, with one thread for each waiter. */
