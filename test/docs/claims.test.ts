@@ -4,27 +4,41 @@ import manifest from '../../package.json';
 import { allPages, parsePage, readPage, root } from './pages';
 
 it("the README's ratios are those of bench/results.md, and compare with the fastest other library", () => {
-  /** For each row of the README, the heading of its case in the results. */
+  /** For each ratio in the README, the heading of its case in the results. */
   const cases = [
+    'Uncontended, sequential, 0.5 ms away',
+    'Uncontended, sequential',
+    'Hot key, 8 processes × 1, 1 ms critical section, 0.5 ms away',
+    'Hot key, 8 processes × 1',
     'Hot key, 4 processes × 25: burst',
     'Hot key, 4 processes × 25: burst, 1 ms critical section',
-    'Hot key, 8 processes × 1',
-    'Uncontended, sequential',
   ];
   const { text, tables } = readPage('bench/results.md');
   const measured = cases.map((heading) => {
     const [head, ...rows] = parsePage('x.md', text.slice(text.indexOf(`### ${heading}\n`))).tables[0]!.rows;
     const column = head!.findIndex((title) => title.endsWith('/s'));
     const others = rows.filter(([library]) => !/^(nestlock|bare|floor)/.test(library!));
-    const fastest = Math.max(...others.map((cells) => Number(cells[column]!.replace(',', ''))));
+    // Uncontended cases rank the libraries by their ratios within a round, and the others by their rates.
+    const rank = Math.max(
+      column,
+      head!.findIndex((title) => title.startsWith('ratio')),
+    );
+    const valueOf = (cells: readonly string[]): number => Number(cells[rank]!.replace(',', ''));
+    const fastest = others.reduce((best, cells) => (valueOf(cells) > valueOf(best) ? cells : best))[column];
     const [, , , ratio] = tables[0]!.rows.find(
-      ([name, , other]) =>
-        name === heading.replace(': burst', '') && other!.endsWith(` ${fastest.toLocaleString('en')}/s`),
+      ([name, , other]) => name === heading.replace(': burst', '') && other!.endsWith(` ${fastest}/s`),
     )!;
     return ratio;
   });
-  const { rows } = readPage('README.md').tables.find((table) => table.rows[0]!.includes('Ratio'))!;
-  expect(rows.slice(1).map(([, ratio]) => `${ratio} ×`)).toEqual(measured);
+  const readme = readPage('README.md');
+  const { rows } = readme.tables.find((table) => table.rows[0]!.includes('Loopback'))!;
+  const ratios = rows.slice(1).flatMap((cells) => cells.slice(1));
+  expect(ratios.filter((ratio) => ratio !== '–').map((ratio) => `${ratio} ×`)).toEqual(measured);
+  const waits = tables[0]!.rows.filter(([name]) => name!.endsWith(': max wait')).map(([, ...cells]) => cells);
+  expect(readme.text.slice(readme.text.indexOf('longest wait')).match(/[\d.]+ ms/g)).toEqual([
+    ...waits.map(([, other]) => /[\d,.]+ ms/.exec(other!)![0]),
+    ...waits.map(([own]) => own),
+  ]);
 });
 
 it('the newest release in the changelog is the version of the package', () => {

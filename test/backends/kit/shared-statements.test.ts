@@ -9,6 +9,7 @@ import { type Place, type Store, STORES } from '../../support/faults/stores';
 import { afterAmend, afterShare } from '../../support/lease-model';
 import { rowsUsedBy } from '../../support/lease-rows';
 import { makeBackend } from '../../support/processes/backend-choice';
+import { startMariaDb } from '../../support/servers/mariadb';
 import { Random } from '../../tools/chaos/random';
 
 /** All times are whole hours from now, so that the results do not depend on the speed of the machine. */
@@ -56,7 +57,8 @@ describe.each(['postgres-lease', 'mysql-lease', 'mongodb'] as const)('%s', (name
 
   beforeAll(async () => {
     if (store.isSkipped) return;
-    place = await store.start();
+    // MariaDB documents `group_concat_max_len` as a limit for JSON aggregates too.
+    place = await (name === 'mysql-lease' ? startMariaDb({ conf: ['group_concat_max_len=1024'] }) : store.start());
     locks = new LockService({ backend: makeBackend(store.connect(place, { ttl: HOUR, commandTimeout: 60_000 })) });
     rows = await rowsUsedBy(() => locks.run('first', () => undefined));
   });

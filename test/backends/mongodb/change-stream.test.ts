@@ -36,12 +36,13 @@ whereMongoRuns(describe)('waiters on a replica set', () => {
   test.each(['exclusive', 'shared'] as const)('the release of an awaited %s lock wakes the waiters', async (mode) => {
     const [holder, waiter] = [serviceOn({ url: urlOf(mode) }), serviceOn({ url: urlOf(mode) })];
     const lock = await holder.acquire('k', { mode });
-    const waiting = waiter.run('k', () => true);
+    const waiting = waiter.acquire('k'); // keeps the lock, because its release would also send a notification
     await until('a waiter', () => documentsOf(server, mode).findOne({ _id: 'lease:k', awaited: true }));
     const { wake } = await listen(mode);
     await lock.release();
     await until('a notification', () => wake.mock.calls.length > 0, 30_000);
-    expect(await waiting).toBe(true);
+    expect(wake).toHaveBeenCalled();
+    await (await waiting).release();
   });
 
   test('a waiter stops polling while the stream works, and the stream ends after the last waiter', async () => {

@@ -10,6 +10,27 @@ describe.each(DATABASES)('$name', (database) => {
   const on = useDatabase(database);
   const key = database.name === 'PostgreSQL' ? 'key' : '`key`';
 
+  /** Waits until the server runs a statement that matches the pattern. */
+  async function untilRunning(pattern: RegExp): Promise<void> {
+    const isMatch = ({ query, state }: Row): boolean => /active|Query/.test(`${state}`) && pattern.test(`${query}`);
+    await until(`the statement ${pattern}`, async () => (await on().query(database.sessions)).some(isMatch));
+  }
+
+  it('lease: a reader that has waited for the row sees the holder that has acquired it meanwhile', async () => {
+    const locks = await on().service({ commandTimeout: '1m' });
+    await locks.run('raced', () => undefined);
+    const writer = await on().pool(1).connect();
+    const { reading } = await transactionOn(writer, database.begin, async () => {
+      await writer.query(
+        `UPDATE nestlock SET holder = 'other', expires_at = 4e15 WHERE ${key} = 'lease:nestlock:raced'`,
+      );
+      const reading = locks.tryAcquire('raced', { mode: 'shared' });
+      await untilRunning(/INSERT INTO .*shared/);
+      return { reading };
+    });
+    expect(await reading).toBeNull();
+  });
+
   it('lease: an operator who keeps a row locked affects only the lock of that row', async () => {
     const pool = on().pool(4);
     const locks = await on().service({ pool: pool.pool, commandTimeout }, { ttl: TTL });
@@ -45,10 +66,7 @@ describe.each(DATABASES)('$name', (database) => {
     const operator = await on().pool(1).connect();
     await transactionOn(operator, database.begin, async () => {
       await operator.query(`SELECT * FROM nestlock WHERE ${key} = 'lease:nestlock:read' FOR UPDATE`);
-      const isRenewal = ({ query, state }: Row) =>
-        /active|Query/.test(`${state}`) && /UPDATE .* SET used_at/.test(`${query}`);
-      const waiting = until('a renewal that waits', async () => (await on().query(database.sessions)).some(isRenewal));
-      await Promise.all([waiting, untilRenewed(other)]);
+      await Promise.all([untilRunning(/UPDATE .* SET used_at/), untilRenewed(other)]);
     });
     await untilRenewed(reader);
     await Promise.all([reader.release(), other.release()]);

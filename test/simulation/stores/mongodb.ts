@@ -18,10 +18,12 @@ const EXPRESSIONS =
   '$mergeObjects $multiply $not $objectToArray $or $size $toDouble';
 
 /** Implements `$max` or `$min`. Unlike MongoDB, mingo does not ignore missing values. */
-const ofNumbers = (choose: (...numbers: number[]) => number) => (values: unknown[]) => {
-  const numbers = values.filter((value) => typeof value === 'number');
-  return numbers.length > 0 ? choose(...numbers) : null;
-};
+const ofNumbers =
+  (choose: (...numbers: number[]) => number) =>
+  (...[values]: unknown[]) => {
+    const numbers = (values as unknown[]).filter((value) => typeof value === 'number');
+    return numbers.length > 0 ? choose(...numbers) : null;
+  };
 
 /** Registers only the operators that the backend uses, because registering all of mingo's operators makes requests several times slower. */
 const context = Context.init({

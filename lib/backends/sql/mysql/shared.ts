@@ -5,7 +5,7 @@ import { literal } from '../database/names';
 import { NOW } from './sql';
 import { truncateLabel } from './table';
 
-/** Lifts MariaDB's limit on the result of JSON_OBJECTAGG. MySQL has no such limit, and ignores the comment. */
+/** Lifts the limit that MariaDB documents for the result of JSON_OBJECTAGG. MySQL has no such limit, and ignores the comment. */
 const UNLIMITED = '/*M! SET STATEMENT group_concat_max_len = 1073741824 FOR */';
 const TEXT = 'VARCHAR(255) CHARACTER SET ascii COLLATE ascii_bin';
 

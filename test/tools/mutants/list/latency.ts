@@ -20,11 +20,11 @@ export const latency: readonly Mutant[] = [
   },
   {
     name: 'postgres-share-checks-before-locking',
-    breaks: 'The permits are counted while the row is locked.',
+    breaks: 'The condition is checked while the row is locked.',
     file: 'backends/sql/postgres/shared.ts',
     from: ' WHERE ${admits} RETURNING',
     to: ' RETURNING',
-    suspects: ['backends/sql/lease-cost.test.ts'],
+    suspects: ['backends/sql/stuck-row.test.ts'],
   },
   {
     name: 'mysql-shares-held-row',
@@ -40,14 +40,6 @@ export const latency: readonly Mutant[] = [
     file: 'backends/sql/mysql/shared.ts',
     from: '<= LEAST(',
     to: '<= GREATEST(',
-    suspects: ['backends/kit/shared-statements.test.ts'],
-  },
-  {
-    name: 'mysql-truncates-holders',
-    breaks: 'A row keeps thousands of holders.',
-    file: 'backends/sql/mysql/shared.ts',
-    from: '= 1073741824',
-    to: '= 1048576',
     suspects: ['backends/kit/shared-statements.test.ts'],
   },
   {
@@ -72,7 +64,7 @@ export const latency: readonly Mutant[] = [
     file: 'backends/mongodb/shared.ts',
     from: 'found?.awaited &&',
     to: 'false &&',
-    suspects: ['simulation/simulation.test.ts'],
+    suspects: ['backends/mongodb/change-stream.test.ts'],
   },
   {
     name: 'lease-share-ignores-marks',
@@ -81,6 +73,14 @@ export const latency: readonly Mutant[] = [
     from: 'yields: reserved === undefined',
     to: 'yields: false',
     suspects: ['backends/kit/unit/lease-waiting.test.ts'],
+  },
+  {
+    name: 'lease-joins-by-replacing',
+    breaks: 'A distant reader gets its lock from a busy row.',
+    file: 'backends/kit/lease/shared-holders.ts',
+    from: 'share.needed > share.limit',
+    to: 'true',
+    suspects: ['simulation/simulation.test.ts', 'backends/kit/unit/lease-waiting.test.ts'],
   },
   {
     name: 'lease-waiter-joins-by-replacing',
