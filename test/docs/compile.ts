@@ -24,6 +24,9 @@ function compilerOptions({ template, strict }: Project): ts.CompilerOptions {
       ...Object.fromEntries([...entryFiles()].map(([name, entry]) => [name, [entry]])),
       // Maps the OpenTelemetry SDK to a stub, because the real package would install 70 packages.
       '@opentelemetry/sdk-node': [join(__dirname, 'context/telemetry.ts')],
+      '@nestjs/locks': [join(__dirname, 'context/nestjs-locks.ts')],
+      // Uses the types of the current MikroORM. The tests run version 6, because version 7 does not support Node.js 20.
+      '@mikro-orm/core': [join(root, 'node_modules/mikro-orm-core-7/index.d.ts')],
     },
   };
 }
@@ -49,9 +52,9 @@ function generatedFiles(page: string, project: Project): [string, string][] {
   ];
 }
 
-/** Returns the virtual path of a block: in the folder of its page, under the file name from its first line, if it has one. */
+/** Returns the virtual path of a block: in its page's project, under the file name from its first line, if it has one. */
 function fileOf(block: Block, project: Project): string {
-  const name = nameOf(block) ?? `line-${block.line}.ts`;
+  const name = nameOf(block) ?? `src/line-${block.line}.ts`;
   return join(pageOf(block.page, project), name);
 }
 

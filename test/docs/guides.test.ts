@@ -7,8 +7,10 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { format } from 'node:util';
 import { createInterface } from 'node:readline';
-import { Controller, Get, Module, type ModuleMetadata, type Type } from '@nestjs/common';
+import { ApolloDriver } from '@nestjs/apollo';
+import { Controller, Get, Module, type Type } from '@nestjs/common';
 import { NestFactory } from '@nestjs/core';
+import { GraphQLModule, Query } from '@nestjs/graphql';
 import { ScheduleModule } from '@nestjs/schedule';
 import { ClsPluginTransactional, TransactionHost } from '@nestjs-cls/transactional';
 import { TransactionalAdapterTypeOrm } from '@nestjs-cls/transactional-adapter-typeorm';
@@ -25,13 +27,14 @@ import { redisBackend } from 'nestlock/redis';
 import { LockTestingModule, TestLockBackend } from 'nestlock/testing';
 import { ClsModule } from 'nestjs-cls';
 import { io } from 'socket.io-client';
+import request from 'supertest';
 import { DataSource, EntitySchema } from 'typeorm';
-import { boot, serve } from '../nest/support';
+import { type BootOptions, boot, serve } from '../nest/support';
 import { type PostgresServer, startPostgres } from '../support/servers/postgres';
 import { type RedisServer, startRedis } from '../support/servers/redis';
 import { until } from '../support/servers/until';
 import { nonEmpty } from '../support/non-empty';
-import { LocksStorage } from './context/nestjs-locks';
+import * as nestjsLocks from './context/nestjs-locks';
 import { type Block, blockWith, readPage } from './pages';
 import { codeOf, expectAllToHaveRun, run, runSync } from './run';
 import { recordSubscriptions } from './subscriptions';
@@ -64,9 +67,9 @@ function stores({ text }: Block): Record<string, string> {
   const withLongTimeout = (url: string) => `url: '${url}', commandTimeout: '1m'`;
   const here = {
     "'redis://localhost:6379'": `{ ${withLongTimeout(redis.url)} }`,
-    "'postgres://localhost/ledger'": `{ ${withLongTimeout(postgres.url)} }`,
     "url: 'postgres://user:password@db/app'": withLongTimeout(postgres.url),
     "const url = 'postgres://user:password@db/app'": `const url = '${postgres.url}'`,
+    '{ url, strategy': "{ url, commandTimeout: '1m', strategy",
   };
   return Object.fromEntries(Object.entries(here).filter(([address]) => text.includes(address)));
 }
@@ -136,8 +139,12 @@ it('cron.md: an instance that boots before 09:00 catches up the tick', async () 
 });
 
 it("nestjs-locks.md: the store is registered, and excludes nestlock's locks", async () => {
-  const { AppModule } = await load(example('nestjs-locks', 'lockStore'));
-  const { source } = (await boot(AppModule)).get(LocksStorage);
+  const { AppModule } = await load(
+    example('nestjs-locks', 'lockStore'),
+    {},
+    { modules: { '@nestjs/locks': nestjsLocks } },
+  );
+  const { source } = (await boot(AppModule)).get(nestjsLocks.LocksStorage);
   expect(await source!.acquire('report', 'owner', 600_000)).toMatchObject({ acquired: true });
   expect(await service().tryAcquire('report')).toBeNull();
 });
@@ -213,23 +220,42 @@ describe('errors.md', () => {
   }
 
   /** Returns the HTTP response that a client gets while the lock `shop` is held. */
-  async function busyResponse(module: ModuleMetadata): Promise<Response> {
-    const { app, url } = await serve({ ...module, controllers: [Shop] });
+  async function busyResponse(options?: BootOptions): Promise<Response> {
+    const imports = [LockModule.forRoot({ backend: memoryBackend() })];
+    const { app, url } = await serve({ imports, controllers: [Shop] }, options);
     await app.get(LockService).acquire('shop', { onShutdown: 'release' });
     return fetch(`${url}/shop`);
   }
 
   it('clients get the documented answer', async () => {
-    const response = await busyResponse({ imports: [LockModule.forRoot({ backend: memoryBackend() })] });
+    const response = await busyResponse();
     const [block] = readPage('docs/guide/errors.md').blocks.filter(({ lang }) => lang === 'json');
     expect(await response.json()).toEqual(JSON.parse(block!.text));
     expect(response.headers.get('retry-after')).not.toBeNull();
   });
 
   it('or that of a filter', async () => {
-    const { AppModule } = await load(example('errors', 'BusyFilter'));
-    const response = await busyResponse({ imports: [AppModule] });
+    const { BusyFilter } = await load(example('errors', 'BusyFilter'));
+    const response = await busyResponse({ prepare: (app) => app.useGlobalFilters(new BusyFilter()) });
     expect([response.status, await response.json()]).toEqual([202, { retryIn: 5, waited: expect.any(Number) }]);
+  });
+
+  it('a GraphQL client receives the documented error while the lock is busy', async () => {
+    const { SeatsResolver } = await load(example('errors', 'SeatsResolver'));
+    Query(() => Boolean, { name: 'ping' })(SeatsResolver.prototype, 'ping', { value: () => true }); // a schema needs a query
+    const graphql = GraphQLModule.forRoot({ driver: ApolloDriver, autoSchemaFile: true });
+    const imports = [LockTestingModule.forRoot({ waitTimeout: 0 }), graphql];
+    const { app } = await serve({ imports, providers: [SeatsResolver] });
+    await app.get(TestLockBackend).holdElsewhere('seat:8');
+    const reserve = async (id: string): Promise<unknown> =>
+      (
+        await request(app.getHttpServer())
+          .post('/graphql')
+          .send({ query: `mutation { reserve(id: "${id}") }` })
+      ).body;
+    expect(await reserve('7')).toEqual({ data: { reserve: true } });
+    const [, block] = readPage('docs/guide/errors.md').blocks.filter(({ lang }) => lang === 'json');
+    expect(await reserve('8')).toMatchObject(JSON.parse(block!.text));
   });
 
   it('a gateway answers, and says that it is busy', async () => {
@@ -469,8 +495,10 @@ describe('transactions.md', () => {
 
 describe('testing.md', () => {
   const blocks = readPage('docs/guide/testing.md').blocks.filter(({ lang }) => lang === 'ts');
+  const { TicketService } = runSync(example('testing', 'class TicketService'));
   // Each code block of the guide is itself a test file, so running the block declares its tests.
-  for (const block of nonEmpty(blocks, 'a ts block')) describe(`line ${block.line}`, () => void runSync(block));
+  for (const block of nonEmpty(blocks, 'a ts block'))
+    describe(`line ${block.line}`, () => void runSync(block, { context: { TicketService } }));
 });
 
 expectAllToHaveRun(

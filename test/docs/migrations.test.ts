@@ -69,9 +69,12 @@ const withoutTypeOrmModule = {
   [/const dataSource = .*/.exec(block!.text)![0]]: page.codes.find(({ code }) => /initialize/.test(code))!.code,
 };
 
+/** The method of MikroORM 6, which the example names in a comment. */
+const forMikroOrm6 = { 'migrator.getPending()': `migrator.${/version 6: (.*)/.exec(block!.text)![1]}` };
+
 /** Makes each tool's initial status check fail, as it does if another instance has just created the same table. */
 const failingStatusChecks = Object.fromEntries(
-  ['dataSource.showMigrations()', 'knex.migrate.status()', 'migrator.getPendingMigrations()'].map((look) => [
+  ['dataSource.showMigrations()', 'knex.migrate.status()', 'migrator.getPending()'].map((look) => [
     look,
     `Promise.reject(new Error('${look}'))`,
   ]),
@@ -109,7 +112,7 @@ async function start(replace: Record<string, string> = {}): Promise<void> {
   );
   try {
     const context = { app, knex, db: drizzle(pool), dataSource };
-    await run(block!, { context, replace: { "'drizzle'": `'${folder}'`, ...replace } });
+    await run(block!, { context, replace: { "'drizzle'": `'${folder}'`, ...forMikroOrm6, ...replace } });
   } finally {
     await app.close();
     await Promise.all([dataSource.isInitialized && dataSource.destroy(), knex.destroy(), orm.close(), pool.end()]);

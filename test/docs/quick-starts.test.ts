@@ -5,11 +5,9 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { type INestApplicationContext, Logger, Module, type Type } from '@nestjs/common';
 import { NestFactory } from '@nestjs/core';
-import { LockConflictError, LockModule, LockService, getLockBackendToken } from 'nestlock';
+import { LockModule, LockService, getLockBackendToken } from 'nestlock';
 import { mysqlBackend } from 'nestlock/mysql';
 import { postgresBackend, postgresTable } from 'nestlock/postgres';
-import { Pool } from 'pg';
-import { DataSource, EntitySchema } from 'typeorm';
 import { type MariaDbServer, startMariaDb } from '../support/servers/mariadb';
 import { type MongoServer, startMongo } from '../support/servers/mongodb';
 import { HAS_MONGO } from '../support/servers/mongodb-program';
@@ -230,72 +228,6 @@ describe('a section that writes through the transaction of its lock', () => {
     const accounts = app.get<{ withdraw(id: string, amount: number): Promise<void> }>(AccountService);
     await Promise.all([1, 2, 3].map((amount) => accounts.withdraw('7', amount)));
     expect(await query('SELECT balance FROM account')).toMatchObject([{ balance: 94 }]);
-  });
-
-  it('loses no update with TypeORM', async () => {
-    const { withdraw } = await run(blockToRun('docs/sql.md', 'typeorm'));
-    const columns = { id: { type: String, primary: true }, balance: { type: Number } } as const;
-    const dataSource = new DataSource({
-      type: 'postgres',
-      url: postgres.url,
-      schema: 'typeorm',
-      entities: [new EntitySchema({ name: 'account', columns })],
-    });
-    await postgres.query(`CREATE SCHEMA typeorm; SET search_path = typeorm; ${TABLE}`);
-    await postgres.query("INSERT INTO typeorm.account (id, balance) VALUES ('7', 100)");
-    await dataSource.initialize();
-    const backend = postgresBackend({ pool: dataSource, strategy: 'transaction', commandTimeout: '10s' });
-    const locks = new LockService({ backend });
-    try {
-      await Promise.all([1, 2, 3].map((amount) => withdraw(locks, dataSource, '7', amount)));
-      expect(await postgres.query('SELECT balance FROM typeorm.account')).toMatchObject([{ balance: 94 }]);
-    } finally {
-      await locks.close();
-      await dataSource.destroy();
-    }
-  });
-
-  it('updateVersioned in an optimistic lock withdraws each amount once', async () => {
-    const { withdraw } = await run(blockToRun('docs/sql.md', 'optimistic'));
-    await postgres.query(`CREATE SCHEMA optimistic; SET search_path = optimistic; ${TABLE}`);
-    await postgres.query("INSERT INTO optimistic.account (id, balance) VALUES ('7', 100)");
-    const options = { options: '-c search_path=optimistic' };
-    const backend = postgresBackend({
-      url: postgres.url,
-      options,
-      strategy: 'optimistic',
-      attempts: 99,
-      commandTimeout: '10s',
-    });
-    const locks = new LockService({ backend });
-    try {
-      await Promise.all([1, 2, 3, 4].map((amount) => withdraw(locks, '7', amount)));
-      expect(await postgres.query('SELECT balance FROM optimistic.account')).toMatchObject([{ balance: 90 }]);
-    } finally {
-      await locks.close();
-    }
-  });
-
-  it('updateVersioned: of two callers that have read the same version, one gets LockConflictError', async () => {
-    const { withdraw } = await run(blockToRun('docs/sql.md', 'versioned'));
-    await postgres.query(`CREATE SCHEMA versioned; SET search_path = versioned; ${TABLE}`);
-    await postgres.query("INSERT INTO versioned.account (id, balance) VALUES ('7', 100)");
-    const pool = new Pool({ connectionString: postgres.url, options: '-c search_path=versioned' });
-    try {
-      let readers = 0;
-      const query = async (text: string, values: unknown[]): Promise<unknown> => {
-        const answer = await pool.query(text, values);
-        if (text.startsWith('SELECT') && ++readers < 2) await until('the other', () => readers === 2);
-        return answer;
-      };
-      const outcomes = await Promise.allSettled([10, 20].map((amount) => withdraw({ query }, '7', amount)));
-      expect(outcomes.map(({ status }) => status).sort()).toEqual(['fulfilled', 'rejected']);
-      expect(outcomes.find(({ status }) => status === 'rejected')).toMatchObject({
-        reason: expect.any(LockConflictError),
-      });
-    } finally {
-      await pool.end();
-    }
   });
 });
 

@@ -25,7 +25,7 @@ export function loadZooKeeper(): Driver {
     },
     advice:
       'Its install script builds a native part with Python 3, make and a C++ compiler, if npm may run it. ' +
-      'Install these and run: npm install-scripts approve zookeeper (npm 11 or newer), then: npm rebuild zookeeper. ' +
+      'Install these. With npm 12, run: npm install-scripts approve zookeeper. Then run: npm rebuild zookeeper. ' +
       'A bundle cannot contain it (mark "zookeeper" as external), and Bun cannot load it.',
   });
 }

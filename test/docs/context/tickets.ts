@@ -4,20 +4,14 @@ import { redisBackend } from 'nestlock/redis';
 
 @Injectable()
 export class TicketService {
-  readonly #free = new Map([['concert', 2]]);
-  whilePaying: () => void = () => undefined;
-
-  left(eventId: string): number {
-    return this.#free.get(eventId) ?? 0;
-  }
+  left = 2;
+  pay: () => unknown = async () => {};
 
   @DistributedLock('event:{eventId}')
-  async reserve(eventId: string, seats: number): Promise<void> {
-    const left = this.left(eventId);
-    if (left < seats) throw new ConflictException('sold out');
-    await new Promise((resolve) => setImmediate(resolve));
-    this.whilePaying();
-    this.#free.set(eventId, left - seats);
+  async reserve(eventId: string) {
+    if (this.left < 1) throw new ConflictException('Sold out');
+    await this.pay();
+    this.left--;
   }
 }
 
@@ -27,7 +21,7 @@ class TicketController {
 
   @Post(':id/tickets')
   buy(@Param('id') id: string): Promise<void> {
-    return this.tickets.reserve(id, 1);
+    return this.tickets.reserve(id);
   }
 }
 
