@@ -105,6 +105,8 @@ describe('the page of npm start, in a browser', () => {
 
   test('the code on the page is that of the shop', async () => {
     expect(await page.locator('pre span').allTextContents()).toEqual(EXCERPTS.flatMap(({ lines }) => lines));
+    const highlighted = await page.locator('pre .lock').allTextContents();
+    expect(highlighted).toEqual(["@DistributedLock('event:{eventId}')", "@OncePerTick('sales-report')"]);
   });
 
   test('a form on a page of another origin cannot kill an instance', async () => {
@@ -129,6 +131,20 @@ describe('the page of npm start, in a browser', () => {
     expect(await page.evaluate('document.documentElement.scrollWidth')).toBe(width);
     const sizes = `[...document.querySelectorAll('body *')].map((element) => parseFloat(getComputedStyle(element).fontSize))`;
     expect(Math.min(...(await page.evaluate<number[]>(sizes)))).toBeGreaterThanOrEqual(10);
+  });
+
+  test.each([
+    [320, 568],
+    [390, 664],
+    [430, 740],
+  ])('on a phone of %d × %d px, the first screen shows both counters above the buttons', async (width, height) => {
+    await page.setViewportSize({ width, height });
+    await page.evaluate('scrollTo(0, 0)');
+    const buttons = (await page.locator('.actions').boundingBox())!;
+    for (const shop of ['#without', '#with']) {
+      const counter = (await page.locator(`${shop} .count`).boundingBox())!;
+      expect(counter.y + counter.height).toBeLessThanOrEqual(Math.min(buttons.y, height));
+    }
   });
 
   test('a second one says that the port is taken', async () => {

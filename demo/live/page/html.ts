@@ -15,7 +15,7 @@ const shop = (id: string, title: string): string => `
 const escape = (text: string): string => text.replaceAll('&', '&amp;').replaceAll('<', '&lt;');
 
 const codeLine = (line: string): string =>
-  `<span${line.startsWith('@DistributedLock') ? ' class="lock"' : ''}>${escape(line)}</span>`;
+  `<span${/^@(DistributedLock|OncePerTick)\(/.test(line) ? ' class="lock"' : ''}>${escape(line)}</span>`;
 
 const excerpt = ({ caption, lines }: Excerpt): string => `
       <figure>

@@ -66,13 +66,22 @@ pre code { font: inherit; }
 pre span { display: block; margin: 0 -1.3rem; padding: 0 1.3rem 0 calc(1.3rem + 4ch); text-indent: -4ch; }
 pre .lock { background: #1f9d6140; color: #7fe3ae; }
 
-@media (max-width: 40rem) {
+@media (max-width: 46rem) {
   .actions { display: grid; grid-template-columns: 1fr 1fr; margin: 1rem -1rem; padding: .6rem 1rem .3rem;
     border-top: 1px solid var(--line); }
   .actions button { font-size: .9rem; line-height: 1.3; padding: .55rem .5rem; }
   #status { grid-column: 1 / -1; margin: 0; line-height: 1.3; min-height: 2.6em; }
-  .seats { gap: 2px; }
+  /* Keeps the shops side by side, so that a phone's first screen shows both counters. */
+  .shops { grid-template-columns: repeat(2, minmax(0, 1fr)); gap: 0 .5rem; }
+  .shop { display: grid; grid-row: span 7; grid-template: subgrid / minmax(0, 1fr); padding: .6rem .5rem; }
+  .shop h2 { min-height: 2.6em; font-size: .9rem; line-height: 1.3; }
+  .count { font-size: .85rem; line-height: 1.3; }
+  .count strong { display: block; }
+  .seats { grid-template-columns: repeat(10, 1fr); gap: 1px; }
   .seats i { font-size: 10px; }
+  .instances li { flex-wrap: wrap; gap: 0 2px; }
+  .instances span { width: 100%; }
+  .instances i { margin: 0; }
 }
 @media (prefers-reduced-motion) { * { transition: none !important; } }
 `;
