@@ -241,15 +241,20 @@ describe.each(DATABASES)('$name: connections that no longer work', (database) =>
   it.each(STRATEGIES)('do not make the next call fail, be they closed or silent (%s)', async (strategy) => {
     const proxy = await on().proxy();
     const locks = await on().service({ url: proxy.url, strategy });
-    const several = (): Promise<unknown> => Promise.all(['a', 'b', 'c', 'd'].map((key) => locks.run(key, () => true)));
+    // Uses three keys, because PostgreSQL would batch more leases into one statement on one connection.
+    const several = (): Promise<unknown> => Promise.all(['a', 'b', 'c'].map((key) => locks.run(key, () => true)));
     await several();
     await sleep(200); // until the connections are back in the pool
     proxy.cut(() => true);
     await several();
-    await sleep(200);
     const old = new Set<unknown>();
-    proxy.cut((connection) => !old.add(connection)); // collects the open connections, and cuts none
-    expect(old.size).toBeGreaterThan(2);
+    await until('three open connections', async () => {
+      await several();
+      await sleep(200);
+      old.clear();
+      proxy.cut((connection) => !old.add(connection)); // collects the open connections, and cuts none
+      return old.size > 2;
+    });
     proxy.drop('both', (connection) => old.has(connection));
     // No pooled connection replies now. The call must still succeed, although it has no time to try each of those connections.
     await locks.run('a', () => true);
