@@ -50,6 +50,7 @@ jobs:
       - name: Prepare the package
         run: |
           npm pkg set repository.type=git "repository.url=git+$GITHUB_SERVER_URL/$GITHUB_REPOSITORY.git"
+          npm pkg delete scripts # their files are not in the package
           node scripts/published-readme.mjs README.md
       - name: Publish
         run: |
@@ -57,6 +58,6 @@ jobs:
             registry=$(npm config get registry)
             npm config set "${registry#*:}:_authToken" "$NPM_TOKEN"
           fi
-          npm publish --provenance --access public --ignore-scripts
+          npm publish --provenance --access public
         env:
           NPM_TOKEN: ${{ secrets.NPM_TOKEN }} # unnecessary once npm trusts this workflow

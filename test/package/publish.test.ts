@@ -49,7 +49,6 @@ beforeEach(async () => {
   checkout = join(folder, 'checkout');
   await cp(await unpack(await pack()), checkout, { recursive: true });
   await cp(join(root, 'scripts/published-readme.mjs'), join(checkout, 'scripts/published-readme.mjs'));
-  await writeFile(join(checkout, 'scripts/build.mjs'), ''); // npm 10 runs `prepare` despite --ignore-scripts
 });
 afterEach(() => rm(folder, { recursive: true, force: true }));
 
