@@ -13,7 +13,6 @@ import { type MongoServer, startMongo } from '../support/servers/mongodb';
 import { HAS_MONGO } from '../support/servers/mongodb-program';
 import { type PostgresServer, startPostgres } from '../support/servers/postgres';
 import { type RedisServer, startRedis } from '../support/servers/redis';
-import { until } from '../support/servers/until';
 import { type ZooKeeperServer, startZooKeeper } from '../support/servers/zookeeper';
 import { type Block, allPages, readPage } from './pages';
 import { run, runFile } from './run';

@@ -21,7 +21,7 @@ const CHECKOUTS = [
 ];
 
 describe.each(DATABASES)('in $type', ({ type, start }) => {
-  let server: Awaited<ReturnType<typeof start>>;
+  let server: { url: string; query(sql: string): Promise<object[]>; stop(): Promise<void> };
   /** Runs at the end of each sale, before the commit. */
   let afterSale: () => unknown;
 

@@ -1,18 +1,15 @@
-import { ConflictException, Controller, Injectable, Module, Param, Post } from '@nestjs/common';
+import { Controller, Injectable, Module, Param, Post } from '@nestjs/common';
 import { DistributedLock, LockModule } from 'nestlock';
 import { redisBackend } from 'nestlock/redis';
 
+/** Has the type and the lock of the service in docs/guide/testing.md. The unit tests of that page run the page's own class. */
 @Injectable()
 export class TicketService {
-  left = 2;
-  pay: () => unknown = async () => {};
+  declare left: number;
+  declare pay: () => unknown;
 
-  @DistributedLock('event:{eventId}')
-  async reserve(eventId: string) {
-    if (this.left < 1) throw new ConflictException('Sold out');
-    await this.pay();
-    this.left--;
-  }
+  @DistributedLock('event:{0}')
+  async reserve(_eventId: string): Promise<void> {}
 }
 
 @Controller('events')
