@@ -85,13 +85,17 @@ export const expiryCases: readonly CaseDefinition[] = [
     needs: ['acquire', 'leases'],
     async run(t) {
       const [a, b] = await t.connectAll(2);
-      const late = await t.acquire(a!, { ttl: t.renewedTtl });
-      await t.harness.advance(t.renewedTtl * 1.1);
-      const [answer] = await t.renew(a!, [late]);
-      if (answer === null) return t.release(await t.acquire(b!));
-      assert.equal(typeof answer, 'number');
-      await t.expectRefused(b!);
-      return t.release(late);
+      await t.renewing(async (ttl) => {
+        const late = await t.acquire(a!, { ttl });
+        await t.harness.advance(ttl * 1.1);
+        const [answer] = await t.renew(a!, [late]);
+        if (answer === null) return t.release(await t.acquire(b!)).then(() => true);
+        assert.equal(typeof answer, 'number');
+        const other = await t.settle(t.claim(b!, { wait: false }).result);
+        assert.ok(!other || t.now(a!) >= answer!, 'expected the lock to be refused while it is held');
+        await t.release(other ?? late);
+        return !other;
+      });
     },
   },
   // If a waiter is granted the lock and never renews it, the next waiter gets the lock after the TTL.

@@ -20,7 +20,8 @@ export const onceCases: readonly CaseDefinition[] = [
     name: 'work that was done is not repeated by any process, until its time is over',
     needs: ['acquire'],
     async run(t) {
-      if (!(await t.connect()).recall) return;
+      const backend = await t.connect();
+      if (!backend.recall) return;
       const [a, b] = await warmedUpServices(t);
       const options = { remember: t.renewedTtl };
       const once = (service = a!): Promise<unknown> =>
@@ -28,8 +29,10 @@ export const onceCases: readonly CaseDefinition[] = [
           service.once(t.key, () => 'done', options),
           'once()',
         );
+      const end = t.now(backend) + options.remember;
       assert.deepEqual(await once(), { ran: true, result: 'done' });
-      assert.deepEqual(await once(b), { ran: false });
+      const repeated = await once(b);
+      if (t.now(backend) < end) assert.deepEqual(repeated, { ran: false }); // a stall can outlast the period
       const other = b!.once(t.keyOf('another'), () => 'done too', options);
       assert.deepEqual(await t.settle(other, 'once()'), { ran: true, result: 'done too' });
       await t.harness.advance(t.renewedTtl + 10);
