@@ -33,6 +33,8 @@ export interface Store {
   readonly isSkipped?: boolean;
   /** Whether the store supports shared locks. Default: true. */
   readonly hasShared?: boolean;
+  /** Whether one heartbeat renews all locks of a process. */
+  readonly hasSession?: boolean;
 }
 
 const sql = (kind: 'postgres' | 'mysql', strategy: SqlStrategy, start: Store['start']): Store => ({
@@ -53,6 +55,7 @@ export const STORES = {
       'zookeeper',
       { connect: `${host}:${port}`, sessionTimeout: ttl, commandTimeout },
     ],
+    hasSession: true,
   },
   'postgres-lease': sql('postgres', 'lease', () => startPostgres()),
   'postgres-transaction': sql('postgres', 'transaction', () => startPostgres()),
