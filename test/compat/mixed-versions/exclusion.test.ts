@@ -3,10 +3,12 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Client } from 'pg';
 import { startMariaDb, type MariaDbServer } from '../../support/servers/mariadb';
+import { type MongoServer, startMongo } from '../../support/servers/mongodb';
+import { HAS_MONGO } from '../../support/servers/mongodb-program';
 import { startPostgres, type PostgresServer } from '../../support/servers/postgres';
 import { startRedis, type RedisServer } from '../../support/servers/redis';
 import { startZooKeeper, type ZooKeeperServer } from '../../support/servers/zookeeper';
-import { present, releases, testedOf, type Version } from '../versions';
+import { entriesOf, present, releases, testedOf, type Version } from '../versions';
 import { Member } from './member';
 import type { StoreAddresses, HeldInterval } from './member.fixture';
 import { SECTIONS } from './section-count';
@@ -16,32 +18,38 @@ let redis: RedisServer;
 let zookeeper: ZooKeeperServer;
 let postgres: PostgresServer;
 let mariadb: MariaDbServer;
+let mongo: MongoServer | undefined;
 const members: Member[] = [];
 const folders: string[] = [];
 
 beforeAll(async () => {
-  [redis, zookeeper, postgres, mariadb] = await Promise.all([
+  [redis, zookeeper, postgres, mariadb, mongo] = await Promise.all([
     startRedis(),
     startZooKeeper({ conf: ['extendedTypesEnabled=true'] }),
     startPostgres({ conf: ['max_connections = 400'] }),
     startMariaDb({ conf: ['max_connections=400'] }),
+    HAS_MONGO ? startMongo() : undefined,
   ]);
 });
 afterEach(async () => {
   await Promise.all(members.splice(0).map((member) => member.kill()));
   await Promise.all(folders.splice(0).map((folder) => rm(folder, { recursive: true })));
 });
-afterAll(() => Promise.all([redis, zookeeper, postgres, mariadb].map((server) => server?.stop())));
+afterAll(() => Promise.all([redis, zookeeper, postgres, mariadb, mongo].map(async (server) => server?.stop())));
 
 const STORES = ['redis', 'zookeeper', 'postgres lease', 'postgres transaction', 'mysql lease', 'mysql transaction'];
+/** The stores that the first releases lack. */
+const LATER_STORES = ['mongodb', 'sqlite'] as const;
 let fleets = 0;
 
 /** Creates empty databases for one test. The version that starts first creates the lock tables. */
-async function newPlaces(): Promise<StoreAddresses> {
+async function newPlaces(versions: readonly Version[]): Promise<StoreAddresses> {
+  const entries = await Promise.all(versions.map((version) => entriesOf(version, 'default')));
+  const allHave = (store: string): boolean => entries.every((each) => each.has(`nestlock/${store}`));
   const name = `fleet${++fleets}`;
   const files = await mkdtemp(join(tmpdir(), 'nestlock-fleet-'));
   folders.push(files);
-  await Promise.all(STORES.map((store) => writeFile(join(files, store), '0')));
+  await Promise.all([...STORES, ...LATER_STORES].map((store) => writeFile(join(files, store), '0')));
   await postgres.query(`CREATE DATABASE ${name}`);
   await mariadb.query(`CREATE DATABASE ${name}`);
   const ofPostgres = Object.assign(new URL(postgres.url), { pathname: name }).href;
@@ -53,6 +61,8 @@ async function newPlaces(): Promise<StoreAddresses> {
     root: `/${name}`,
     postgres: ofPostgres,
     mysql: Object.assign(new URL(mariadb.url), { pathname: name }).href,
+    ...(mongo && allHave('mongodb') && { mongodb: Object.assign(new URL(mongo.url), { pathname: name }).href }),
+    ...(allHave('sqlite') && { sqlite: join(files, 'locks.db') }),
     files,
   };
 }
@@ -88,13 +98,13 @@ describe('a fleet of two versions on all stores', () => {
   it.each(testedOf(orders).map(([a, b]) => [a.name, b.name, [a, b, b, a]] as const))(
     '%s, then %s: no holders overlap, tokens increase, and no update is lost',
     async (_first, _second, versions) => {
-      const places = await newPlaces();
+      const places = await newPlaces(versions);
       const all = await start(versions, places);
       const intervals = (await Promise.all(all.map((member) => member.ask('load')))) as Record<
         string,
         HeldInterval[]
       >[];
-      for (const store of STORES) {
+      for (const store of [...STORES, ...LATER_STORES.filter((name) => name in places)]) {
         const ofStore = intervals.flatMap((byStore) => byStore[store]!);
         const updates = ofStore.filter(({ mode }) => mode === 'exclusive').length;
         expect([store, ...violationsOf(ofStore)].join('\n')).toBe(store);
@@ -111,7 +121,8 @@ describe('a fleet of two versions on all stores', () => {
   it.each(releases.slice(0, 1))(
     '$name and the present version take over each other’s locks when a process is killed',
     async (release) => {
-      const [old, young, nextYoung, nextOld] = await start([release, present, present, release], await newPlaces());
+      const versions = [release, present, present, release];
+      const [old, young, nextYoung, nextOld] = await start(versions, await newPlaces(versions));
       await Promise.all([old!.ask('hold', 'a'), young!.ask('hold', 'b')]);
       await Promise.all([old!.kill(), young!.kill()]);
       await Promise.all([nextYoung!.ask('take', 'a'), nextOld!.ask('take', 'b')]);

@@ -2,9 +2,11 @@
 import { readFile, writeFile } from 'node:fs/promises';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { LockService, type Lock, type LockBackend, type RunOptions } from 'nestlock';
+import type { mongoBackend } from 'nestlock/mongodb';
 import { mysqlBackend, transactionOf as mysqlTransactionOf } from 'nestlock/mysql';
 import { postgresBackend, transactionOf } from 'nestlock/postgres';
 import { redisBackend } from 'nestlock/redis';
+import type { sqliteBackend } from 'nestlock/sqlite';
 import { zookeeperBackend } from 'nestlock/zookeeper';
 import { SECTIONS } from './section-count';
 
@@ -17,6 +19,10 @@ export interface StoreAddresses {
   readonly root: string;
   readonly postgres: string;
   readonly mysql: string;
+  /** The MongoDB URL, if all versions in the fleet have that backend. */
+  readonly mongodb?: string;
+  /** The SQLite file, if all versions in the fleet have that backend. */
+  readonly sqlite?: string;
   /** A folder with one counter file per store. Exclusive locks protect the counters. */
   readonly files: string;
 }
@@ -49,6 +55,13 @@ const postgres = (strategy: 'lease' | 'transaction' | 'optimistic'): LockBackend
 const mysql = (strategy: 'lease' | 'transaction' | 'optimistic'): LockBackend =>
   mysqlBackend({ ...LONG_TIMEOUT, url: places.mysql, strategy, ...(strategy === 'optimistic' && { attempts: 100 }) });
 
+/* eslint-disable @typescript-eslint/no-require-imports -- the first releases lack these entry points */
+const mongodb = (url: string): LockBackend =>
+  (require('nestlock/mongodb') as { mongoBackend: typeof mongoBackend }).mongoBackend({ ...LONG_TIMEOUT, url });
+const sqlite = (file: string): LockBackend =>
+  (require('nestlock/sqlite') as { sqliteBackend: typeof sqliteBackend }).sqliteBackend({ ...LONG_TIMEOUT, file });
+/* eslint-enable @typescript-eslint/no-require-imports */
+
 /** The backend of each store, followed by the lock modes to test with it. */
 const stores: Readonly<Record<string, readonly [LockBackend, ...RunOptions[]]>> = {
   redis: [
@@ -67,6 +80,8 @@ const stores: Readonly<Record<string, readonly [LockBackend, ...RunOptions[]]>> 
   'mysql lease': [mysql('lease'), EXCLUSIVE, SHARED, PERMITTED],
   'mysql transaction': [mysql('transaction'), EXCLUSIVE, SHARED],
   'mysql optimistic': [mysql('optimistic')],
+  ...(places.mongodb !== undefined && { mongodb: [mongodb(places.mongodb), EXCLUSIVE, SHARED, PERMITTED] }),
+  ...(places.sqlite !== undefined && { sqlite: [sqlite(places.sqlite), EXCLUSIVE, SHARED, PERMITTED] }),
 };
 
 const services = Object.entries(stores).map(([store, [backend, ...kinds]]) => {
