@@ -138,6 +138,15 @@ it('cron.md: an instance that boots before 09:00 catches up the tick', async () 
   expect(printed).toEqual(['works', 'works']);
 });
 
+it("cron.md: a manual run needs the job's lock, and does not count as a tick", async () => {
+  const works = { 'async export() {}': 'async export() { console.log(this.locks.current().keys.join()); }' };
+  const job = await provided((await load(example('cron', 'ExportJob'), works)).ExportJob);
+  jest.spyOn(Date, 'now').mockReturnValue(Date.UTC(2027, 0, 4, 3, 0));
+  await job.runNow();
+  await job.onTick();
+  expect(printed).toEqual(['export', 'export']);
+});
+
 it("nestjs-locks.md: the store is registered, and excludes nestlock's locks", async () => {
   const { AppModule } = await load(
     example('nestjs-locks', 'lockStore'),
@@ -400,7 +409,7 @@ describe('service.md', () => {
 });
 
 describe('set-up.md and events.md', () => {
-  it.each(["prefix: 'shop:'", 'forRootAsync', "instance: 'ledger'"])('boots with %s', async (text) => {
+  it.each(["prefix: 'shop:'", 'useFactory', 'useClass', "instance: 'ledger'"])('boots with %s', async (text) => {
     process.env['REDIS_URL'] = redis.url;
     const { AppModule, AccountService } = await load(example('set-up', text));
     const app = await boot({ imports: [AppModule], providers: AccountService ? [AccountService] : [] });
