@@ -55,6 +55,15 @@ export async function anyPostgres(): Promise<{ readonly url: string; stop(): Pro
   return url ? { url, stop: () => Promise.resolve() } : startPostgres();
 }
 
+/**
+ * Returns the default password encryption of this server version. Old servers are tested with `pg` 8.0, which computes SCRAM synchronously.
+ * With the hundreds of connections of a conformance test, that would block the event loop for seconds.
+ */
+function authOf(binary: string): string {
+  const major = Number(/\d+/.exec(execFileSync(binary, ['--version'], { encoding: 'utf8' }))![0]);
+  return major < 14 ? 'md5' : 'scram-sha-256';
+}
+
 export class PostgresServer extends ServerWithClock {
   /** The connection URL of a superuser account. */
   readonly url: string;
@@ -80,7 +89,7 @@ export class PostgresServer extends ServerWithClock {
           const password = join(folder, 'password');
           writeFileSync(password, PASSWORD);
           const args = [
-            ...['--pgdata', join(folder, 'data'), '--username', USER, '--pwfile', password, '--auth', 'scram-sha-256'],
+            ...['--pgdata', join(folder, 'data'), '--username', USER, '--pwfile', password, '--auth', authOf(binary)],
             ...['--locale', 'C.UTF-8', '--encoding', 'UTF8', '--no-sync'],
           ];
           const data = join(folder, 'data');
