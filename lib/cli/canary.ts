@@ -15,15 +15,29 @@ export class Canary {
     this.#process = start();
     // `cat` could not be started. Assume that SIGINT and SIGQUIT came from the keyboard, which signals the whole process group.
     if (old.pid === undefined) return name === 'SIGINT' || name === 'SIGQUIT';
-    old.kill('SIGCONT');
-    old.stdin!.end();
-    if (old.exitCode === null && old.signalCode === null) await once(old, 'exit');
-    return old.signalCode === name;
+    return (await stop(old)) === name;
+  }
+
+  /** Returns the signal that has terminated the idle child process, if any. `hasDiedOf()` still detects that signal afterwards. */
+  async fatalSignal(): Promise<NodeJS.Signals | null> {
+    const old = this.#process;
+    if (old.pid === undefined) return null;
+    const name = await stop(old);
+    if (name === null && this.#process === old) this.#process = start();
+    return name;
   }
 
   end(): void {
     this.#process.kill('SIGKILL'); // a stopped process reacts only to SIGKILL
   }
+}
+
+/** Closes the child's input and waits for its exit. Resolves with the signal that has terminated the child, if any. */
+async function stop(child: ChildProcess): Promise<NodeJS.Signals | null> {
+  child.kill('SIGCONT');
+  child.stdin!.end();
+  if (child.exitCode === null && child.signalCode === null) await once(child, 'exit');
+  return child.signalCode;
 }
 
 function start(): ChildProcess {

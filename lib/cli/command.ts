@@ -1,4 +1,5 @@
 import { once } from 'node:events';
+import { setImmediate as endOfTurn } from 'node:timers/promises';
 import { spawn } from 'cross-spawn';
 import type { Lock } from '../core/lock';
 import { Deadline } from './deadline';
@@ -45,9 +46,12 @@ export async function runCommand(
     signals.onSignal = (name) => void forwardSignal(name, guard, canary);
     const [code, signal] = (await once(child, 'exit')) as [number | null, NodeJS.Signals | null];
     if (signal === 'SIGKILL' || (IS_WINDOWS && code === 1)) deadline.onKill();
-    if (signal !== null && !signals.received.has(signal)) deadline.onCrash();
     process.on('beforeExit', () => leaveTerminal(signal === 'SIGKILL'));
-    if (deadline.stopped || signals.mayHaveEnded || signal !== null) await guard.allEnded(onRemaining);
+    const hasEndedByItself = signal === null && !deadline.stopped;
+    await collectLateSignals(canary);
+    if (hasEndedByItself && !signals.mayHaveEnded) return code!;
+    if (signal !== null && !signals.received.has(signal)) deadline.onCrash();
+    await guard.allEnded(onRemaining);
     if (deadline.stopped) throw deadline.stopped;
     return code ?? exitCodeOf(signal!);
   } finally {
@@ -55,6 +59,16 @@ export async function runCommand(
     signals.onSignal = undefined;
     canary?.end();
   }
+}
+
+/**
+ * If a signal reaches the CLI and the command together, Node.js can report the command's exit before the signal. The signal usually
+ * follows in the same turn of the event loop. In a terminal, the canary also detects a signal that follows later.
+ */
+async function collectLateSignals(canary?: Canary): Promise<void> {
+  await endOfTurn();
+  const name = await canary?.fatalSignal();
+  if (name) signals.record(name);
 }
 
 /**

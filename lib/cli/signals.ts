@@ -45,6 +45,11 @@ class Signals {
     return [...this.received].some((name) => !HARMLESS.includes(name));
   }
 
+  /** Records a signal that the CLI's process group has received, but that Node.js may not have reported yet. */
+  record(name: NodeJS.Signals): void {
+    if (SIGNALS.includes(name)) this.received.add(name);
+  }
+
   readonly #receive = (name: NodeJS.Signals): void => {
     this.received.add(name);
     if (this.onSignal) return this.onSignal(name);
