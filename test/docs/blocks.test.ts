@@ -2,6 +2,7 @@ import { spawnSync } from 'node:child_process';
 import { mkdtempSync, readFileSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { basename, join } from 'node:path';
+import { parseDocument } from 'yaml';
 import manifest from '../../package.json';
 import { anyRedis } from '../support/servers/redis';
 import { javaWithCurator } from '../backends/zookeeper/interop/curator';
@@ -130,11 +131,7 @@ it('json: every block can be parsed', () => {
 });
 
 it('yaml: every block can be parsed', () => {
-  const prettier = [require.resolve('prettier/bin/prettier.cjs'), '--stdin-filepath', 'compose.yaml'];
-  for (const { text, where } of of('yaml')) {
-    const { status, stderr } = spawnSync(process.execPath, prettier, { input: text });
-    expect([where, status, String(stderr)]).toEqual([where, 0, '']);
-  }
+  for (const { text, where } of of('yaml')) expect([where, parseDocument(text).errors]).toEqual([where, []]);
 });
 
 it('redis: every command is accepted by a server', async () => {
