@@ -1,36 +1,20 @@
 // A signal reaches the CLI and its command together, and Node.js reports the exit of the command before it reports the signal.
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
-import { redisBackend } from '../../lib/backends/redis';
-import { LockService } from '../../lib/core/lock-service';
-import { type RedisServer, startRedis } from '../support/servers/redis';
 import { until } from '../support/servers/until';
 import { Command, MAIN } from './command';
 import { Job } from './job';
+import { setUp } from './set-up';
 import { Terminal } from './terminal';
 
 const NODE_OPTIONS = '--require ./scripts/typescript.cjs --require ./test/cli/late-signals.fixture.ts';
-const folder = mkdtempSync(join(tmpdir(), 'nestlock-late-signals-'));
-let redis: RedisServer;
-let locks: LockService;
-beforeAll(async () => {
-  redis = await startRedis();
-  locks = new LockService({ backend: redisBackend({ url: redis.url, commandTimeout: '15s' }) });
-});
-afterAll(async () => {
-  await locks.close();
-  await redis.stop();
-  rmSync(folder, { recursive: true, force: true });
-});
+const { folder, store } = setUp();
 
 const wasRecorded = async (key: string): Promise<boolean> =>
-  !(await locks.once(key, () => undefined, { remember: '1h' })).ran;
+  !(await store.locks.once(key, () => undefined, { remember: '1h' })).ran;
 
 describe('in a terminal', () => {
   let terminal: Terminal;
   beforeEach(() => {
-    terminal = new Terminal({ NESTLOCK_URL: redis.url, NODE_OPTIONS, LATE_MS: '500' });
+    terminal = new Terminal({ NESTLOCK_URL: store.redis.url, NODE_OPTIONS, LATE_MS: '500' });
   });
   afterEach(() => terminal.close());
 
@@ -42,7 +26,7 @@ describe('in a terminal', () => {
     terminal.type(`nestlock run ${key} --once 1h -c '${trap} ${job.words(1_500).join(' ')} & wait'\n`);
     await job.waitUntilRunning();
     terminal.type('\x03');
-    expect(await job.linesWhileLocked(locks, key)).toBe(0);
+    expect(await job.linesWhileLocked(store.locks, key)).toBe(0);
     expect(job.signals).toEqual(['SIGINT']);
     expect(await wasRecorded(key)).toBe(false);
   });
@@ -54,7 +38,7 @@ describe('in a terminal', () => {
     terminal.type('\n');
     await until('SIGTERM', () => job.signals.length > 0);
     terminal.type('\x03');
-    expect(await job.linesWhileLocked(locks, 'crash')).toBe(0);
+    expect(await job.linesWhileLocked(store.locks, 'crash')).toBe(0);
     expect(job.signals).toEqual(['SIGTERM', 'SIGINT']);
   });
 });
@@ -62,13 +46,13 @@ describe('in a terminal', () => {
 test('without a terminal, a command that exits at a SIGTERM to all processes is interrupted', async () => {
   const job = new Job(folder, 'service');
   const script = `trap 'exit 0' TERM; echo $$; ${job.words(1_500).join(' ')} & wait`;
-  const env = { NESTLOCK_URL: redis.url, NODE_OPTIONS };
+  const env = { NESTLOCK_URL: store.redis.url, NODE_OPTIONS };
   const run = new Command(['run', 'service', '--once', '1h', '-c', script], env, ['setsid', process.execPath, ...MAIN]);
   await job.waitUntilRunning();
   run.signal('SIGTERM');
   await run.waitForOutput('delaying SIGTERM');
   process.kill(-parseInt(run.stdout), 'SIGTERM');
-  expect(await job.linesWhileLocked(locks, 'service')).toBe(0);
+  expect(await job.linesWhileLocked(store.locks, 'service')).toBe(0);
   expect(await wasRecorded('service')).toBe(false);
   expect((await run.ended).stderr).toContain('not remembered as done');
 });

@@ -1,27 +1,13 @@
 // Simulates Windows and macOS with stand-ins for their system programs. test/package/windows runs Node.js for Windows under Wine.
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { mkdtempSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { redisBackend } from '../../lib/backends/redis';
-import { LockService } from '../../lib/core/lock-service';
 import { program } from '../support/servers/program';
-import { type RedisServer, startRedis } from '../support/servers/redis';
 import { until } from '../support/servers/until';
 import { Command, MAIN } from './command';
 import { EXPIRING_TTL, Job } from './job';
+import { setUp } from './set-up';
 
-const folder = mkdtempSync(join(tmpdir(), 'nestlock-platforms-'));
-let redis: RedisServer;
-let locks: LockService;
-beforeAll(async () => {
-  redis = await startRedis();
-  locks = new LockService({ backend: redisBackend({ url: redis.url, commandTimeout: '15s' }) });
-});
-afterAll(async () => {
-  await locks.close();
-  await redis.stop();
-  rmSync(folder, { recursive: true, force: true });
-});
+const { folder, store } = setUp();
 
 const NODE: [string, ...string[]] = [
   process.execPath,
@@ -36,7 +22,7 @@ function runOn(platform: string, scripts: Record<string, string>, ...args: strin
   const PATH = mkdtempSync(join(folder, 'bin-'));
   for (const [name, script] of Object.entries(scripts))
     writeFileSync(join(PATH, name), `#!/bin/sh\nPATH=/usr/bin:/bin\n${script}`, { mode: 0o755 });
-  const env = { PATH, SIMULATED_PLATFORM: platform, NESTLOCK_URL: redis.url, LC_ALL: 'zh_CN.UTF-8' };
+  const env = { PATH, SIMULATED_PLATFORM: platform, NESTLOCK_URL: store.redis.url, LC_ALL: 'zh_CN.UTF-8' };
   return new Command(['run', ...args], env, NODE);
 }
 
@@ -68,10 +54,10 @@ describe('on Windows', () => {
     const { length } = job.lines;
     await until('more work', () => job.lines.length > length + 50);
     expect(log.lines).toEqual([]);
-    await locks.free('tree');
+    await store.locks.free('tree');
     expect(await run.ended).toMatchObject({ code: 76, stdout: '' });
     expect(log.lines).toEqual([expect.stringMatching(/^\/pid \d+ \/t \/f$/)]);
-    expect(await job.linesWhileLocked(locks, 'tree')).toBe(0);
+    expect(await job.linesWhileLocked(store.locks, 'tree')).toBe(0);
   });
 
   test('without taskkill, the command itself is terminated before the lock of a suspended CLI expires', async () => {
@@ -79,7 +65,7 @@ describe('on Windows', () => {
     const run = runOn('win32', {}, 'suspended', '--ttl', EXPIRING_TTL, '--', ...job.words('never'));
     await job.waitUntilRunning();
     run.signal('SIGSTOP');
-    const overlap = await job.linesWhileLocked(locks, 'suspended');
+    const overlap = await job.linesWhileLocked(store.locks, 'suspended');
     run.signal('SIGCONT');
     expect(overlap).toBe(0);
     expect(await run.ended).toMatchObject({ code: 76 });
@@ -94,7 +80,7 @@ describe('on macOS', () => {
     const run = runOn('darwin', { ps }, 'locale', '--', ...job.words(500));
     await job.waitUntilRunning();
     run.signal('SIGTERM');
-    expect(await job.linesWhileLocked(locks, 'locale')).toBe(0);
+    expect(await job.linesWhileLocked(store.locks, 'locale')).toBe(0);
     expect(job.signals).toEqual(['SIGTERM']);
     await run.ended;
   });
@@ -106,7 +92,7 @@ describe('on macOS', () => {
     const run = runOn('darwin', { ps }, 'order', '--', '/bin/sh', '-c', script);
     await job.waitUntilRunning();
     run.signal('SIGTERM');
-    expect(await job.linesWhileLocked(locks, 'order')).toBe(0);
+    expect(await job.linesWhileLocked(store.locks, 'order')).toBe(0);
     expect(job.signals).toEqual(['SIGTERM']);
     await run.ended;
   });

@@ -1,32 +1,18 @@
 import { execFileSync } from 'node:child_process';
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { mkdtempSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { redisBackend } from '../../lib/backends/redis';
 import { processesOfPs } from '../../lib/cli/process-tree';
-import { LockService } from '../../lib/core/lock-service';
 import { startProxy } from '../support/servers/proxy';
-import { type RedisServer, startRedis } from '../support/servers/redis';
 import { until } from '../support/servers/until';
 import { Command, MAIN, ROOT } from './command';
 import { EXPIRING_TTL, Job } from './job';
+import { setUp } from './set-up';
 import { Terminal } from './terminal';
 
-const folder = mkdtempSync(join(tmpdir(), 'nestlock-processes-'));
-let redis: RedisServer;
-let locks: LockService;
-beforeAll(async () => {
-  redis = await startRedis();
-  locks = new LockService({ backend: redisBackend({ url: redis.url, commandTimeout: '15s' }), waitTimeout: '50s' });
-});
-afterAll(async () => {
-  await locks.close();
-  await redis.stop();
-  rmSync(folder, { recursive: true, force: true });
-});
+const { folder, store } = setUp();
 
-const begin = (...args: string[]): Command => new Command(args, { NESTLOCK_URL: redis.url });
+const begin = (...args: string[]): Command => new Command(args, { NESTLOCK_URL: store.redis.url });
 
 /** The ways to start a program: directly, through a shell, or through npm. */
 const WAYS: Readonly<Record<string, (words: readonly string[]) => string[]>> = {
@@ -57,7 +43,7 @@ describe.each(Object.keys(WAYS))('with a %s', (way) => {
   test.each(['SIGTERM', 'SIGQUIT', 'SIGUSR2'] as const)('the lock lasts until all has ended after %s', async (name) => {
     const { key, run, job } = await start(1_000, '30s');
     run.signal(name);
-    expect(await job.linesWhileLocked(locks, key)).toBe(0);
+    expect(await job.linesWhileLocked(store.locks, key)).toBe(0);
     expect(job.signals).toEqual([name]);
     await run.ended;
   });
@@ -65,7 +51,7 @@ describe.each(Object.keys(WAYS))('with a %s', (way) => {
   test('all ends before the lock does if nestlock is killed', async () => {
     const { key, run, job } = await start('never');
     run.signal('SIGKILL');
-    expect(await job.linesWhileLocked(locks, key)).toBe(0);
+    expect(await job.linesWhileLocked(store.locks, key)).toBe(0);
     expect(job.signals).toEqual(['SIGTERM']);
     expect((await run.ended).stderr).toContain('was killed, so the command that ran with the lock');
   });
@@ -73,14 +59,14 @@ describe.each(Object.keys(WAYS))('with a %s', (way) => {
   test('all ends before the lock does if nestlock is stopped', async () => {
     const { key, run, job } = await start('never');
     run.signal('SIGSTOP');
-    expect(await job.linesWhileLocked(locks, key)).toBe(0);
+    expect(await job.linesWhileLocked(store.locks, key)).toBe(0);
     run.signal('SIGCONT');
     await expect(run.ended).resolves.toMatchObject({ code: 76 });
   });
 });
 
 test('while the store is away, the command is told to end in time, and killed when the lock ends', async () => {
-  const proxy = await startProxy(redis);
+  const proxy = await startProxy(store.redis);
   try {
     const job = new Job(folder, 'away');
     const run = new Command(['run', 'away', '--ttl', EXPIRING_TTL, '--', ...job.words('never')], {
@@ -88,7 +74,7 @@ test('while the store is away, the command is told to end in time, and killed wh
     });
     await job.waitUntilRunning();
     proxy.cut();
-    expect(await job.linesWhileLocked(locks, 'away')).toBe(0);
+    expect(await job.linesWhileLocked(store.locks, 'away')).toBe(0);
     expect(job.signals).toEqual(['SIGTERM']);
     await expect(run.ended).resolves.toMatchObject({ code: 76, stderr: expect.stringContaining('does not answer') });
   } finally {
@@ -101,12 +87,12 @@ test('what a command leaves in the background neither holds the lock nor ends wi
   const run = begin('run', 'left', '-c', `${job.words(0).join(' ')} >/dev/null 2>&1 & sleep 1`);
   await expect(run.ended).resolves.toMatchObject({ code: 0 });
   await job.waitUntilRunning();
-  expect(await job.linesWhileLocked(locks, 'left')).toBeGreaterThan(0);
+  expect(await job.linesWhileLocked(store.locks, 'left')).toBeGreaterThan(0);
   process.kill(Number(job.lines.at(-1)));
 });
 
 test('a lock that comes back in time is kept, and so is the command', async () => {
-  const proxy = await startProxy(redis);
+  const proxy = await startProxy(store.redis);
   try {
     const run = new Command(['run', 'back', '--ttl', '20s', '-c', 'echo here; sleep 12'], { NESTLOCK_URL: proxy.url });
     await run.waitForOutput('here');
@@ -123,9 +109,9 @@ test.each([
   ['a wait that has begun', 1, []],
   ['with --wait also from the beginning', 0, ['--wait', '2m']],
 ])('goes on waiting while the store is away: %s', async (_, isBusy, options) => {
-  const proxy = await startProxy(redis);
+  const proxy = await startProxy(store.redis);
   try {
-    const lock = await locks.acquire('patient');
+    const lock = await store.locks.acquire('patient');
     if (!isBusy) proxy.cut();
     const env = { NESTLOCK_URL: proxy.url };
     const run = new Command(['run', 'patient', ...options, '--', 'echo', 'done'], env);
@@ -141,12 +127,12 @@ test.each([
 });
 
 test('with --once, a waiter does not repeat work that another process did while the waiter could not reach the store', async () => {
-  const proxy = await startProxy(redis);
+  const proxy = await startProxy(store.redis);
   try {
     const once = ['run', 'once', '--once', '1s', '-c'];
     // Starts the waiter (`second`) before the command that does the work (`first`). The waiter's call then counts as within the --once
     // period, however slowly processes start.
-    const lock = await locks.acquire('once');
+    const lock = await store.locks.acquire('once');
     const second = new Command([...once, 'echo again'], { NESTLOCK_URL: proxy.url });
     await second.waitForOutput('waiting for the lock');
     proxy.cut();
@@ -158,7 +144,7 @@ test('with --once, a waiter does not repeat work that another process did while 
     // begins after the --once period.
     await sleep(5_000);
     await proxy.restore();
-    await until('the second one, back in the queue', async () => (await locks.inspect('once')).waiters === 1);
+    await until('the second one, back in the queue', async () => (await store.locks.inspect('once')).waiters === 1);
     first.writeStdin('\n');
     await expect(second.ended).resolves.toMatchObject({
       code: 0,
@@ -172,7 +158,7 @@ test('with --once, a waiter does not repeat work that another process did while 
 
 test('the command has what its caller has opened for it', async () => {
   const script = `${[process.execPath, ...MAIN].join(' ')} run files -- sh -c 'cat /dev/fd/7 - <&8; echo out >&9' 7< <(echo 7) 8< <(echo 8) 9>&1`;
-  const env = { ...process.env, NESTLOCK_URL: redis.url };
+  const env = { ...process.env, NESTLOCK_URL: store.redis.url };
   const stdout = execFileSync('bash', ['-c', script], {
     cwd: ROOT,
     env,
@@ -185,7 +171,7 @@ test('the command has what its caller has opened for it', async () => {
 describe('in a terminal', () => {
   let terminal: Terminal;
   beforeEach(() => {
-    terminal = new Terminal({ NESTLOCK_URL: redis.url });
+    terminal = new Terminal({ NESTLOCK_URL: store.redis.url });
   });
   afterEach(() => terminal.close());
 
@@ -207,7 +193,7 @@ describe('in a terminal', () => {
     terminal.type(`nestlock run ${key} -- ${command}\n`);
     await job.waitUntilRunning();
     terminal.type('\x03');
-    expect(await job.linesWhileLocked(locks, key)).toBe(0);
+    expect(await job.linesWhileLocked(store.locks, key)).toBe(0);
     if (what.includes('group')) expect(job.signals).toContain('SIGINT');
     else expect(job.signals).toEqual(['SIGINT']);
   });
@@ -226,7 +212,7 @@ describe('in a terminal', () => {
     await job.waitUntilRunning();
     terminal.type('\x1a');
     await terminal.shows(/Stopped/);
-    expect(await job.linesWhileLocked(locks, 'ctrl-z')).toBe(0);
+    expect(await job.linesWhileLocked(store.locks, 'ctrl-z')).toBe(0);
     terminal.type('fg\n');
     await terminal.shows(/stopped the command/);
   });
@@ -240,9 +226,9 @@ describe('in a terminal', () => {
     const { length } = job.lines;
     terminal.type('fg\n');
     await until('the program to go on', () => job.lines.length > length + 5);
-    expect(await locks.tryAcquire('pause')).toBeNull();
+    expect(await store.locks.tryAcquire('pause')).toBeNull();
     terminal.type('\x03');
-    expect(await job.linesWhileLocked(locks, 'pause')).toBe(0);
+    expect(await job.linesWhileLocked(store.locks, 'pause')).toBe(0);
   });
 
   test('the end of a background job leaves the modes of the terminal to others', async () => {
