@@ -137,6 +137,13 @@ export class CaseContext extends TimedExpectations {
     assert.equal(grant, null, `expected ${claim} to be refused`);
   }
 
+  /** Expects the rival's claim to be refused, unless a stall has let the holder's lock expire. Resolves with the rival's grant, if any. */
+  async expectRefusedUntil(validUntil: number, holder: LockBackend, rival: LockBackend): Promise<Grant | null> {
+    const grant = await this.settle(this.claim(rival, { wait: false }).result);
+    assert.ok(!grant || this.now(holder) >= validUntil, 'expected the lock to be refused while it is held');
+    return grant;
+  }
+
   /** Waits until the claim is granted. */
   async granted(claim: ObservedClaim): Promise<Grant> {
     const grant = await this.settle(claim.result, String(claim));

@@ -91,8 +91,7 @@ export const expiryCases: readonly CaseDefinition[] = [
         const [answer] = await t.renew(a!, [late]);
         if (answer === null) return t.release(await t.acquire(b!)).then(() => true);
         assert.equal(typeof answer, 'number');
-        const other = await t.settle(t.claim(b!, { wait: false }).result);
-        assert.ok(!other || t.now(a!) >= answer!, 'expected the lock to be refused while it is held');
+        const other = await t.expectRefusedUntil(answer!, a!, b!);
         await t.release(other ?? late);
         return !other;
       });

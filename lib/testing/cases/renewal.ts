@@ -47,8 +47,7 @@ export const renewalCases: readonly CaseDefinition[] = [
           );
           assert.ok(renewed >= validUntil, `expected it to be valid until ${validUntil} at least, got ${renewed}`);
           validUntil = renewed;
-          const other = i % 3 === 0 ? await t.settle(t.claim(b!, { wait: false }).result) : null;
-          assert.ok(!other || t.now(a!) >= validUntil, 'expected the lock to be refused while it is held');
+          const other = i % 3 === 0 ? await t.expectRefusedUntil(validUntil, a!, b!) : null;
           if (other) return t.release(other).then(() => false);
         }
         assert.ok(validUntil >= grant.validUntil + ttl, 'expected each renewal to prolong the lock');
