@@ -47,6 +47,7 @@ export async function runCommand(
     const [code, signal] = (await once(child, 'exit')) as [number | null, NodeJS.Signals | null];
     if (signal === 'SIGKILL' || (IS_WINDOWS && code === 1)) deadline.onKill();
     process.on('beforeExit', () => leaveTerminal(signal === 'SIGKILL'));
+    // Read before the next await, because a lock that is lost after the exit has not stopped the command.
     const hasEndedByItself = signal === null && !deadline.stopped;
     await collectLateSignals(canary);
     if (hasEndedByItself && !signals.mayHaveEnded) return code!;
