@@ -2,7 +2,6 @@ import { spawnSync } from 'node:child_process';
 import { existsSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { redisBackend } from '../../lib/backends/redis';
 import { sqliteBackend } from '../../lib/backends/sqlite';
 import { zookeeperBackend } from '../../lib/backends/zookeeper';
 import { LockService } from '../../lib/core/lock-service';
@@ -10,23 +9,14 @@ import { isGone } from '../support/servers/process-tree';
 import { anyMariaDb } from '../support/servers/mariadb';
 import { type PostgresServer, startPostgres } from '../support/servers/postgres';
 import { startProxy } from '../support/servers/proxy';
-import { type RedisServer, startRedis } from '../support/servers/redis';
 import { until } from '../support/servers/until';
 import { startZooKeeper } from '../support/servers/zookeeper';
 import { Command, type CliResult, MAIN, ROOT } from './command';
+import { setUp } from './set-up';
 
-let redis: RedisServer;
-let locks: LockService;
-beforeAll(async () => {
-  redis = await startRedis();
-  locks = new LockService({ backend: redisBackend({ url: redis.url, commandTimeout: '15s' }), waitTimeout: '30s' });
-});
-afterAll(async () => {
-  await locks.close();
-  await redis.stop();
-});
+const { store } = setUp({ waitTimeout: '30s' });
 
-const begin = (...args: string[]): Command => new Command(args, { NESTLOCK_URL: redis.url });
+const begin = (...args: string[]): Command => new Command(args, { NESTLOCK_URL: store.redis.url });
 const command = (...args: string[]): Promise<CliResult> => begin(...args).ended;
 const node = (script: string): string[] => ['--', process.execPath, '-e', script];
 /** A script that runs until SIGTERM. It prints "here" at startup, and "told" on the signal. */
@@ -38,17 +28,17 @@ describe('run', () => {
   test('runs one command at a time, and passes its output and exit code on', async () => {
     const first = begin('run', 'migrations', ...node(UNTIL_SIGTERM));
     await first.waitForOutput('here');
-    expect((await locks.inspect('migrations')).holders[0]!.label).toMatch(/\/node$/);
+    expect((await store.locks.inspect('migrations')).holders[0]!.label).toMatch(/\/node$/);
     const second = begin('run', 'migrations', ...node('console.log("mine"); process.exit(3)'));
     await second.waitForOutput('waiting for the lock "migrations", held by ');
     first.signal('SIGTERM');
     await expect(first.ended).resolves.toMatchObject({ code: 5, stdout: 'here\ntold\n' });
     await expect(second.ended).resolves.toMatchObject({ code: 3, stdout: 'mine\n' });
-    expect(await locks.tryAcquire('migrations')).not.toBeNull();
+    expect(await store.locks.tryAcquire('migrations')).not.toBeNull();
   });
 
   test('with --skip and --wait, does not run the command if the lock is held', async () => {
-    const lock = await locks.acquire('busy', { label: 'web-1' });
+    const lock = await store.locks.acquire('busy', { label: 'web-1' });
     // Repeats the command until its output names the lock holder, because the CLI omits the holder if the store replies slowly.
     const naming = (...flags: string[]): Promise<CliResult> =>
       until('the name of the holder', async () => {
@@ -127,7 +117,7 @@ describe('run', () => {
     const script = `${UNTIL_SIGTERM}; process.on('SIGTERM', () => {}); require('node:child_process').spawn('sleep', ['1000'], { stdio: 'inherit' });`;
     const running = begin('run', 'lost', '--ttl', '15s', ...node(script));
     await running.waitForOutput('here');
-    await locks.free('lost');
+    await store.locks.free('lost');
     await expect(running.ended).resolves.toMatchObject({ code: 76, stdout: 'here\ntold\n' });
     expect(running.stderr).toContain('stopped the command. The lock is no longer held');
   });
@@ -138,7 +128,7 @@ describe('run', () => {
   ])('does not say that it has stopped a command that ended before the loss was noticed%s', async (_, once, stderr) => {
     const running = begin('run', 'late', '--ttl', '10m', ...once, ...node(UNTIL_INPUT));
     await running.waitForOutput('here');
-    await locks.free('late');
+    await store.locks.free('late');
     running.writeStdin('end');
     await expect(running.ended).resolves.toMatchObject({ code: 0, stderr: expect.stringContaining(stderr) });
     expect(running.stderr).not.toContain('stopped');
@@ -150,7 +140,7 @@ describe('run', () => {
     running.signal('SIGSTOP');
     running.writeStdin('end');
     await until('the end of the command', () => isGone(Number.parseInt(running.stdout)));
-    await until('the end of the lock', async () => (await locks.inspect('suspended')).holders.length === 0);
+    await until('the end of the lock', async () => (await store.locks.inspect('suspended')).holders.length === 0);
     running.signal('SIGCONT');
     await expect(running.ended).resolves.toMatchObject({
       code: 0,
@@ -160,12 +150,12 @@ describe('run', () => {
   });
 
   test('ends at once when it is stopped while it waits', async () => {
-    const lock = await locks.acquire('wait');
+    const lock = await store.locks.acquire('wait');
     const waiting = begin('run', 'wait', ...node('console.log(1)'));
     await waiting.waitForOutput('waiting');
     waiting.signal('SIGTERM');
     await expect(waiting.ended).resolves.toMatchObject({ code: 143, stdout: '' });
-    await until('nobody who waits', async () => (await locks.inspect('wait')).waiters === 0);
+    await until('nobody who waits', async () => (await store.locks.inspect('wait')).waiters === 0);
     await lock.release();
   });
 
@@ -201,10 +191,10 @@ describe('run', () => {
 test('list shows the locks with their holders, as text, and free ends one', async () => {
   const nasty = 'order:\u001b[31m7';
   const held = await Promise.all(
-    ['order:1', nasty, 'stock'].map((key) => locks.acquire(key, { label: `web-${key.length}` })),
+    ['order:1', nasty, 'stock'].map((key) => store.locks.acquire(key, { label: `web-${key.length}` })),
   );
-  const waiting = locks.acquire('order:1', { label: 'next' });
-  await until('a claim that waits', async () => (await locks.inspect('order:1')).waiters === 1);
+  const waiting = store.locks.acquire('order:1', { label: 'next' });
+  await until('a claim that waits', async () => (await store.locks.inspect('order:1')).waiters === 1);
   const { stdout } = await command('list', 'order:');
   expect(stdout.split('\n').sort()).toEqual([
     '',
@@ -217,7 +207,7 @@ test('list shows the locks with their holders, as text, and free ends one', asyn
     .split('\n')
     .map((line) => JSON.parse(line) as object);
   expect(all).toContainEqual({ key: nasty, holders: [expect.objectContaining({ label: 'web-12' })], waiters: 0 });
-  await redis.command('hset', '{something else}', 'a', '1');
+  await store.redis.command('hset', '{something else}', 'a', '1');
   expect((await command('list', '--prefix', '', 'some')).stdout.trim().split('\n')).toHaveLength(1); // only the header row
   await expect(command('free', 'order:1')).resolves.toMatchObject({
     code: 0,
@@ -374,7 +364,7 @@ test('with a file, works like an application that uses it, and list, free and fo
 
 test('run does not begin the command if its lock has ended before', async () => {
   const NODE_OPTIONS = '--require ./scripts/typescript.cjs --require ./test/cli/blocked.fixture.ts';
-  const env = { NESTLOCK_URL: redis.url, NODE_OPTIONS, BLOCKED_MS: '3000' };
+  const env = { NESTLOCK_URL: store.redis.url, NODE_OPTIONS, BLOCKED_MS: '3000' };
   const { code, stdout, stderr } = await new Command(
     ['run', 'ended', '--ttl', '3s', '--wait', '1s', '--', 'echo', 'begun'],
     env,

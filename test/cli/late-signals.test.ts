@@ -6,7 +6,7 @@ import { setUp } from './set-up';
 import { Terminal } from './terminal';
 
 const NODE_OPTIONS = '--require ./scripts/typescript.cjs --require ./test/cli/late-signals.fixture.ts';
-const { folder, store } = setUp();
+const { folder, store } = setUp({ waitTimeout: '50s' });
 
 const wasRecorded = async (key: string): Promise<boolean> =>
   !(await store.locks.once(key, () => undefined, { remember: '1h' })).ran;

@@ -1,32 +1,20 @@
 // Faults that occur after a command has run for a while. The tests mostly wait, so they run concurrently.
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { redisBackend } from '../../lib/backends/redis';
-import { LockService } from '../../lib/core/lock-service';
 import { isGone } from '../support/servers/process-tree';
 import { startProxy, type Target, type TcpProxy } from '../support/servers/proxy';
-import { type RedisServer, startRedis } from '../support/servers/redis';
 import { until } from '../support/servers/until';
 import { startZooKeeper, type ZooKeeperServer } from '../support/servers/zookeeper';
 import { Command } from './command';
 import { EXPIRING_TTL, Job } from './job';
+import { setUp } from './set-up';
 
-const folder = mkdtempSync(join(tmpdir(), 'nestlock-long-runs-'));
+const { folder, store } = setUp();
 const proxies: TcpProxy[] = [];
-let redis: RedisServer;
 let zookeeper: ZooKeeperServer;
-let locks: LockService;
 beforeAll(async () => {
-  [redis, zookeeper] = await Promise.all([startRedis(), startZooKeeper()]);
-  locks = new LockService({ backend: redisBackend({ url: redis.url, commandTimeout: '15s' }) });
+  zookeeper = await startZooKeeper();
 });
-afterAll(async () => {
-  await locks.close();
-  await Promise.all([redis.stop(), zookeeper.stop(), ...proxies.map((proxy) => proxy.close())]);
-  rmSync(folder, { recursive: true, force: true });
-});
+afterAll(() => Promise.all([zookeeper.stop(), ...proxies.map((proxy) => proxy.close())]));
 
 async function proxyOf(server: Target): Promise<TcpProxy> {
   const proxy = await startProxy(server);
@@ -35,14 +23,14 @@ async function proxyOf(server: Target): Promise<TcpProxy> {
 }
 
 const begin = (key: string, ...args: string[]): Command =>
-  new Command(['run', key, '--wait', '1m', ...args], { NESTLOCK_URL: redis.url });
+  new Command(['run', key, '--wait', '1m', ...args], { NESTLOCK_URL: store.redis.url });
 
 test.concurrent("the lock is held for child processes beyond the watchdog's start timeout of 20 s", async () => {
   const job = new Job(folder, 'slow-exit');
   const run = begin('slow-exit', '--quiet', '-c', `${job.words(24_000).join(' ')}; echo end`);
   await job.waitUntilRunning();
   run.signal('SIGTERM');
-  expect(await job.linesWhileLocked(locks, 'slow-exit')).toBe(0);
+  expect(await job.linesWhileLocked(store.locks, 'slow-exit')).toBe(0);
   expect((await run.ended).stderr).toContain('because child processes are still running');
 });
 
@@ -61,7 +49,7 @@ test.concurrent.each([
     await until('the earlier signal', () => job.signals.length > 0);
   }
   run.writeStdin('\n');
-  expect(await job.linesWhileLocked(locks, key)).toBe(0);
+  expect(await job.linesWhileLocked(store.locks, key)).toBe(0);
   expect(job.signals).toEqual([...(earlier ? [earlier] : []), 'SIGTERM']);
   expect((await run.ended).code).toBe(137);
 });
@@ -69,7 +57,7 @@ test.concurrent.each([
 test.concurrent.each(['up', 'down'])(
   'a kill by the watchdog just before the expiry is reported: the store is %s',
   async (state) => {
-    const proxy = await proxyOf(redis);
+    const proxy = await proxyOf(store.redis);
     const run = begin(state, '--url', proxy.url, '--ttl', EXPIRING_TTL, '-c', 'sleep 1; echo "pid $$"; exec sleep 300');
     await run.waitForOutput('pid ');
     run.signal('SIGSTOP');

@@ -10,7 +10,7 @@ import { EXPIRING_TTL, Job } from './job';
 import { setUp } from './set-up';
 import { Terminal } from './terminal';
 
-const { folder, store } = setUp();
+const { folder, store } = setUp({ waitTimeout: '50s' });
 
 const begin = (...args: string[]): Command => new Command(args, { NESTLOCK_URL: store.redis.url });
 
