@@ -121,8 +121,7 @@ export class Ticks {
       const isBlocked = this.#runs.some((run) => run.time < time && run.since < until && run.until > since);
       const rivals = this.#duties.filter((other) => other.time <= time && other.call.owner !== call.owner);
       const hasDied = ({ call: { owner }, since: from, endedAt = Infinity }: Duty): boolean =>
-        owner.options.isOld ||
-        (from < until && Math.min(owner.diedAt, owner.closingSince) <= endedAt && endedAt + recovery > since);
+        from < until && Math.min(owner.diedAt, owner.closingSince) <= endedAt && endedAt + recovery > since;
       // A winner that loses its lock after the store has recorded the tick cannot start it. That winner must report the tick.
       const isReported = this.#duties.some(
         (other) => other.time === time && events.get(other.call.name)![0]?.outcome === 'missed',

@@ -34,13 +34,9 @@ export class Workload {
     this.#once = new Once(system, calls, holders, ticks, (call, lock) => this.#section(call, lock));
   }
 
-  /**
-   * Schedules a call. If the call's process runs the previous release, and that release cannot handle the call, process 0 makes it instead.
-   */
   schedule(spec: CallSpec, time: number, perform = (owner: Instance) => this.#repeat(spec, owner)): void {
     const { current } = this.system;
-    const isNew = spec.inner || spec.boots || (/resume|once/.test(spec.op) && spec.keeps);
-    this.system.schedule(time, () => current[isNew && current[spec.by]!.options.isOld ? 0 : spec.by]!, perform);
+    this.system.schedule(time, () => current[spec.by]!, perform);
   }
 
   async #repeat(spec: CallSpec, owner: Instance): Promise<void> {

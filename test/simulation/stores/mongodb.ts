@@ -74,8 +74,7 @@ export class MongoStore extends Database<Document> {
     const db = { collection: () => collection, command: () => send('hello', [], hello) };
     const succeed = async () => undefined;
     const client = { connect: succeed, close: succeed, on: succeed, options: { hosts: [] } };
-    // The previous release expects `target` to be the array `[client, db]`, and `lib/` expects an object.
-    const target = Object.assign([client, db], { client, db: () => db });
+    const target = { client, db: () => db };
     const settings = { target, collection: 'nestlock', commandTimeout: this.commandTimeout };
     const open = () => owner.copy.get('backends/mongodb/store', 'mongoStore')(settings);
     return Object.assign(backendOf(owner, 'mongodb', open), { renewsAfter: 0.1 });

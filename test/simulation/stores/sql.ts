@@ -54,7 +54,7 @@ export class SqlStore extends Database<Row> {
       ? new Listener(this.#notifier(owner, send), clock, timeouts, commandTimeout)
       : kit('lease/wakeups', 'noWakeups');
     const statements: Record<string, unknown> = {};
-    for (const [name, run] of Object.entries(this.#statements(owner.options.isOld)))
+    for (const [name, run] of Object.entries(this.#statements()))
       statements[name] = (_: unknown, ...args: any[]) => send([name, ...args], (now) => run(now, ...args));
     const heldRows = async function* (this: SqlStore) {
       const rows = await retry(['list'], (now) => [...this.rows.keys()].map((name) => this.#read(now, name)));
@@ -108,7 +108,7 @@ export class SqlStore extends Database<Row> {
     return { ...row, name, now, stamp, awaited: !this.isPostgres || row.awaited, isMissing: !this.rows.has(name) };
   }
 
-  #statements(isOld = false): Statements {
+  #statements(): Statements {
     const { isPostgres } = this;
     const update = (name: string, changes: Partial<Row>) =>
       this.rows.put(name, { ...(this.rows.get(name) ?? EMPTY), ...changes });
@@ -139,12 +139,8 @@ export class SqlStore extends Database<Row> {
         const shared = isPostgres ? Object.fromEntries(marks) : row.shared;
         return grant(now, claim, { holder, shared, awaited: isPostgres && marks.length > 0 });
       },
-      share: (now, given: Share | RowClaim) => {
-        const row = this.#read(now, given.row);
-        // The previous release shares only a free row, with one claim, and removes all marks.
-        if (isOld && (row.isMissing || row.expiresAt > now)) return undefined;
-        const share = 'claims' in given ? given : { ...given, claims: [given], yields: false, needed: 1, limit: 1 };
-        const after = afterShare(isOld ? { ...row, shared: {} } : row, share);
+      share: (now, share: Share) => {
+        const after = afterShare(this.#read(now, share.row), share);
         if (after) write(after);
         return after && BigInt(after.fence - share.fences + 1);
       },
