@@ -1,9 +1,9 @@
 import { Code, Flags } from './client';
 import { namesOf, prefixOf } from './contenders';
 import { hasCode, type ZooKeeperError } from './failures';
+import type { Listing } from './listings';
 import type { ZooKeeperSettings } from './options';
 import { join } from './paths';
-import type { Listing } from './requests';
 import type { Session } from './session';
 
 /** The parts of `ZooKeeperStore` that a claim's node uses. */
@@ -55,7 +55,7 @@ export class ClaimNode {
       this.isUnconfirmed = true;
       const path = join(lockPath, prefixOf(this.id) + tag);
       const creating = requests.create(path, label ?? '', Flags.ephemeralSequential);
-      const listing = requests.children(lockPath);
+      const listing = requests.sharedChildren(lockPath);
       listing.catch(() => undefined); // awaited below, unless the creation fails too
       try {
         const created = await creating;
@@ -76,7 +76,7 @@ export class ClaimNode {
     const { requests } = this.session;
     try {
       await requests.sync(this.lockPath);
-      const listing = await requests.children(this.lockPath);
+      const listing = await requests.sharedChildren(this.lockPath);
       await this.#useFirst(this.#namesIn(listing));
       if (this.name !== undefined) return listing;
     } catch (error) {

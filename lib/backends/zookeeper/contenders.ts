@@ -28,6 +28,10 @@ interface Contender {
 /** A claim's state in the queue: it holds the lock, waits for a permit, has no node, or waits until the node `behind` is deleted. */
 export type Position = 'held' | 'noPermit' | 'absent' | { readonly behind: string };
 
+/** Indexes of each listing's names, so that the callers that share a listing do not all search it. */
+const POSITIONS = new WeakMap<readonly string[], ReadonlyMap<string, Position>>();
+const BY_PREFIX = new WeakMap<readonly string[], ReadonlyMap<string, readonly string[]>>();
+
 /** Returns the name prefix that identifies a lock request's node if the create response was lost, as in Curator's "protected mode". */
 export function prefixOf(id: string): string {
   return `_c_${id}-`;
@@ -44,28 +48,29 @@ export function tagOf(recipe: Recipe, { mode, permits }: Pick<Contender, 'mode' 
   return mode === 'shared' && Number.isSafeInteger(permits) ? `p${permits}-${tag}` : tag;
 }
 
-/**
- * Returns a claim's position among the children of the lock's node. The position depends only on earlier nodes, so no claim overtakes
- * another, and a holder keeps the lock until its node is deleted. @throws LockConfigError if a child belongs to another recipe
- */
+/** Returns a claim's position among the children of the lock's node. @throws LockConfigError if a child belongs to another recipe */
 export function positionOf(own: string | undefined, names: readonly string[], recipe: Recipe): Position {
-  if (own === undefined || !names.includes(own)) return 'absent';
-  const { mode, number, permits } = parse(own, recipe);
-  let limit = permits;
-  let holders = 1;
-  let nearest: { readonly name: string; readonly number: number } | undefined;
-  for (const name of names) {
-    const other = parse(name, recipe);
-    if (other.number >= number) continue;
-    if (mode === 'exclusive' || other.mode === 'exclusive') {
-      if (!nearest || nearest.number < other.number) nearest = { name, number: other.number };
-    } else {
-      holders++;
-      limit = Math.min(limit, other.permits);
-    }
+  if (own === undefined) return 'absent';
+  if (!POSITIONS.has(names)) POSITIONS.set(names, positionsIn(names, recipe));
+  return POSITIONS.get(names)!.get(own) ?? 'absent';
+}
+
+/**
+ * Returns the position of each node. A position depends only on earlier nodes, so no claim overtakes another, and a holder keeps the lock
+ * until its node is deleted.
+ */
+function positionsIn(names: readonly string[], recipe: Recipe): ReadonlyMap<string, Position> {
+  const queue = names.map((name) => ({ name, ...parse(name, recipe) })).sort((a, b) => a.number - b.number);
+  const positions = new Map<string, Position>();
+  let lastWriter: string | undefined;
+  let limit = Infinity;
+  for (const [i, { name, mode, permits }] of queue.entries()) {
+    const behind = mode === 'exclusive' ? queue[i - 1]?.name : lastWriter;
+    limit = Math.min(limit, permits);
+    positions.set(name, behind === undefined ? (i < limit ? 'held' : 'noPermit') : { behind });
+    if (mode === 'exclusive') lastWriter = name;
   }
-  if (nearest) return { behind: nearest.name };
-  return holders <= limit ? 'held' : 'noPermit';
+  return positions;
 }
 
 /** Checks whether the node's sequence number is unique. Nodes with equal numbers would not wait for each other. */
@@ -83,11 +88,8 @@ export interface Contenders {
 export function contendersIn(names: readonly string[]): Contenders {
   const all = Object.values(RECIPES).flatMap((recipe) => {
     const own = names.filter((name) => read(name, recipe));
-    return own.map((name) => ({
-      name,
-      mode: parse(name, recipe).mode,
-      isHolder: positionOf(name, own, recipe) === 'held',
-    }));
+    const positions = positionsIn(own, recipe);
+    return own.map((name) => ({ name, mode: parse(name, recipe).mode, isHolder: positions.get(name) === 'held' }));
   });
   const holders = all.filter(({ isHolder }) => isHolder);
   return { holders, waiters: all.length - holders.length };
@@ -95,9 +97,18 @@ export function contendersIn(names: readonly string[]): Contenders {
 
 /** Returns a claim's node names, ordered by sequence number. There may be several if create responses were lost. */
 export function namesOf(id: string, names: readonly string[], recipe: Recipe): readonly string[] {
-  const own = names.filter((name) => name.startsWith(prefixOf(id)));
-  if (own.length < 2) return own;
-  return own.sort((a, b) => parse(a, recipe).number - parse(b, recipe).number);
+  if (!BY_PREFIX.has(names)) BY_PREFIX.set(names, groupByPrefix(names));
+  const own = BY_PREFIX.get(names)!.get(prefixOf(id)) ?? [];
+  return [...own].sort((a, b) => parse(a, recipe).number - parse(b, recipe).number);
+}
+
+function groupByPrefix(names: readonly string[]): ReadonlyMap<string, readonly string[]> {
+  const groups = new Map<string, string[]>();
+  for (const name of names) {
+    const prefix = name.replace(/(?:(?:p\d+-)?__READ__|__WRIT__|lock-)-?\d+$/, '');
+    if (!groups.get(prefix)?.push(name)) groups.set(prefix, [name]);
+  }
+  return groups;
 }
 
 /** Parses a node name. Returns `undefined` if the node belongs to another recipe, or is not a lock node. */

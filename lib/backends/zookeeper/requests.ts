@@ -1,13 +1,8 @@
 import { type ClientRequests, Code, defer, Flags, type Stat, type ZooKeeperClient } from './client';
 import { hasCode, ZooKeeperError } from './failures';
+import { type Listing, sharedInBursts } from './listings';
 import type { ZooKeeperSettings } from './options';
 import { isBelow, parentOf } from './paths';
-
-export interface Listing {
-  readonly names: readonly string[];
-  /** The ID (zxid) of the transaction that last created or deleted a child. */
-  readonly zxid: number;
-}
 
 type NodeSettings = Pick<ZooKeeperSettings, 'root' | 'auth'>;
 
@@ -23,6 +18,8 @@ type Start<V extends readonly unknown[]> = (done: (code: number, message: string
 export class Requests {
   /** The number of requests that have ended. Read-only outside this class. */
   replies = 0;
+  /** Lists the children like `children`, but concurrent callers may share a request. */
+  readonly sharedChildren = sharedInBursts((path) => this.children(path));
   readonly #requests: ClientRequests;
   readonly #listings = new Map<string, Promise<Listing>>();
   #isOver = false;

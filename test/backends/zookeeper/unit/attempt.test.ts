@@ -16,7 +16,7 @@ function scene(heartbeats: number, { zxid = 7, fences = 1 } = {}) {
       created.push(`${path.split('/').at(-1)}0000000001`);
       return `/nestlock/k/${created[0]}`;
     },
-    children: async () => ({ names: created, zxid }),
+    sharedChildren: async () => ({ names: created, zxid }),
   };
   let renewals = 0;
   const session = {
