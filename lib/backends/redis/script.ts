@@ -7,6 +7,7 @@
  *    gets it, and is notified. So a free lock never has a live waiter.
  * 4. Notifications may be lost, so waiters also retry `acquire`. If the caller already holds the lock, it is granted again. A
  *    waiter that may be dead gets the lock for only two seconds (a trial grant), and must retry to keep it: see `grantTo`.
+ * 5. The grant step reads every waiter that is on trial. To keep a burst of readers linear, it is skipped where it would grant nothing.
  *
  * One call runs several operations, and returns one reply for each.
  *
@@ -142,9 +143,12 @@ local function createSlowPath()
     extend(limited, ttl)
   end
 
+  -- Returns whether the waiter was in the queue.
   local function removeWaiter(id)
-    if redis.call('ZREM', queue, id) == 1 then redis.call('HDEL', claims, id) end
+    return redis.call('ZREM', queue, id) == 1 and redis.call('HDEL', claims, id)
   end
+
+  local function lastWaiter() return redis.call('ZRANGE', queue, -1, -1)[1] or '' end
 
   -- askedAt: when the waiter last sent its claim; onTrial: whether it has had a trial grant since then.
   local function readClaim(id)
@@ -240,6 +244,7 @@ local function createSlowPath()
         if not claim or expiry < now then
           removeWaiter(id)
         elseif claim.onTrial then
+          if token and from == 0 and (readClaim(lastWaiter()) or {}).onTrial then return token, false end -- all have had their turn
           stays = true -- it has not confirmed its trial grant: skipped until it sends its claim again
         elseif retries > 0 or not isFree(claim.mode, claim.permits) then
           leaseEnd = leaseEnd or nextExpiry()
@@ -330,10 +335,10 @@ local function createSlowPath()
     local permits, wait, countable, channel = rest:match('^(%d+) (%d) (%d) (%S+)$')
     permits, ttl, fences, wait = tonumber(permits), tonumber(ttl), tonumber(fences), wait == '1'
     if redis.call('GET', lock) == id or tonumber(redis.call('ZSCORE', shared, id) or 0) > now then -- it holds the lock
-      local token = reserveTokens(fences)
-      removeWaiter(id)
+      local token, wasOnTrial = reserveTokens(fences), removeWaiter(id)
       addHolder(id, mode, permits, ttl)
-      grantStep(nil) -- the lease may end earlier than the waiters were told
+      -- The lease may end earlier than the waiters were told, unless it replaces a trial grant.
+      if not wasOnTrial then grantStep(nil) end
       return token
     end
 
@@ -388,7 +393,8 @@ local function createSlowPath()
       held = tonumber(expiry) > now
     end
     removeWaiter(id)
-    if grants then grantStep(nil) end
+    -- If the last waiter holds a trial grant, all waiters have had their turn. One that has missed it retries when the trial ends.
+    if grants and not (expiry and tonumber(redis.call('ZSCORE', shared, lastWaiter()) or 0) > now) then grantStep(nil) end
     return held and 1 or 0
   end
 
@@ -429,7 +435,9 @@ local function createSlowPath()
       return type(began) == 'string' and began:match('^%d+$') and redis.call('DEL', KEYS[key]) or 0
     end
     lock, shared, queue, claims, fence, limited = unpack(KEYS, key, key + 5)
-    if operation == 'release' or operation == 'drop' then return release(id, operation == 'release') end
+    if operation == 'release' or operation == 'drop' then -- consecutive releases of one lock share the last one's grant step
+      return release(id, operation == 'release' and not (ARGV[arg + 2] == 'release' and KEYS[key + 6] == lock))
+    end
     if operation == 'reclaim' then return reclaim(id, ttl, tonumber(ARGV[arg + 3]), tonumber(ARGV[arg + 4])) end
     if operation == 'inspect' then return inspect() end
     if operation == 'free' then return free(id) end
