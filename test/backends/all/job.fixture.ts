@@ -49,7 +49,7 @@ export async function startInstance({ choice, prefix, ttl, takeover }: JobSetup)
  */
 async function main([setup, time, hangs]: [JobSetup, number, boolean]): Promise<void> {
   const { jobs } = await startInstance(setup);
-  process.on('message', () => undefined); // keeps the process alive
+  process.on('disconnect', () => process.exit(1)); // keeps the process alive until the test process exits
   Date.now = () => time;
   if (await jobs.cron(() => hangs && new Promise(() => process.send!('started')))) process.send!('ended');
 }

@@ -85,6 +85,7 @@ async function main() {
     },
     close: () => app.close(),
   };
+  process.on('disconnect', () => process.exit(1)); // the test process has exited
   process.on('message', ([name, tick]: [keyof typeof commands, number]) => {
     void Promise.resolve(commands[name](tick)).then((value) => process.send!({ value }));
   });

@@ -145,6 +145,7 @@ const commands = {
 
 export type Commands = typeof commands;
 
+process.on('disconnect', () => process.exit(1)); // the test process has exited
 process.on('message', ([name, key]: [keyof Commands, string]) => {
   commands[name](key).then(
     (value) => process.send!({ value }),

@@ -53,6 +53,7 @@ const locks = new LockService({ backend: makeBackend(backend), ...options });
 const held = new Map<string, Lock>();
 const sections = new Map<string, FinishSection>();
 const observations = new Map<string, Promise<Observation>>();
+const acquisitions = new Map<string, Promise<Lock>>();
 const contended = new Set<string>();
 subscribe('nestlock:contended', (event) => void contended.add((event as LockEvent).key));
 /** Makes `close()` release the held locks, so that the worker can exit at once even if the test has not released them. */
@@ -61,7 +62,9 @@ const stamp = (): string => String(process.hrtime.bigint());
 
 const commands = {
   async acquire(key: string, terms: AcquireOptions): Promise<string> {
-    return keep(key, await locks.acquire(key, { onShutdown, ...terms }));
+    const acquiring = locks.acquire(key, { onShutdown, ...terms });
+    acquisitions.set(key, acquiring);
+    return keep(key, await acquiring);
   },
   /** Acquires the locks of `keysFor(key)`, so that they are at different points of their renewal cycles. Resolves with their tokens. */
   async acquireInPhases(key: string, cycle: number): Promise<string[]> {
@@ -84,9 +87,11 @@ const commands = {
   async resume(key: string, ticket: string): Promise<string> {
     return keep(key, await locks.resume(ticket, { onShutdown }));
   },
-  /** Resolves when a caller of this process has had to wait for the lock. */
+  /** Resolves when a caller of this process has had to wait for the lock. Rejects if the key's last `acquire` ends without waiting. */
   async waiting(key: string): Promise<void> {
-    while (!contended.has(`nestlock:${key}`)) await sleep(5);
+    const ended = acquisitions.get(key)?.then(() => Promise.reject(new Error(`Got ${key} without waiting`)));
+    ended?.catch(() => undefined);
+    while (!contended.has(`nestlock:${key}`)) await Promise.race([sleep(5), ...(ended ? [ended] : [])]);
   },
   /** Waits until the process has been suspended for more than `ms` milliseconds. Resolves with the lock's state right after that. */
   async stall(key: string, ms: number): Promise<LockState> {
@@ -181,7 +186,7 @@ const commands = {
   /** Closes the service and the IPC channel. The process then exits by itself, unless a handle has leaked. */
   async close(): Promise<void> {
     await locks.close();
-    process.disconnect();
+    process.off('disconnect', exitWithParent).disconnect();
   },
 };
 
@@ -227,6 +232,9 @@ function find(lock: Lock): LockState {
   }
   return { held: isHeld, remaining: lock.remainingTime(), error, aborted: signal.aborted };
 }
+
+const exitWithParent = (): never => process.exit(1);
+process.on('disconnect', exitWithParent);
 
 for (const event of ['uncaughtException', 'unhandledRejection', 'warning']) {
   process.on(event, (error: Error) => process.connected && process.send!({ [event]: error.message ?? String(error) }));
