@@ -1,3 +1,4 @@
+const { availableParallelism } = require('node:os');
 const { exports: entries } = require('./package.json');
 const swc = require('./scripts/swc.cjs');
 const { LINUX_TESTS, RELEASE_TESTS } = require('./scripts/test-selection.cjs');
@@ -25,6 +26,8 @@ const omitted = ['sql/failover', 'package/git', 'nest/rabbitmq', 'package/window
   (name) => !process.argv.some((arg) => arg.includes(name)),
 );
 
+const cores = availableParallelism();
+
 /** @type {import('jest').Config} */
 module.exports = {
   globalSetup: '<rootDir>/test/support/global-setup.ts',
@@ -50,9 +53,9 @@ module.exports = {
   ],
   collectCoverageFrom: ['lib/**/*.ts'],
   reporters: [['default', { summaryThreshold: Infinity }]], // scripts/test.mjs lists the failures
-  // Most tests spend their time waiting, so two cores can serve several workers.
-  maxConcurrency: 20,
-  maxWorkers: 7,
+  // Most tests spend their time waiting, so a core can serve several workers. The main tests wait less than the others.
+  maxConcurrency: Math.min(20, 10 * cores),
+  maxWorkers: Math.min(7, (process.env.NESTLOCK_TEST_TIER === 'main' ? 2 : 4) * cores),
   workerGracefulExitTimeout: 10_000, // Node.js needs longer than the usual 500 ms to free the memory of many test files
   testTimeout: 900_000, // much longer than the timeout of `until`, whose error is more specific
 };

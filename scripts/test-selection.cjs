@@ -3,10 +3,10 @@
 
 /** Matches the tests that `npm test` runs. They need no build, and only the packages of `test/support/packages/main`. */
 const MAIN_TESTS = [
-  'test/(unit|nest(?!/rabbitmq)|backends/[a-z]+/unit)(/|$)',
+  'test/(unit|nest(?!/rabbitmq|/types\\.test)|backends/[a-z]+/unit)(/|$)',
   'test/backends/.*/(conformance|faults)(-lease)?\\.test',
   'test/backends/all/coverage\\.test',
-  'test/simulation/(simulation|regressions)\\.test',
+  'test/simulation/simulation\\.test',
   'test/tools/(test-selection|mutants/mutants)\\.test',
 ];
 

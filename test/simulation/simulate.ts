@@ -8,8 +8,11 @@ export function simulate(...args: string[]): string {
   return `${stdout}${stderr}exit code ${status}`;
 }
 
-/** Plays `count` consecutive seeds, and expects at least 1,000 critical sections and no violation. */
+/** Plays `count` consecutive seeds, and expects no violation, and at least five critical sections for each seed. */
 export function expectSeedsToPass(first: number, count: number): void {
-  const summary = `^\\s${count} of ${count} seeds, \\d{4,} critical sections, .* 0 failed\nexit code 0$`;
-  expect(simulate('--from', String(first), '--seeds', String(count))).toMatch(new RegExp(summary));
+  const output = simulate('--from', String(first), '--seeds', String(count));
+  expect(output).toMatch(
+    new RegExp(`^\\s${count} of ${count} seeds, \\d+ critical sections, .* 0 failed\nexit code 0$`),
+  );
+  expect(Number(/(\d+) critical sections/.exec(output)![1])).toBeGreaterThanOrEqual(5 * count);
 }

@@ -1,3 +1,4 @@
+import { IS_MAIN_RUN } from '../support/tier';
 import { prepareCopies } from './copies';
 import { play } from './play';
 import type { Fault, Program } from './program';
@@ -7,7 +8,10 @@ import { prepareLua } from './stores/lua';
 
 beforeAll(() => Promise.all([prepareCopies(), prepareLua()]));
 
-test('the first 200 seeds violate no invariant', () => expectSeedsToPass(1, 200));
+/** Consecutive seeds use the stores in turn. */
+const SEEDS = IS_MAIN_RUN ? 3 * STORE_NAMES.length : 200;
+
+test(`the first ${SEEDS} seeds violate no invariant`, () => expectSeedsToPass(1, SEEDS));
 
 // Tests the faults that the table in docs/safety.md lists for each store. `play` also checks that fencing tokens increase, and that the
 // first holder detects the loss of its lock.

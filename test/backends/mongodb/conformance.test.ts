@@ -5,19 +5,22 @@ import { rowName } from '../../../lib/backends/kit/row-names';
 import { mongoBackend } from '../../../lib/backends/mongodb';
 import type { LockBackend } from '../../../lib/core/backend';
 import { type LockBackendCase, lockBackendCases } from '../../../lib/testing';
-import { essentials } from '../../support/conformance/case-samples';
+import { essentials, forSharedLeaseRule } from '../../support/conformance/case-samples';
 import { type MongoServer, startMongo, startReplicaSet } from '../../support/servers/mongodb';
 import { whereMongoRuns } from '../../support/servers/mongodb-program';
 import { HOST } from '../../support/servers/ports';
 import { startProxy } from '../../support/servers/proxy';
 import { PARTITION_TIMEOUT, LONG_TIMEOUT, UNREACHABLE_TIMEOUT } from '../../support/conformance/command-timeouts';
+import { variantsOf } from '../../support/tier';
 
 const CASES = lockBackendCases(['acquire', 'shared', 'permits', 'handoff', 'leases', 'fair', 'reacquire']);
 
-whereMongoRuns(describe).each([
+const TOPOLOGIES = [
   ['a standalone server', () => startMongo(), essentials(CASES)],
-  ['a replica set', async () => (await startReplicaSet({ size: 1 })).members[0]!, CASES],
-])('mongodb, %s', (_, start, cases) => {
+  ['a replica set', async () => (await startReplicaSet({ size: 1 })).members[0]!, forSharedLeaseRule(CASES)],
+] as const;
+
+whereMongoRuns(describe).each(variantsOf(TOPOLOGIES))('mongodb, %s', (_, start, cases) => {
   let server: MongoServer;
 
   beforeAll(async () => {

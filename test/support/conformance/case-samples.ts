@@ -1,5 +1,6 @@
 import type { LockBackendCase } from '../../../lib/testing';
 import { nonEmpty } from '../non-empty';
+import { IS_MAIN_RUN } from '../tier';
 
 // Selects subsets of the conformance cases. The full suite runs once per store. Additional drivers, topologies and options run only a
 // subset, because most cases would be redundant.
@@ -43,5 +44,8 @@ export const essentials = (cases: Cases): Cases =>
     cases.filter(({ name }) => ESSENTIAL.includes(name)),
     'an essential case',
   );
+
+/** Selects the cases for MySQL and MongoDB. They share the lease rule with PostgreSQL, so a plain `npm test` runs only the subset on them. */
+export const forSharedLeaseRule = (cases: Cases): Cases => (IS_MAIN_RUN ? essentials(cases) : cases);
 
 export const every = (nth: number, cases: Cases): Cases => cases.filter((_, i) => i % nth === 0);

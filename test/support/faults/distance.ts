@@ -8,8 +8,6 @@ import type { Case } from './scenario';
 const ROUND_TRIP = 40;
 /** The ttl of the locks that must be renewed, in ms. One renewal for each of the `MANY` holders would take longer. */
 const TTL = 15_000;
-/** The session timeout, in ms. A heartbeat queues behind the `MANY` requests, which take several seconds on a busy machine. */
-const SESSION_TIMEOUT = 45_000;
 const MANY = 400;
 
 const SHARED: RunOptions = { mode: 'shared' };
@@ -31,8 +29,7 @@ export const DISTANCE: Case = {
     const warn = (warning: unknown): void => void warnings.push(warning);
     const proxy = await scenario.proxy();
     proxy.delay(ROUND_TRIP / 2);
-    const ttl = scenario.store.hasSession ? SESSION_TIMEOUT : TTL;
-    const [near, far] = [await scenario.service({ warn }), await scenario.service({ at: proxy, ttl, warn })];
+    const [near, far] = [await scenario.service({ warn }), await scenario.service({ at: proxy, ttl: TTL, warn })];
     const hasShared = scenario.store.hasShared ?? true;
     const contests = Object.entries(CONTESTS).slice(0, hasShared ? undefined : 1);
     let isOver = false;

@@ -2,6 +2,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Target } from '../servers/proxy';
 import { until, untilRenewed } from '../servers/until';
+import { variantsOf } from '../tier';
 import { PHASES, untilPhase } from './renewal-cycle';
 import type { Case, Scenario } from './scenario';
 
@@ -24,7 +25,7 @@ async function expectKept(scenario: Scenario, at: Partial<Target>, phase: number
   await lock.release();
 }
 
-export const OUTAGES: readonly Case[] = PHASES.flatMap((phase): Case[] => [
+export const OUTAGES: readonly Case[] = variantsOf(PHASES).flatMap((phase): Case[] => [
   {
     name: `the store is briefly unavailable, ${phase * 100} % into a renewal cycle: the lock is kept`,
     needsLease: true,

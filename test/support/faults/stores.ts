@@ -33,8 +33,8 @@ export interface Store {
   readonly isSkipped?: boolean;
   /** Whether the store supports shared locks. Default: true. */
   readonly hasShared?: boolean;
-  /** Whether one heartbeat renews all locks of a process. */
-  readonly hasSession?: boolean;
+  /** Whether the store shares the lease rule with PostgreSQL, so that a plain `npm test` leaves out the faults of processes. */
+  readonly sharesLeaseRule?: boolean;
 }
 
 const sql = (kind: 'postgres' | 'mysql', strategy: SqlStrategy, start: Store['start']): Store => ({
@@ -55,16 +55,16 @@ export const STORES = {
       'zookeeper',
       { connect: `${host}:${port}`, sessionTimeout: ttl, commandTimeout },
     ],
-    hasSession: true,
   },
   'postgres-lease': sql('postgres', 'lease', () => startPostgres()),
   'postgres-transaction': sql('postgres', 'transaction', () => startPostgres()),
-  'mysql-lease': sql('mysql', 'lease', () => startMariaDb()),
+  'mysql-lease': { ...sql('mysql', 'lease', () => startMariaDb()), sharesLeaseRule: true },
   'mysql-transaction': sql('mysql', 'transaction', () => startMariaDb()),
   mongodb: {
     start: () => startMongo(),
     connect: ({ url }, { commandTimeout }) => ['mongodb', { url: url!, commandTimeout }],
     isSkipped: !HAS_MONGO,
+    sharesLeaseRule: true,
   },
   sqlite: {
     start: async () => new LockDatabase(),

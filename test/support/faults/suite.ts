@@ -1,3 +1,4 @@
+import { IS_MAIN_RUN } from '../tier';
 import { CALLER_FAULTS, SERVER_FAULTS } from './cases';
 import { DISTANCE } from './distance';
 import { OUTAGES } from './outages';
@@ -16,9 +17,12 @@ export function describeFaults(name: keyof typeof STORES): void {
 
   const canHappen = ({ needsServer, needsLease }: Case): boolean =>
     !(needsServer && store.isFile) && !(needsLease && store.isTransaction);
+  const callerFaults = CALLER_FAULTS.filter(
+    ({ needsServer }) => needsServer || !(IS_MAIN_RUN && store.sharesLeaseRule),
+  );
 
   (store.isSkipped ? describe.skip : describe)(name, () => {
-    for (const fault of [...OUTAGES, ...CALLER_FAULTS].filter(canHappen))
+    for (const fault of [...OUTAGES, ...callerFaults].filter(canHappen))
       test.concurrent(fault.name, () => Scenario.play(store, place, fault));
     for (const fault of [DISTANCE, ...SERVER_FAULTS].filter(canHappen))
       test(fault.name, () => Scenario.play(store, place, fault));

@@ -1,4 +1,5 @@
 import { lockBackendCases } from '../../../../lib/testing';
+import { forSharedLeaseRule } from '../../../support/conformance/case-samples';
 import { MYSQL_PRODUCT } from '../../../support/servers/mariadb';
 import { expectNothingLeft, MARIADB, runCaseOn, type SqlServer } from '../harness';
 
@@ -10,7 +11,7 @@ describe(`${MYSQL_PRODUCT}, strategy lease`, () => {
   });
   afterAll(() => server?.stop());
 
-  for (const { name, run } of lockBackendCases(MARIADB.capabilities.lease)) {
+  for (const { name, run } of forSharedLeaseRule(lockBackendCases(MARIADB.capabilities.lease))) {
     test.concurrent(name, () => runCaseOn(MARIADB, server, 'lease', run));
   }
 
