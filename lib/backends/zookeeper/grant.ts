@@ -2,6 +2,7 @@ import type { Claim, Grant, Loss, ReleaseAnswer } from '../../core/backend';
 import type { ClaimNode } from './claim-node';
 import { Code } from './client';
 import { hasCode } from './failures';
+import type { Listing } from './listings';
 import type { Session, SessionGrant } from './session';
 
 /** How many fencing tokens are reserved for each zxid (ZooKeeper transaction ID) of the lock's node. */
@@ -22,17 +23,18 @@ export class ZooKeeperGrant implements Grant, SessionGrant {
   #renewalListener: ((validUntil: number) => void) | undefined;
   #answer: Promise<ReleaseAnswer> | undefined;
 
-  /** @param zxid - the ID of the last transaction that changed the lock's children before this grant. It increases with each holder */
+  /** @param listing - shows that the node holds the lock. Its `zxid` increases with each holder */
   constructor(
     private readonly store: { release(grant: ZooKeeperGrant): Promise<ReleaseAnswer> },
     { session, path }: ClaimNode,
     claim: Claim,
-    zxid: number,
+    listing: Listing,
   ) {
     this.session = session;
     this.path = path;
-    this.fence = BigInt(zxid) * BigInt(TOKENS_PER_CHANGE);
-    this.fences = Math.min(claim.fences, TOKENS_PER_CHANGE);
+    const offset = listing.grants++ % TOKENS_PER_CHANGE; // readers that share a listing get different tokens
+    this.fence = BigInt(listing.zxid) * BigInt(TOKENS_PER_CHANGE) + BigInt(offset);
+    this.fences = Math.min(claim.fences, TOKENS_PER_CHANGE - offset);
     this.validUntil = session.validUntil;
     if (session.isOver) this.lose({ reason: 'session', cause: new Error('The session with ZooKeeper has ended') });
     else session.grants.add(this);

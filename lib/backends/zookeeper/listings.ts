@@ -3,6 +3,8 @@ export interface Listing {
   readonly names: readonly string[];
   /** The ID (zxid) of the transaction that last created or deleted a child. */
   readonly zxid: number;
+  /** How many claims this listing has granted the lock to. */
+  grants: number;
 }
 
 /** How many concurrent callers of one path get a request of their own. Sharing a request can cost a further round trip. */

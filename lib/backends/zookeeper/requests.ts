@@ -84,7 +84,7 @@ export class Requests {
 
   children(path: string, watch = false): Promise<Listing> {
     const start: Start<[string[], Stat]> = (done) => this.#requests.a_get_children2(path, watch, done);
-    return this.#send('list', path, start, (names, { pzxid }) => ({ names, zxid: pzxid }));
+    return this.#send('list', path, start, (names, { pzxid }) => ({ names, zxid: pzxid, grants: 0 }));
   }
 
   /**

@@ -24,11 +24,12 @@ describe.each([
   ['readers', { mode: 'shared' }],
   ['permits', { permits: 2 * CALLERS }],
 ] as const)('%s', (_, options) => {
-  it('of a free lock share their listings', async () => {
+  it('of a free lock share their listings, but not their tokens', async () => {
     const locks = await open();
     const held = await Promise.all(Array.from({ length: CALLERS }, () => locks.acquire('k', options)));
     expect(await namesPerCaller()).toBeLessThan(40);
     expect(await nodesOn(zookeeper.server, 'k')).toHaveLength(CALLERS);
+    expect(new Set(held.map(({ fencingToken }) => fencingToken)).size).toBe(CALLERS);
     await releaseAll(held);
   });
 

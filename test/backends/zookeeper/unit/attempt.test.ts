@@ -8,7 +8,7 @@ import { track } from '../../../unit/support';
 const SESSION = 10_000;
 
 /** Starts a claim on a free lock, in a session that counts as alive only after `heartbeats` renewals. */
-function scene(heartbeats: number, { zxid = 7, fences = 1 } = {}) {
+function scene(heartbeats: number, { zxid = 7, fences = 1, grants = 0 } = {}) {
   const clock = new FakeClock();
   const created: string[] = [];
   const requests = {
@@ -16,7 +16,7 @@ function scene(heartbeats: number, { zxid = 7, fences = 1 } = {}) {
       created.push(`${path.split('/').at(-1)}0000000001`);
       return `/nestlock/k/${created[0]}`;
     },
-    sharedChildren: async () => ({ names: created, zxid }),
+    sharedChildren: async () => ({ names: created, zxid, grants }),
   };
   let renewals = 0;
   const session = {
@@ -53,6 +53,17 @@ test('a claim is granted only when heartbeats have proven that its session is al
   await clock.advance(SESSION / 10);
   expect(result.value).toMatchObject({ validUntil: clock.now() + SESSION });
 });
+
+test.each([1_023, 1_024, 5_000])(
+  'the tokens of a listing end below those of the next one, after %d grants',
+  async (grants) => {
+    const [first, next] = [scene(1, { zxid: 7, fences: 1_000, grants }), scene(1, { zxid: 8 })];
+    await Promise.all([first.clock.advance(0), next.clock.advance(0)]);
+    const { fence, fences } = first.result.value as { fence: bigint; fences: number };
+    expect(fences).toBeGreaterThan(0);
+    expect(next.result.value?.fence).toBeGreaterThanOrEqual(fence + BigInt(fences));
+  },
+);
 
 test('a claim rejects if its session cannot be renewed in time, and the error says so', async () => {
   const { clock, result } = scene(Infinity);

@@ -7,7 +7,7 @@ function scene() {
     (path) =>
       new Promise<Listing>((resolve, fail) => {
         const zxid = requests.length;
-        requests.push({ path, reply: () => resolve({ names: [], zxid }), fail });
+        requests.push({ path, reply: () => resolve({ names: [], zxid, grants: 0 }), fail });
       }),
   );
   const burst = (count: number, path = '/k') => Array.from({ length: count }, async () => (await list(path)).zxid);

@@ -64,7 +64,8 @@ async function open() {
   const backend: LockBackend = {
     name: 'zookeeper',
     clock,
-    acquire: async (claim) => new ZooKeeperGrant({ release: async () => 'released' }, node, claim, 1),
+    acquire: async (claim) =>
+      new ZooKeeperGrant({ release: async () => 'released' }, node, claim, { names: [], zxid: 1, grants: 0 }),
     renew: async () => [await session.renew()],
   };
   await clock.advance(3 * TIMEOUT);
