@@ -11,14 +11,24 @@ const TTL = 15_000;
 const MANY = 400;
 
 const SHARED: RunOptions = { mode: 'shared' };
-/** For each key, the options of the nearby instance and of the distant one. */
-const CONTESTS: Record<string, readonly [near: RunOptions, far: RunOptions]> = {
-  writers: [{}, {}],
-  readers: [SHARED, SHARED],
-  'free permits': [{ permits: 2 * MANY }, { permits: 2 * MANY }],
-  'no free permit': [{ permits: 3 }, { permits: 3 }],
-  'a distant writer': [SHARED, {}],
-  'a distant reader': [{}, SHARED],
+
+interface Contest {
+  /** The options of the nearby instance and of the distant one. */
+  readonly near: RunOptions;
+  readonly far: RunOptions;
+  /** The keys that the distant instance holds until they have been renewed. */
+  readonly holds?: readonly string[];
+}
+
+const PERMITS: RunOptions = { permits: 2 * MANY };
+/** The contest for each key. */
+const CONTESTS: Record<string, Contest> = {
+  writers: { near: {}, far: {}, holds: ['kept'] },
+  readers: { near: SHARED, far: SHARED, holds: ['readers'] },
+  'free permits': { near: PERMITS, far: PERMITS, holds: ['other', ...Array<string>(MANY).fill('free permits')] },
+  'no free permit': { near: { permits: 3 }, far: { permits: 3 } },
+  'a distant writer': { near: SHARED, far: {} },
+  'a distant reader': { near: {}, far: SHARED },
 };
 
 export const DISTANCE: Case = {
@@ -30,28 +40,27 @@ export const DISTANCE: Case = {
     const proxy = await scenario.proxy();
     proxy.delay(ROUND_TRIP / 2);
     const [near, far] = [await scenario.service({ warn }), await scenario.service({ at: proxy, ttl: TTL, warn })];
-    const hasShared = scenario.store.hasShared ?? true;
-    const contests = Object.entries(CONTESTS).slice(0, hasShared ? undefined : 1);
-    let isOver = false;
-    const keepBusy = async (key: string, options: RunOptions): Promise<void> => {
-      while (!isOver) await near.run(key, () => sleep(10), options);
-    };
-    const busy = contests.flatMap(([key, [options]]) => [1, 2, 3, 4].map(() => keepBusy(key, options).catch(warn)));
-    try {
-      const held = [await far.acquire('kept')];
-      if (hasShared) {
-        const permit = () => far.acquire('free permits', { permits: 2 * MANY });
-        held.push(await far.acquire('readers', SHARED), ...(await Promise.all(Array.from({ length: MANY }, permit))));
+    const contests = Object.entries(CONTESTS).slice(0, scenario.store.hasShared === false ? 1 : undefined);
+    // One contest at a time: the proxy shares its event loop with both instances. On a slow machine, the nearby callers of all keys
+    // together would stretch each round trip to seconds.
+    for (const [key, { holds = [], ...options }] of contests) {
+      let isOver = false;
+      const keepBusy = async (): Promise<void> => {
+        while (!isOver) await near.run(key, () => sleep(10), options.near);
+      };
+      const call = async (): Promise<void> => {
+        for (let i = 0; i < 3; i++) await far.run(key, () => undefined, options.far);
+      };
+      const busy = [1, 2, 3, 4].map(() => keepBusy().catch(warn));
+      try {
+        const held = await Promise.all(holds.map((each) => far.acquire(each, each === key ? options.far : {})));
+        await Promise.all([call(), ...[...held.slice(0, 1), ...held.slice(-1)].map((lock) => untilRenewed(lock))]);
+        expect(held.filter((lock) => !lock.held)).toHaveLength(0);
+        await Promise.all(held.map((lock) => lock.release()));
+      } finally {
+        isOver = true;
+        await Promise.all(busy);
       }
-      const calls = contests.map(async ([key, [, options]]) => {
-        for (let i = 0; i < 3; i++) await far.run(key, () => undefined, options);
-      });
-      await Promise.all([...calls, ...[held[0]!, held[1] ?? held[0]!, held.at(-1)!].map((lock) => untilRenewed(lock))]);
-      expect(held.filter((lock) => !lock.held)).toHaveLength(0);
-      await Promise.all(held.map((lock) => lock.release()));
-    } finally {
-      isOver = true;
-      await Promise.all(busy);
     }
     expect(warnings).toEqual([]);
   },
