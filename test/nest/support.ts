@@ -10,6 +10,7 @@ import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import { once } from 'node:events';
 import { type IncomingHttpHeaders, type IncomingMessage, request } from 'node:http';
 import type { AddressInfo } from 'node:net';
+import { variantsOf } from '../support/tier';
 import type { Observable } from 'rxjs';
 import { until as waitUntil } from '../support/servers/until';
 
@@ -52,7 +53,7 @@ export function closeLater<T extends { close(): Promise<unknown> }>(app: T): T {
   return app;
 }
 
-export const PLATFORMS = ['express', 'fastify'] as const;
+export const PLATFORMS = variantsOf(['fastify', 'express'] as const);
 export type Platform = (typeof PLATFORMS)[number];
 
 export interface BootOptions {
@@ -176,7 +177,7 @@ export function thrownBy(act: () => unknown): any {
   throw new Error('Expected it to throw');
 }
 
-export const POSITIONS = ['above', 'below', 'first in applyDecorators', 'last in applyDecorators'] as const;
+export const POSITIONS = variantsOf(['first in applyDecorators', 'last in applyDecorators', 'above', 'below'] as const);
 type AnyDecorator = Parameters<typeof applyDecorators>[number];
 export type Position = (typeof POSITIONS)[number];
 

@@ -3,6 +3,7 @@ import { systemClock } from '../../../lib/core/runtime/clock';
 import { checkExclusion } from '../processes/check-exclusion';
 import { wrongClock } from '../servers/clock';
 import { until } from '../servers/until';
+import { IS_MAIN_RUN } from '../tier';
 import { acquireInPhases, keysFor } from './renewal-cycle';
 import { type Case, expectNoOverlap, LONG, SHORT } from './scenario';
 
@@ -252,7 +253,7 @@ export const CALLER_FAULTS: readonly Case[] = [
     async play(scenario) {
       const workers = await Promise.all([0, 0, 32].map((maxLocalHandoffs) => scenario.worker({ maxLocalHandoffs })));
       const keys = ['a', 'b'].map((name) => `${scenario.key} ${name}`);
-      const sections = 10;
+      const sections = IS_MAIN_RUN ? 4 : 10;
       const terms = scenario.store.hasShared === false ? [{}] : [{}, { mode: 'shared', permits: 2 } as const];
       const jobs = keys.flatMap((key) => terms.flatMap((options) => [1, 2].map(() => ({ key, sections, options }))));
       const intervals = (await Promise.all(workers.map((worker) => worker.ask('load', jobs)))).flat();

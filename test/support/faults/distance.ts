@@ -2,6 +2,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { RunOptions } from '../../../lib/core/options';
 import { untilRenewed } from '../servers/until';
+import { IS_MAIN_RUN } from '../tier';
 import type { Case } from './scenario';
 
 /** The round-trip time of the distant instance, in ms. */
@@ -21,10 +22,10 @@ interface Contest {
 }
 
 const PERMITS: RunOptions = { permits: 2 * MANY };
-/** The contest for each key. */
+/** The contest for each key. A plain `npm test` waits for renewals only in the contest with the most holders. */
 const CONTESTS: Record<string, Contest> = {
-  writers: { near: {}, far: {}, holds: ['kept'] },
-  readers: { near: SHARED, far: SHARED, holds: ['readers'] },
+  writers: { near: {}, far: {}, holds: IS_MAIN_RUN ? [] : ['kept'] },
+  readers: { near: SHARED, far: SHARED, holds: IS_MAIN_RUN ? [] : ['readers'] },
   'free permits': { near: PERMITS, far: PERMITS, holds: ['other', ...Array<string>(MANY).fill('free permits')] },
   'no free permit': { near: { permits: 3 }, far: { permits: 3 } },
   'a distant writer': { near: SHARED, far: {} },
