@@ -15,7 +15,8 @@ const LAST = 20_000;
 export async function freePort(): Promise<number> {
   for (;;) {
     const port = randomInt(FIRST, LAST);
-    if ((await isFree(port)) && (await isFree(port + LAST - FIRST)) && (await reserve(port))) return port;
+    // Reserve first: `isFree` listens on the port, so it would disturb an owner that is just starting or restarting its server.
+    if ((await reserve(port)) && (await isFree(port)) && (await isFree(port + LAST - FIRST))) return port;
   }
 }
 
