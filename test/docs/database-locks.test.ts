@@ -15,7 +15,7 @@ let pool: Pool;
 
 beforeAll(async () => {
   server = await startPostgres();
-  pool = new Pool({ connectionString: server.url }).on('error', () => undefined); // the server stops before its sockets have closed
+  pool = new Pool({ connectionString: server.url });
   await pool.query('CREATE TABLE account (id text PRIMARY KEY, balance int NOT NULL, version int NOT NULL DEFAULT 1)');
 });
 beforeEach(() => pool.query("TRUNCATE account; INSERT INTO account (id, balance) VALUES ('7', 100)"));

@@ -38,6 +38,12 @@ const PASSWORD = 'secret';
 export const REMOVE_LEFTOVERS =
   'if cd data && [ -e postmaster.pid ]; then ipcrm -m "$(sed -n "7s/.* //p" postmaster.pid)"; rm postmaster.pid; fi';
 
+/**
+ * Requests an immediate shutdown. SIGTERM would wait for the clients. SIGINT would send each session an error, which a pool emits even
+ * after `end()` has resolved, and which would fail the test that ran last.
+ */
+export const STOP_SIGNAL = 'SIGQUIT';
+
 export function postgresProgram(): Promise<string> {
   return program('postgres', 'postgresql', OTHERWISE);
 }
@@ -107,8 +113,7 @@ export class PostgresServer extends ServerWithClock {
         },
         command: ({ folder }) => [...before(folder), binary, '-D', join(folder, 'data')],
         ready: /database system is ready to accept connections/,
-        // Stop with SIGINT, because SIGTERM would wait for the clients to disconnect.
-        stopSignal: 'SIGINT',
+        stopSignal: STOP_SIGNAL,
         tidy: REMOVE_LEFTOVERS,
       },
       port,

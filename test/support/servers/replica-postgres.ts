@@ -8,6 +8,7 @@ import {
   type PostgresServer,
   REMOVE_LEFTOVERS,
   startPostgres,
+  STOP_SIGNAL,
 } from './postgres';
 import { startProxy, type TcpProxy } from './proxy';
 import type { ReplicaPair } from './replica';
@@ -84,7 +85,7 @@ export class PostgresStandby extends Server {
           ...['-c', `primary_conninfo=${link.url}`, '-c', 'wal_retrieve_retry_interval=200'],
         ],
         ready: /database system is ready to accept (read-only )?connections/,
-        stopSignal: 'SIGINT',
+        stopSignal: STOP_SIGNAL,
         tidy: REMOVE_LEFTOVERS,
       },
       port,
