@@ -1,5 +1,6 @@
 // Many waiters of one key. The tests count the commands that the script runs, so the machine's load does not matter.
 import { createHash } from 'node:crypto';
+import { Redis } from 'ioredis';
 import { keysOf } from '../../../lib/backends/redis/keys';
 import { SCRIPT } from '../../../lib/backends/redis/script';
 import { type RedisServer, startRedis } from '../../support/servers/redis';
@@ -9,6 +10,9 @@ const TTL = 600_000;
 const KEYS = keysOf('k');
 const [, SHARED, QUEUE] = KEYS as [string, string, string];
 const SHA = createHash('sha1').update(SCRIPT).digest('hex');
+const MOVE_EXPIRIES = `
+  for _, id in ipairs(redis.call('ZRANGEBYSCORE', KEYS[1], 1e9, '+inf')) do redis.call('ZADD', KEYS[1], ARGV[1], id) end
+  return redis.call('PEXPIRE', KEYS[1], ARGV[2])`;
 const ids = Array.from({ length: WAITERS }, (_, i) => `reader-${i}`);
 
 let server: RedisServer;
@@ -40,10 +44,18 @@ const queue = () => server.command('zrange', QUEUE, 0, -1);
 /** Queues the operations behind a writer, which then releases its lock. The trial grants end `trial` ms later. */
 async function queueBehindWriter(waiters: readonly Operation[], trial = TTL): Promise<void> {
   await send(write('builder'), ...waiters);
-  await send(release('builder'));
-  const holders = (await server.command('zrangebyscore', SHARED, 1e9, '+inf')) as string[];
-  await server.command('zadd', SHARED, ...holders.flatMap((id) => [Date.now() + trial, id]));
-  await server.command('pexpire', SHARED, TTL);
+  // One transaction releases the lock and moves the expiries, because a stalled machine could otherwise miss the two seconds of the trial.
+  const client = new Redis(server.url);
+  const replies = await client
+    .multi()
+    .evalsha(SHA, KEYS.length, ...KEYS, ...release('builder'))
+    .eval(MOVE_EXPIRIES, 1, SHARED, Date.now() + trial, TTL)
+    .exec()
+    .finally(() => client.disconnect());
+  expect(replies).toEqual([
+    [null, [1]],
+    [null, 1],
+  ]);
 }
 
 async function commandsPerWaiter(action: () => Promise<unknown>): Promise<number> {
