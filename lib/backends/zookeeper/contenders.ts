@@ -18,6 +18,8 @@ export const RECIPES: Readonly<Record<Recipe['name'], Recipe>> = {
 const LAST_NUMBER = 2 ** 31 - 1;
 
 interface Contender {
+  /** The part of the node's name that precedes its tag. */
+  readonly prefix: string;
   readonly mode: LockMode;
   /** The node's sequence number, as an unsigned 32-bit integer: negative numbers occur only after `LAST_NUMBER`. */
   readonly number: number;
@@ -97,15 +99,15 @@ export function contendersIn(names: readonly string[]): Contenders {
 
 /** Returns a claim's node names, ordered by sequence number. There may be several if create responses were lost. */
 export function namesOf(id: string, names: readonly string[], recipe: Recipe): readonly string[] {
-  if (!BY_PREFIX.has(names)) BY_PREFIX.set(names, groupByPrefix(names));
+  if (!BY_PREFIX.has(names)) BY_PREFIX.set(names, groupByPrefix(names, recipe));
   const own = BY_PREFIX.get(names)!.get(prefixOf(id)) ?? [];
   return [...own].sort((a, b) => parse(a, recipe).number - parse(b, recipe).number);
 }
 
-function groupByPrefix(names: readonly string[]): ReadonlyMap<string, readonly string[]> {
+function groupByPrefix(names: readonly string[], recipe: Recipe): ReadonlyMap<string, readonly string[]> {
   const groups = new Map<string, string[]>();
   for (const name of names) {
-    const prefix = name.replace(/(?:(?:p\d+-)?__READ__|__WRIT__|lock-)-?\d+$/, '');
+    const prefix = read(name, recipe)?.prefix ?? '';
     if (!groups.get(prefix)?.push(name)) groups.set(prefix, [name]);
   }
   return groups;
@@ -115,10 +117,10 @@ function groupByPrefix(names: readonly string[]): ReadonlyMap<string, readonly s
 function read(name: string, { tags }: Recipe): Contender | undefined {
   for (const mode of ['exclusive', 'shared'] as const) {
     const tag = tags[mode];
-    const digits = tag === undefined ? undefined : NUMBERS[tag]!.exec(name)?.[1];
+    const [, prefix = '', digits] = (tag && NUMBERS[tag]!.exec(name)) || [];
     if (digits === undefined) continue;
     const limit = mode === 'shared' ? PERMITS.exec(name)?.[1] : undefined;
-    return { mode, number: Number(digits) >>> 0, permits: limit === undefined ? Infinity : Number(limit) };
+    return { prefix, mode, number: Number(digits) >>> 0, permits: limit === undefined ? Infinity : Number(limit) };
   }
   return undefined;
 }
@@ -148,5 +150,5 @@ const NUMBERS: Readonly<Record<string, RegExp>> = {
 const PERMITS = /^_c_[\da-f-]{36}-p(\d+)-/;
 
 function nameWith(tag: string): RegExp {
-  return new RegExp(`^(?:_c_[\\da-f-]+-|[\\da-f-]{32,36}-?)?${tag}(\\d{10}|-\\d{9,10})$`, 'i');
+  return new RegExp(`^(_c_[\\da-f-]+-|[\\da-f-]{32,36}-?)?${tag}(\\d{10}|-\\d{9,10})$`, 'i');
 }
