@@ -7,7 +7,8 @@
  *    gets it, and is notified. So a free lock never has a live waiter.
  * 4. Notifications may be lost, so waiters also retry `acquire`. If the caller already holds the lock, it is granted again. A
  *    waiter that may be dead gets the lock for only two seconds (a trial grant), and must retry to keep it: see `grantTo`.
- * 5. The grant step reads every waiter that is on trial. To keep a burst of readers linear, it is skipped where it would grant nothing.
+ * 5. The grant step reads every waiter that is on trial. To keep a burst of readers linear, it is skipped or cut short while others
+ *    are on trial. A waiter that missed its own trial grant can therefore wait until theirs end.
  *
  * One call runs several operations, and returns one reply for each.
  *
