@@ -1,23 +1,14 @@
-import { createHash, randomInt } from 'node:crypto';
-import { types } from 'node:util';
+import { createHash } from 'node:crypto';
 import { nextTick, setImmediate, systemClock } from '../../core/runtime/clock';
-import { type Timeout, Timeouts } from '../kit/timeouts';
+import { Timeouts } from '../kit/timeouts';
 import { explainHost, withAddress, messageOf } from '../kit/unavailable';
 import { isCluster, type OwnRedisClient, statusOf } from './connection/client';
-import {
-  backendClosed,
-  isAbandoned,
-  isCrossSlot,
-  isDriverTimeout,
-  isPermanent,
-  isTemporary,
-  describeTimeout,
-  unavailable,
-} from './connection/failures';
-import type { Membership } from './failover/membership';
+import { backendClosed, describeTimeout, isCrossSlot, isPermanent, unavailable } from './connection/failures';
 import type { RedisSettings } from './connection/options';
 import { addressOf } from './connection/location';
 import { ConnectionProbe } from './connection/probe';
+import type { FailoverGate } from './failover-gate';
+import { Operation, type OperationCallbacks, type OperationOwner, PARTS } from './operation';
 import { ReplicaWaits } from './replica-waits';
 import { SCRIPT } from './script';
 import { type Topology, topologyOf } from './topology';
@@ -37,96 +28,11 @@ const RESEND_DELAY = 100;
 /** The delay before the topology is checked again after a temporary error, such as LOADING, in ms. */
 const RECHECK_AFTER = 10_000;
 
-/** While an operation has no reply, the connection is probed every `commandTimeout / PARTS` ms. */
-const PARTS = 4;
-
-/** Receives an operation's outcome exactly once, unless the operation is cancelled. Callbacks are measurably faster than promises. */
-export interface OperationCallbacks {
-  onReply(operation: Operation): void;
-  /** Called with a LockUnavailableError, within `commandTimeout`. */
-  onError(error: Error): void;
-}
-
-/** One operation of the Lua script on one lock. Operations are idempotent, so they are retried until `commandTimeout` has elapsed. */
-export class Operation implements Timeout {
-  readonly isRelease: boolean;
-  /** The last Redis command that carried this operation. Until the first send, a retried lock request keeps its previous command here. */
-  request: Promise<unknown> | undefined;
-  /** The local time just before `request` was sent. */
-  sentAt = 0;
-  /** The script's reply, once it has arrived. */
-  value: unknown;
-  /** Whether the server may have run the operation twice, because it was resent after a failure. */
-  mayBeRepeated = false;
-  /** Set if too few replicas confirmed the request. An acquisition or renewal then fails with this error. */
-  unconfirmed: Error | undefined;
-  /** Whether the operation has succeeded, failed or been cancelled. */
-  isDone = false;
-  /** Whether the operation is held back because the client is disconnected, the server is being checked, or `Membership` blocks it. */
-  isWaiting = false;
-  // The fields that `Timeouts` manages: see the `Timeout` interface.
-  setIndex = -1;
-  ms = 0;
-  due = 0;
-  #partsOver = 0;
-  #retries = 0;
-  #lastError: unknown;
-
-  constructor(
-    private readonly batcher: Batcher,
-    readonly keys: readonly string[],
-    /** The operation's name and arguments: see `ARGV` in script.ts. */
-    readonly args: readonly string[],
-    private readonly callbacks: OperationCallbacks,
-  ) {
-    this.isRelease = args[0] === 'release';
-  }
-
-  fail(error: Error): void {
-    if (this.isDone) return;
-    this.batcher.end(this);
-    this.callbacks.onError(error);
-  }
-
-  onTimeout(): void {
-    if (++this.#partsOver < PARTS) return this.batcher.onDelay(this);
-    const { settings, connectionError, membership } = this.batcher;
-    const error = this.#lastError ?? connectionError ?? membership?.error;
-    const cause = isDriverTimeout(error) ? undefined : error;
-    const ms = settings.commandTimeout;
-    const why = cause
-      ? `${this.#lastError ? 'could not be used' : 'did not answer'} within ${ms} ms`
-      : this.batcher.timeoutReason;
-    this.fail(unavailable(`Redis ${why}`, cause));
-  }
-
-  onReply(value: unknown, wasResent: boolean): void {
-    if (types.isNativeError(value)) return this.onError(value);
-    if (this.isDone) return;
-    if (this.unconfirmed && !this.isRelease && Number(value) > 0) return this.fail(this.unconfirmed);
-    this.value = value;
-    this.mayBeRepeated = wasResent || this.#retries > 0;
-    this.batcher.end(this);
-    this.callbacks.onReply(this);
-  }
-
-  onError(error: unknown): void {
-    if (isPermanent(error)) return this.fail(unavailable('Redis cannot be used', error));
-    if (!isAbandoned(error)) this.#lastError = error;
-    if (!isAbandoned(error) && !isTemporary(error)) this.batcher.membership?.rejoin();
-    const retry = (): void => {
-      if (!this.isDone) this.batcher.enqueue(this);
-    };
-    const delay = 20 * 2 ** Math.min(this.#retries++, 4); // in ms
-    systemClock.setTimeout(retry, delay + randomInt(delay)).unref?.();
-  }
-}
-
 /**
  * Batches the operations of one event loop iteration into shared script calls, if the server has shown that it is a single Redis.
  * Sends nothing before the client is ready, since the client would queue commands for as long as the server is down.
  */
-export class Batcher {
+export class Batcher implements OperationOwner {
   readonly #isCluster: boolean;
   /** The operations to send at the end of this turn of the event loop. */
   #queue: Operation[] = [];
@@ -151,7 +57,7 @@ export class Batcher {
     private readonly client: OwnRedisClient,
     readonly settings: Pick<RedisSettings, 'commandTimeout' | 'notifications' | 'replicas' | 'options'>,
     /** Decides which operations may be sent after a failover. If undefined, no operation is blocked. */
-    readonly membership?: Membership,
+    readonly membership?: FailoverGate,
   ) {
     this.hasSeveralSlots = this.#isCluster = isCluster(client);
     if (!settings.notifications) this.#topology = 'unknown'; // the option is meant for proxies

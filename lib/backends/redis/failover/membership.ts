@@ -7,6 +7,7 @@ import { atExit } from '../../../core/shutdown/process-exit';
 import { messageOf } from '../../kit/unavailable';
 import { type OwnRedisClient, statusOf } from '../connection/client';
 import { isPermanent, isTemporary } from '../connection/failures';
+import type { FailoverGate } from '../failover-gate';
 import { JOIN, type JoinReply, KEYS, LEAVE } from './registry';
 import { Confirmations } from './replicas';
 
@@ -55,7 +56,7 @@ interface MembershipSettings {
  * On each new connection, a process restores its locks and joins the registry (the list of members in Redis) before it sends anything
  * else. Acquiring a lock therefore needs no extra commands. For the rules, see docs/internals/decisions/0019-redis-failovers.md.
  */
-export class Membership {
+export class Membership implements FailoverGate {
   /**
    * Limits the Redis operations. `unjoined` allows only restoring locks, `joined` everything except granting locks, and `open` everything.
    * `contested` is like `joined`, but also blocks renewals: a missing member may still trust the old primary, where leases expire.

@@ -1,0 +1,9 @@
+/** What the lock protocol needs from the option `grace`. `Membership` in `failover/` implements and documents it. */
+export interface FailoverGate {
+  readonly isPrimary: boolean;
+  readonly blockReason: string | undefined;
+  readonly error: unknown;
+  admits(operation: string, now: number): boolean;
+  rejoin(): void;
+  warnOfShards(): void;
+}

@@ -1,0 +1,102 @@
+import { randomInt } from 'node:crypto';
+import { types } from 'node:util';
+import { systemClock } from '../../core/runtime/clock';
+import type { Timeout } from '../kit/timeouts';
+import { isAbandoned, isDriverTimeout, isPermanent, isTemporary, unavailable } from './connection/failures';
+import type { FailoverGate } from './failover-gate';
+
+/** While an operation has no reply, the connection is probed every `commandTimeout / PARTS` ms. */
+export const PARTS = 4;
+
+/** The part of the `Batcher` that an operation needs. */
+export interface OperationOwner {
+  readonly settings: { readonly commandTimeout: number };
+  readonly membership?: FailoverGate | undefined;
+  readonly connectionError: unknown;
+  readonly timeoutReason: string;
+  enqueue(operation: Operation): void;
+  onDelay(operation: Operation): void;
+  end(operation: Operation): void;
+}
+
+/** Receives an operation's outcome exactly once, unless the operation is cancelled. Callbacks are measurably faster than promises. */
+export interface OperationCallbacks {
+  onReply(operation: Operation): void;
+  /** Called with a LockUnavailableError, within `commandTimeout`. */
+  onError(error: Error): void;
+}
+
+/** One operation of the Lua script on one lock. Operations are idempotent, so they are retried until `commandTimeout` has elapsed. */
+export class Operation implements Timeout {
+  readonly isRelease: boolean;
+  /** The last Redis command that carried this operation. Until the first send, a retried lock request keeps its previous command here. */
+  request: Promise<unknown> | undefined;
+  /** The local time just before `request` was sent. */
+  sentAt = 0;
+  /** The script's reply, once it has arrived. */
+  value: unknown;
+  /** Whether the server may have run the operation twice, because it was resent after a failure. */
+  mayBeRepeated = false;
+  /** Set if too few replicas confirmed the request. An acquisition or renewal then fails with this error. */
+  unconfirmed: Error | undefined;
+  /** Whether the operation has succeeded, failed or been cancelled. */
+  isDone = false;
+  /** Whether the operation is held back because the client is disconnected, the server is being checked, or `Membership` blocks it. */
+  isWaiting = false;
+  // The fields that `Timeouts` manages: see the `Timeout` interface.
+  setIndex = -1;
+  ms = 0;
+  due = 0;
+  #partsOver = 0;
+  #retries = 0;
+  #lastError: unknown;
+
+  constructor(
+    private readonly batcher: OperationOwner,
+    readonly keys: readonly string[],
+    /** The operation's name and arguments: see `ARGV` in script.ts. */
+    readonly args: readonly string[],
+    private readonly callbacks: OperationCallbacks,
+  ) {
+    this.isRelease = args[0] === 'release';
+  }
+
+  fail(error: Error): void {
+    if (this.isDone) return;
+    this.batcher.end(this);
+    this.callbacks.onError(error);
+  }
+
+  onTimeout(): void {
+    if (++this.#partsOver < PARTS) return this.batcher.onDelay(this);
+    const { settings, connectionError, membership } = this.batcher;
+    const error = this.#lastError ?? connectionError ?? membership?.error;
+    const cause = isDriverTimeout(error) ? undefined : error;
+    const ms = settings.commandTimeout;
+    const why = cause
+      ? `${this.#lastError ? 'could not be used' : 'did not answer'} within ${ms} ms`
+      : this.batcher.timeoutReason;
+    this.fail(unavailable(`Redis ${why}`, cause));
+  }
+
+  onReply(value: unknown, wasResent: boolean): void {
+    if (types.isNativeError(value)) return this.onError(value);
+    if (this.isDone) return;
+    if (this.unconfirmed && !this.isRelease && Number(value) > 0) return this.fail(this.unconfirmed);
+    this.value = value;
+    this.mayBeRepeated = wasResent || this.#retries > 0;
+    this.batcher.end(this);
+    this.callbacks.onReply(this);
+  }
+
+  onError(error: unknown): void {
+    if (isPermanent(error)) return this.fail(unavailable('Redis cannot be used', error));
+    if (!isAbandoned(error)) this.#lastError = error;
+    if (!isAbandoned(error) && !isTemporary(error)) this.batcher.membership?.rejoin();
+    const retry = (): void => {
+      if (!this.isDone) this.batcher.enqueue(this);
+    };
+    const delay = 20 * 2 ** Math.min(this.#retries++, 4); // in ms
+    systemClock.setTimeout(retry, delay + randomInt(delay)).unref?.();
+  }
+}
