@@ -199,3 +199,27 @@ it.each([
     await second.stop();
   },
 );
+
+it.each(['upstream failure', 'ERR failed to run script: too many open file descriptors'])(
+  'an outage that a proxy reports as %p does not end the protection, although the next command works',
+  async (refusal) => {
+    const [first, second] = [redis.server, await startRedis()];
+    const proxy = await startReportingProxy(first, refusal);
+    const [holder, other] = [await serviceWithGrace(first.url), await serviceWithGrace(proxy.url)];
+    for (const locks of [holder, other]) await until('a lock', () => locks.run('warm', () => true));
+    await follow(second, first);
+    await second.command('replicaof', 'no', 'one');
+    const lock = await holder.acquire('k');
+    let heartbeats = 0;
+    proxy.onRefusal((request) => request.includes(MEMBERS) && ++heartbeats === 8 && proxy.routeTo(second));
+    proxy.routeTo(undefined);
+    await until('the end of the outage', () => heartbeats >= 8);
+    await expect(other.tryAcquire('k')).rejects.toThrow(LockUnavailableError);
+    expect(await second.command('exists', '{nestlock:k}')).toBe(0);
+    expect(await second.command('zcard', MEMBERS)).toBe(1); // the process has joined
+    await lock.release();
+    await other.close();
+    proxy.close();
+    await second.stop();
+  },
+);

@@ -4,9 +4,10 @@ import { HOST } from '../../support/servers/ports';
 import type { Target } from '../../support/servers/proxy';
 
 /** Starts a proxy like Envoy: while it has no server, it keeps client connections open and replies to each command with an error. */
-export async function startReportingProxy(first: Target) {
+export async function startReportingProxy(first: Target, refusal = 'upstream failure') {
   let target: Target | undefined = first;
   let refusals = 0;
+  let onRefusal = (_: string): unknown => undefined;
   const all = new Set<Socket>();
   const server = createServer((client) => {
     let upstream: Socket | undefined;
@@ -16,7 +17,8 @@ export async function startReportingProxy(first: Target) {
       const commands = data.toString('latin1').match(/(^|\r\n)\*\d+\r\n\$/g) ?? [];
       if (!target) {
         refusals++;
-        return client.write('-upstream failure\r\n'.repeat(commands.length));
+        onRefusal(data.toString('latin1'));
+        return client.write(`-${refusal}\r\n`.repeat(commands.length));
       }
       if (!upstream || upstreamTarget !== target) {
         upstreamTarget = target;
@@ -38,6 +40,8 @@ export async function startReportingProxy(first: Target) {
     routeTo(next: Target | undefined): void {
       target = next;
     },
+    /** Calls the listener with each request that is about to be answered with an error. */
+    onRefusal: (listener: typeof onRefusal): void => void (onRefusal = listener),
     close(): void {
       server.close();
       for (const socket of all) socket.destroy();

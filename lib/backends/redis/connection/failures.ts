@@ -88,6 +88,11 @@ export function isPermanent(error: unknown): boolean {
   return (knownErrorOf(error)?.[1] ?? 'retry') !== 'retry';
 }
 
+/** Checks whether a script has failed for a permanent reason, or with an error that the server attributes to the script. */
+export function isRefusedScript(error: unknown): boolean {
+  return isPermanent(error) || /user_script|Error (running|compiling) script/.test(messageOf(error));
+}
+
 /** Checks whether an error is known to be temporary, such as LOADING or OOM. */
 export function isTemporary(error: unknown): boolean {
   return knownErrorOf(error)?.[1] === 'retry' || /\b(LOADING|BUSY|MASTERDOWN)\b/.test(messageOf(error));

@@ -6,10 +6,10 @@ import { emitWarning } from '../../../core/input/checks';
 import { atExit } from '../../../core/shutdown/process-exit';
 import { messageOf } from '../../kit/unavailable';
 import { type OwnRedisClient, statusOf } from '../connection/client';
-import { isPermanent, isTemporary } from '../connection/failures';
+import { isRefusedScript, isTemporary } from '../connection/failures';
 import type { FailoverGate } from '../failover-gate';
 import { JOIN, type JoinReply, KEYS, LEAVE } from './registry';
-import { Confirmations } from './replicas';
+import { Confirmations, type Heartbeat } from './replicas';
 
 /** The interval between a process's heartbeats, and how long after its last heartbeat the process is considered dead, in ms. */
 const HEARTBEAT_INTERVAL = 2_000;
@@ -30,11 +30,14 @@ const NEEDS_ALL_LOCKS = new Set(['acquire', 'acquireShared', 'resume', 'free']);
 /** The operations that are safe to send to a primary that was replaced. */
 const HARMLESS = new Set(['release', 'outdate', 'inspect', 'recall', 'forget']);
 
-/** After this many failed runs of the JOIN script (registry.ts), a process gives up if the error is permanent or other scripts work. */
-const MAX_ATTEMPTS = 5;
+/** A process gives up after the server has refused the JOIN script (registry.ts) this many times without a success in between. */
+const MAX_REFUSALS = 5;
 
 /** The longest delay between two runs of the JOIN script while new locks are blocked, in ms. */
 const MAX_DELAY = 250;
+
+/** One run of `#join`: the server that has this process's locks, or '', and the failed attempts since the server last granted locks. */
+type Round = { server: string; attempts: number; refusals: number };
 
 interface MembershipSettings {
   /** How long new locks wait for a process that does not reconnect, in ms. */
@@ -76,8 +79,8 @@ export class Membership implements FailoverGate {
   #primaryUntil = 0;
   /** A newly joined server may be the old primary. Until this local time, replicas must confirm it even without `min-replicas-to-write`. */
   #newUntil = 0;
-  /** Incremented for each connection, so that the `#join` loop of an earlier connection stops. */
-  #round = 0;
+  /** Replaced for each connection, so that the `#join` loop of an earlier connection stops. */
+  #round: Round | undefined;
   #hasWarned = false;
   #isChecked = false;
   #onChecked!: (warning?: string) => void;
@@ -94,7 +97,7 @@ export class Membership implements FailoverGate {
     this.#confirmations = new Confirmations(client);
     client.on('ready', () => void this.#join());
     client.on('close', () => {
-      this.#round++;
+      this.#round = undefined;
       this.#stage = 'unjoined';
     });
     const status = statusOf(client);
@@ -151,7 +154,7 @@ export class Membership implements FailoverGate {
    * the membership lasts until the replicas should have received that lock.
    */
   async leave(): Promise<void> {
-    this.#round++;
+    this.#round = undefined;
     this.#stopWaitingForExit?.();
     this.#stopWaitingForExit = undefined;
     if (this.#stage === 'unjoined') return;
@@ -162,72 +165,78 @@ export class Membership implements FailoverGate {
 
   /** Restores the locks, joins the registry, and then sends heartbeats until the connection is lost. */
   async #join(): Promise<void> {
-    const round = ++this.#round;
-    const isOver = (): boolean => round !== this.#round;
+    const round = (this.#round = { server: '', attempts: 0, refusals: 0 });
     this.#stopWaitingForExit ??= atExit(() => void this.leave());
     this.#stage = 'unjoined';
     this.#primaryUntil = 0;
     this.#confirmations.reset();
-    let server = '';
-    for (let attempts = 1; ; attempts++) {
-      let delay = Math.min(10 * attempts, MAX_DELAY);
-      try {
-        if (server === '') await this.settings.restoreLocks();
-        if (isOver()) return;
-        const sentAt = systemClock.now();
-        const [current, wait = 0, time = 0, isNew, needsReplicas, written = '', applied = []] =
-          await this.#sendHeartbeat(server);
-        if (isOver()) return;
-        if (current === undefined) return this.#giveUp('INFO does not name the server');
-        if (server !== '' && server !== current) return void this.#join(); // a failover behind a proxy: start again
-        server = current;
-        if (server !== this.#joined.server)
-          this.#joined = { server, contestedUntil: systemClock.now() + OLD_PRIMARY_OVERLAP + CONFIRMATION_TTL };
-        if (isNew) [this.#newUntil, this.#primaryUntil] = [sentAt + OLD_PRIMARY_OVERLAP, 0];
-        const lasts = needsReplicas ? CONFIRMATION_TTL : MEMBER_TIMEOUT; // how long the server is trusted to stay primary, in ms
-        this.#primaryUntil = Math.min(this.#primaryUntil, sentAt + lasts);
-        const wasPrimary = this.isPrimary;
-        const heartbeat = { sentAt, time };
-        const needsNoConfirmation = !needsReplicas && (applied.length === 0 || sentAt >= this.#newUntil);
-        let confirmed = this.#confirmations.onHeartbeat(heartbeat, written, applied);
-        if (needsNoConfirmation || (!wasPrimary && (await this.#confirmations.ask(applied)))) confirmed = heartbeat;
-        if (isOver()) return;
-        if (confirmed) {
-          this.#primaryUntil = Math.max(this.#primaryUntil, confirmed.sentAt + lasts);
-          this.#recordHeartbeat(confirmed.time, needsReplicas === 1);
-        }
-        this.error = undefined;
-        this.#report();
-        const isOpen = wait <= 0 && this.isPrimary;
-        const isContested = wait > 0 && needsReplicas && sentAt < this.#joined.contestedUntil;
-        this.#enter(isOpen ? 'open' : isContested ? 'contested' : 'joined', !wasPrimary && this.isPrimary);
-        if (isOpen) {
-          [attempts, delay] = [0, HEARTBEAT_INTERVAL];
-          this.settings.onHeartbeat();
-        } else if (wait > 0) delay = Math.min(delay, wait);
-      } catch (error) {
-        if (isOver()) return;
-        this.error = error;
-        if (!isTemporary(error) && !(error instanceof LockUnavailableError)) {
-          [this.#stage, server] = ['unjoined', '']; // a proxy may route the next command to another server
-          const isUnrecoverable = attempts >= MAX_ATTEMPTS && (isPermanent(error) || (await this.#otherScriptsWork()));
-          if (isOver()) return;
-          if (isUnrecoverable) return this.#giveUp(messageOf(error));
-        }
-      }
+    while (round === this.#round) {
+      const backoff = Math.min(10 * ++round.attempts, MAX_DELAY);
+      const wait = await this.#heartbeat(round).catch((error: unknown) => this.#onError(round, error));
+      if (round !== this.#round) return;
+      const delay = round.attempts === 0 ? HEARTBEAT_INTERVAL : Math.min(backoff, wait || backoff);
       await sleepUnref(systemClock, delay + randomInt(20));
-      if (isOver()) return;
     }
   }
 
-  /** Records a heartbeat's server time. A heartbeat counts as durable once it is replicated, or older than `DATA_LOSS_WINDOW`. */
-  #recordHeartbeat(time: number, isReplicated: boolean): void {
+  /** Sends a heartbeat, and updates how long the server is trusted to be the primary. Resolves with the result of `#advance`. */
+  async #heartbeat(round: Round): Promise<number | void> {
+    if (round.server === '') await this.settings.restoreLocks();
+    if (round !== this.#round) return;
+    const sentAt = systemClock.now();
+    const reply = await this.#runJoinScript(round.server);
+    if (round !== this.#round) return;
+    if (reply.length === 0) return this.#giveUp('INFO does not name the server');
+    const [server, wait, time, isNew, needsReplicas, written, applied] = reply;
+    if (round.server !== '' && round.server !== server) return void this.#join(); // a failover behind a proxy: start again
+    this.#onJoined(round, server, sentAt, isNew === 1);
+    const lasts = needsReplicas ? CONFIRMATION_TTL : MEMBER_TIMEOUT; // how long the server is trusted to stay primary, in ms
+    this.#primaryUntil = Math.min(this.#primaryUntil, sentAt + lasts);
+    const [wasPrimary, heartbeat] = [this.isPrimary, { sentAt, time }];
+    const needsNoConfirmation = !needsReplicas && (applied.length === 0 || sentAt >= this.#newUntil);
+    let confirmed = this.#confirmations.onHeartbeat(heartbeat, written, applied);
+    if (needsNoConfirmation || (!wasPrimary && (await this.#confirmations.ask(applied)))) confirmed = heartbeat;
+    if (round !== this.#round) return;
+    if (confirmed) this.#confirm(confirmed, lasts, needsReplicas === 1);
+    return this.#advance(round, wait, needsReplicas === 1 && sentAt < this.#joined.contestedUntil, wasPrimary);
+  }
+
+  #onJoined(round: Round, server: string, sentAt: number, isNew: boolean): void {
+    [round.server, round.refusals] = [server, 0];
+    if (server !== this.#joined.server)
+      this.#joined = { server, contestedUntil: systemClock.now() + OLD_PRIMARY_OVERLAP + CONFIRMATION_TTL };
+    if (isNew) [this.#newUntil, this.#primaryUntil] = [sentAt + OLD_PRIMARY_OVERLAP, 0];
+  }
+
+  /** Enters the stage that a heartbeat allows. Returns the server's remaining `wait` for missing members, in ms, if there is one. */
+  #advance(round: Round, wait: number, isContested: boolean, wasPrimary: boolean): number | void {
+    this.error = undefined;
+    this.#report();
+    const isOpen = wait <= 0 && this.isPrimary;
+    this.#enter(isOpen ? 'open' : wait > 0 && isContested ? 'contested' : 'joined', !wasPrimary && this.isPrimary);
+    if (!isOpen) return Math.max(0, wait);
+    round.attempts = 0;
+    this.settings.onHeartbeat();
+  }
+
+  /** Handles a failed heartbeat. An unknown error may come from a proxy during an outage, so it never ends the protection. */
+  #onError(round: Round, error: unknown): void {
+    if (round !== this.#round) return;
+    this.error = error;
+    if (isTemporary(error) || error instanceof LockUnavailableError) return;
+    [this.#stage, round.server] = ['unjoined', '']; // a proxy may route the next command to another server
+    if (isRefusedScript(error) && ++round.refusals >= MAX_REFUSALS) this.#giveUp(messageOf(error));
+  }
+
+  /** Trusts the server for `lasts` ms from a heartbeat, which counts as durable once it is replicated, or older than `DATA_LOSS_WINDOW`. */
+  #confirm({ sentAt, time }: Heartbeat, lasts: number, isReplicated: boolean): void {
+    this.#primaryUntil = Math.max(this.#primaryUntil, sentAt + lasts);
     const [, last] = (this.#heartbeatTimes ??= [time, time]);
     if (isReplicated) this.#heartbeatTimes = [time, time];
     else if (time >= last + DATA_LOSS_WINDOW) this.#heartbeatTimes = [last, time];
   }
 
-  #sendHeartbeat(server: string): Promise<JoinReply> {
+  #runJoinScript(server: string): Promise<JoinReply> {
     const { grace } = this.settings;
     const counts = MEMBER_TIMEOUT + grace;
     const countedUntil = this.#heartbeatTimes ? this.#heartbeatTimes[0] + counts : 0;
@@ -237,22 +246,13 @@ export class Membership implements FailoverGate {
     return this.client.eval(JOIN, KEYS.length, ...KEYS, ...args) as Promise<JoinReply>;
   }
 
-  /** Runs a trivial script. If that script succeeds, the error is specific to the JOIN script. */
-  #otherScriptsWork(): Promise<boolean> {
-    const exists = this.client.eval(`return redis.call('EXISTS', KEYS[1])`, 1, KEYS[0]!);
-    return exists.then(
-      () => true,
-      () => false,
-    );
-  }
-
   /** Disables the `grace` protection until the next connection, and warns about it. */
   #giveUp(reason: string): void {
     this.#report(
       `"grace" has no effect, so a failover can give a held lock to another process: ${reason}. Let the user run INFO and WAIT, and ` +
         `access the keys "${KEYS[0]!.replace('server', '*')}".`,
     );
-    this.#primaryUntil = Infinity;
+    [this.#round, this.#primaryUntil] = [undefined, Infinity];
     this.#enter('open');
   }
 
