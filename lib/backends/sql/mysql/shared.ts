@@ -51,7 +51,7 @@ export class MysqlShared {
   async amend(database: Database, row: string, ids: readonly string[], ttl?: number): Promise<boolean> {
     const isListed = `id IN (${ids.map(literal).join(', ')})`;
     const ends = ttl === undefined ? 'ends' : `IF(${isListed}, GREATEST(ends, ${NOW} + ${micros(ttl)}), ends)`;
-    const kept = `${entriesIn('shared')} WHERE ${ttl === undefined ? `NOT ${isListed}` : 'TRUE'}`;
+    const kept = `${entriesIn('shared')} WHERE ${ttl === undefined ? `NOT (${isListed})` : 'TRUE'}`;
     const [result] = await database.query(
       `${UNLIMITED} UPDATE ${this.names.table} SET used_at = ${NOW}, ` +
         `expires_at = IF(holder IS NULL, (SELECT COALESCE(MAX(${ends}), 0) FROM ${kept} AND permits > 0), expires_at), ` +
