@@ -132,6 +132,21 @@ test('a lock whose detachment was answered too late can be released', async () =
   await expect(locks.tryAcquire('export')).resolves.not.toBeNull();
 });
 
+test('a second detach waits until the first one is rolled back, which would otherwise shorten the ticket', async () => {
+  const { clock, backend, locks } = withMemory();
+  const lock = await locks.acquire('export');
+  const resume = backend.resume!.bind(backend);
+  jest
+    .spyOn(backend, 'resume')
+    .mockRejectedValueOnce(new LockUnavailableError('timed out'))
+    .mockImplementationOnce((claim) => new Promise((resolve) => clock.setTimeout(() => resolve(resume(claim)), 100)));
+  await expect(locks.detach(lock, { ttl: '10m' })).rejects.toThrow(LockUnavailableError);
+  await clock.advance(50);
+  const detaching = locks.detach(lock, { ttl: '10m' });
+  await clock.advance(599_000);
+  await expect(locks.resume(await detaching)).resolves.toMatchObject({ held: true });
+});
+
 test('minHold goes with the ticket', async () => {
   const { clock, here, there } = twoServices();
   const ticket = await here.detach(await here.acquire('api', { minHold: '1h' }), { ttl: '1m' });

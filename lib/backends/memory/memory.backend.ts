@@ -204,7 +204,7 @@ class MemoryBackend implements LockBackend {
       renew: () => {
         if (!isHeld()) return null;
         const renewedAt = this.clock.now();
-        holder.expiresAt = renewedAt + claim.ttl;
+        holder.expiresAt = Math.max(holder.expiresAt, renewedAt + claim.ttl);
         return provableUntil(renewedAt, claim.ttl);
       },
       release: () => {

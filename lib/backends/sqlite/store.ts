@@ -110,7 +110,7 @@ export class SqliteStore implements LockStore {
       this.#file.write(() => {
         const entry = this.#file.entry(key);
         const held = entry.holders.get(holder);
-        if (held) Object.assign(held, { since: entry.now, until: entry.now + ttl });
+        if (held) Object.assign(held, { since: entry.now, until: Math.max(held.until, entry.now + ttl) });
         return held ? provableUntil(entry.readAt, ttl) : null;
       }),
     );

@@ -44,6 +44,8 @@ export class Lease implements Indexed {
   readonly handoffUntil: number;
   /** Whether `detach` is in progress. The lease is then not passed to another local caller. */
   isDetaching = false;
+  /** The request that restores the ttl after a failed `detach`, and must not overtake the next `detach`. Never rejects. */
+  rollback: Promise<unknown> | undefined;
   /** The current `Hold`, which is notified if the lease is lost. */
   holder: { readonly isLost: boolean; onLoss(loss: Loss): void } | undefined;
 

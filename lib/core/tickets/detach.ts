@@ -29,7 +29,8 @@ export async function detach(holds: readonly Hold[], ttl: number): Promise<strin
 /** Stops renewing the lock, and sets its ttl in the store to `ms` or to the rest of its `minHold`, whichever is longer. */
 async function prepare(hold: Hold, ms: number): Promise<Detached> {
   const { key, lease, context } = hold;
-  if (hold.held) await lease.renewal; // in some stores, a renewal that arrived after `setTtl` would overwrite the new ttl
+  if (hold.held) await lease.renewal; // in a custom store, a renewal that arrived after `setTtl` could overwrite the new ttl
+  if (hold.held && lease.rollback) await lease.rollback;
   hold.assertHeld();
   const minHoldLeft = Math.max(0, hold.minHoldLeft);
   const ttl = Math.max(ms, minHoldLeft);
@@ -51,12 +52,13 @@ function rollBack(hold: Hold): void {
   lease.isDetaching = false;
   if (lease.hasEnded || !lease.expire(now)) return;
   context.keeper.add(lease, now, 0);
-  // In some stores, a renewal never shortens a lock, so restore the ttl explicitly.
-  setTtl(hold, storeTtlOf(lease.claim.options)).catch(() => undefined);
+  // A renewal never shortens a lock, so restore the ttl explicitly.
+  lease.rollback = setTtl(hold, storeTtlOf(lease.claim.options)).catch(() => undefined);
 }
 
 /** Sets the lock's ttl in the store, for the same holder. Resolves with `null` if the lock has expired or has a newer fencing token. */
 function setTtl({ lease: { claim, grant }, context }: Hold, ttl: number): Promise<Grant | null> {
   const fence = grant.fence + BigInt(grant.fences) - 1n;
-  return context.backend.resume!(new OwnClaim(claim.key, { ...claim.options, ttl }, { holder: claim.holder, fence }));
+  const details = { holder: claim.holder, fence, isRepeated: true };
+  return context.backend.resume!(new OwnClaim(claim.key, { ...claim.options, ttl }, details));
 }

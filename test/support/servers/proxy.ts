@@ -99,6 +99,11 @@ export class TcpProxy implements Target {
     for (const link of this.links) if (which?.(link) ?? true) destroy(link);
   }
 
+  /** Closes only the client's side of the selected connections. Requests that `hold` has buffered still reach the server. */
+  dropClients(which: Which): void {
+    for (const link of this.links) if (which(link)) link.client.destroy();
+  }
+
   /** Silently drops data in the given direction. If requests and replies are both dropped, the connections stay open but carry no data. */
   drop(direction: Direction | 'both', which = allConnections): void {
     this.addFault({ kind: 'drop', direction, which });
