@@ -84,11 +84,8 @@ describe.each(PLATFORMS)('on %s', (platform) => {
     return () => get(url);
   }
 
-  describe.each(Object.entries(TIMEOUTS))('a timeout with %s', (kind, timeoutAt) => {
-    const [outcome, warning] =
-      kind === 'an error'
-        ? ['rollback: LockLostError', /^The lock of Routes.get .* so that they roll back/]
-        : ['commit without the lock', EARLY_RESPONSE];
+  describe.each(Object.entries(TIMEOUTS))('a timeout with %s', (_, timeoutAt) => {
+    const [outcome, warning] = ['rollback: LockLostError', /^The lock of Routes.get .* so that they roll back/];
 
     it.each(['global', 'controller'] as const)(`while the method runs causes a ${outcome}: %s`, async (place) => {
       const [started, end] = [gate(), gate()];

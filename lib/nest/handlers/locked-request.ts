@@ -48,6 +48,9 @@ export class LockedRequest implements RequestProgress, Observer<unknown> {
   readonly #records: (() => Promise<void>)[] = [];
   /** The values of this microtask. Most handlers complete within it, so the client receives its response only after the release. */
   readonly #pending: unknown[] = [];
+  /** For each inner subscription, in order: whether it existed when an earlier one was abandoned. Those of a retry come later. */
+  readonly #orphans: boolean[] = [];
+  #firstAbandoned = Infinity;
   #handling!: Subscription;
 
   constructor(
@@ -117,6 +120,21 @@ export class LockedRequest implements RequestProgress, Observer<unknown> {
     if (this.subscriber.closed) this.#stop();
   }
 
+  onSubscribe(): number {
+    if (this.#phase === 'committing') this.#phase = 'open'; // an interceptor retries the handler
+    return this.#orphans.push(false) - 1;
+  }
+
+  onAbandon(subscription: number): void {
+    this.#orphans.fill(true, subscription + 1);
+    this.#firstAbandoned = Math.min(this.#firstAbandoned, subscription);
+    this.#records.length = 0;
+  }
+
+  isOrphan(subscription = this.#orphans.length - 1): boolean {
+    return this.#orphans[subscription] || (this.#retained.hasEnded && subscription > this.#firstAbandoned);
+  }
+
   onResult(): void {
     if (this.#isEnding) this.#phase = 'closed';
     else if (this.#retained.isRequested) this.#phase = 'committing';
@@ -137,8 +155,8 @@ export class LockedRequest implements RequestProgress, Observer<unknown> {
   }
 
   readonly deferRecord = (record: () => Promise<void>): Promise<void> | void => {
-    if (this.hasSucceeded) return record(); // the method has outlasted the request, and still has its lock
-    if (this.#retained.hasEnded) this.#warn(NOT_RECORDED);
+    if (this.hasSucceeded && !this.isOrphan()) return record(); // the method has outlasted the request, and still has its lock
+    if (this.#retained.hasEnded || this.isOrphan()) this.#warn(NOT_RECORDED);
     else this.#records.push(record);
   };
 
@@ -183,7 +201,7 @@ export class LockedRequest implements RequestProgress, Observer<unknown> {
 
 export const USE_METHOD_SCOPE = "If no interceptor needs the lock, set scope: 'method'.";
 
-const NOT_RECORDED = `has not recorded "once", because the request failed before the method returned. ${USE_METHOD_SCOPE}`;
+const NOT_RECORDED = `has not recorded "once", because the request failed or timed out before the method returned. ${USE_METHOD_SCOPE}`;
 
 const SLOW_RELEASE =
   'was kept for slow interceptors while a waiting request failed. If waiting requests hold all connections of a pool that those ' +
