@@ -1,4 +1,4 @@
-import { expected, warnOfExtraArguments } from '../../../core/input/checks';
+import { emitWarning, expected, warnOfExtraArguments } from '../../../core/input/checks';
 import { LockConfigError } from '../../../core/errors';
 import type { Lock } from '../../../core/lock';
 import { isDataSource } from '../database/data-source';
@@ -7,7 +7,8 @@ import { transactionGrantOf } from './transaction-of';
 /**
  * Returns a TypeORM `EntityManager` for the lock's transaction. Writes through its repositories, query builders and nested
  * transactions are committed when the lock is released, and rolled back if the critical section throws or the lock is lost. Do not
- * use other managers or repositories in the critical section: they write through separate connections.
+ * use other managers or repositories in the critical section: they write through separate connections. Subscribers' hooks
+ * for this transaction, such as `afterTransactionCommit`, are not called.
  *
  * @example
  * await locks.run(`account:${id}`, async (lock) => {
@@ -31,9 +32,22 @@ export function managerOf<Manager>(
       'managerOf() needs a DataSource as its second argument, since the backend was created without one.',
     );
   }
+  (source as { subscribers?: object[] }).subscribers?.forEach(warnOfHooks);
   const { managers, client } = grant;
   if (!managers.has(source)) managers.set(source, attach(source.createQueryRunner() as QueryRunner, client));
   return managers.get(source) as Manager;
+}
+
+const checked = new WeakSet<object>();
+
+/** Warns once about a subscriber with transaction hooks. TypeORM has no public way to end a transaction that it has not begun. */
+function warnOfHooks(subscriber: object): void {
+  if (checked.has(subscriber)) return;
+  checked.add(subscriber);
+  const all = ['Commit', 'Rollback', 'Start'].flatMap((end) => [`beforeTransaction${end}`, `afterTransaction${end}`]);
+  const hooks = all.filter((hook) => hook in subscriber).join(', ');
+  const problem = `managerOf() does not call ${hooks} of the subscriber ${subscriber.constructor?.name}.`;
+  if (hooks) emitWarning('SUBSCRIBER', `${problem} Use acquireWithin() in dataSource.transaction() instead.`);
 }
 
 type QueryRunner = { manager: unknown } & Record<'connect' | 'release' | 'query', (...args: unknown[]) => unknown>;
