@@ -18,6 +18,7 @@ const FAULTS: readonly (readonly [name: string, breaks: string, file: string, fr
   ['grace-ends-early', 'A new primary waits until the locks of a missing member have expired.', REGISTRY, 'now + ms, each', 'now + 100, each'],
   ['grace-ignores-unknown-members', 'A server that has lost its member registry waits for the whole grace period.', REGISTRY, "lost[#lost + 1] = 'others'", ''],
   ['grace-ignores-promotion', 'A server that is promoted again counts as new.', REGISTRY, "not past:find('[^0]')", 'true'],
+  ['redis-late-acquisition-shortens', 'A delayed acquisition does not shorten a detached lock.', ATTEMPT, "claim.isRepeated === false ? '' : '='", "'='"],
   ['lease-marks-after-cancellation', 'A cancelled writer adds no mark.', 'backends/kit/lease/attempt.ts', '!this.claim.wait || this.#pending.isSettled', '!this.claim.wait'],
   ['shutdown-ignores-requests', 'A shutdown does not report an outage.', 'core/lock-engine.ts', 'try {\n      return await this.during(', 'return await send(this.#backend, key);\n    try {\n      return await this.during('],
   ['failed-resume-ignores-min-hold', 'A resume that loses a race keeps minHold.', 'core/tickets/resume.ts', 'void this.end({ error });', 'super.cancel(error);'],
