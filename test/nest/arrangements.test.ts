@@ -109,7 +109,7 @@ interface Arrangement {
   readonly body?: () => unknown;
   readonly options?: DistributedLockOptions;
   readonly globalInterceptor?: boolean;
-  /** Whether the response needs `proceed`, because a retry waits for the first attempt. */
+  /** Whether the response comes only after `proceed`. */
   readonly respondsLater?: boolean;
 }
 
@@ -258,6 +258,17 @@ describe.each([BOTH_GLOBAL, ...VISIBLE].map((at) => [at.join(' and '), at] as co
 });
 
 describe.each(VISIBLE.map((at) => [at.join(' and '), at] as const))('at the levels %s', (_, at) => {
+  it.each(Object.entries(TRANSACTIONS))(
+    'row 2: rolls back if the method returns before the response: %s',
+    async (_, inner) => {
+      const outer = [
+        piping(catchError(() => proceed.passed.then(settle).then(() => 'hidden'))),
+        throwing(reached.passed),
+      ];
+      expect(await outcomeOf({ at, outer, inner: [inner()], body: pause, respondsLater: true })).toEqual(ROLLED_BACK);
+    },
+  );
+
   it.each(Object.entries(TRANSACTIONS))('row 9: after a timeout, only the retry commits: %s', async (_, inner) => {
     const outer = [piping(retry(1)), throwing(reached.passed)];
     const outcome = await outcomeOf({ at, outer, inner: [inner()], body: pause, respondsLater: true });
