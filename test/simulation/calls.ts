@@ -156,13 +156,16 @@ export class Calls {
         continue;
       if (other.abortedAt !== undefined) continue; // an aborted call has left the queue, although it may not have rejected yet
       if (world.now - other.since > (options.waitTimeout ?? 0) * 0.99 - 2) continue;
+      // A caller first waits in its own process, for the `minHold` of an earlier call.
+      const own = program.calls.filter((each) => each.by === other.spec.by && each.keys.includes(hold.key));
+      const minHold = Math.max(0, ...own.map((each) => each.options.minHold ?? 0));
       const isOverdue =
         other.queuedSince === Infinity &&
         world.now - other.since < 2_500 && // after 2.5 s, a waiter may have removed the mark that reserves its turn in the store
         !program.isMixed &&
         !isShared(other) && // a waiter for a shared lock reserves its turn in the store only when it is next woken
         claim.wait &&
-        this.system.claimedAt(claim.holder) > other.since + 500 + slack;
+        this.system.claimedAt(claim.holder) > other.since + minHold + 500 + slack;
       if (other.owner === call.owner || isOverdue) this.fail(call, 'order', `has overtaken ${other.name}`);
     }
   }
