@@ -52,14 +52,16 @@ export function lockStore(backend: LockBackend, options: LockStoreOptions = {}):
   const defaults = resolveCall('tryAcquire', {}, settings);
   const use = new BackendUse(backend);
   let isClosed = false;
-  const claimOf = (key: string, owner: string, ttl: number, suffix = '0'.repeat(12)): Claim => {
+  const claimOf = (key: string, owner: string, ttl: number, suffix?: string): Claim => {
     if (isClosed) throw new LockShutdownError(key);
     integer(1, Number.MAX_SAFE_INTEGER)('ttl', ttl);
     const hash = createHash('sha256')
       .update(`${nonEmptyString('owner', owner)}\0${checkKey(key)}`)
       .digest('hex');
-    const holder = holderPrefixOf(hash.replace(/^(.{8})(.{4})(.{4})(.{4})/, '$1-$2-$3-$4-')) + suffix;
-    return new OwnClaim(settings.prefix + key, { ...defaults, ttl, minHold: ttl }, { holder }); // `minHold`: outlives the process
+    const holder =
+      holderPrefixOf(hash.replace(/^(.{8})(.{4})(.{4})(.{4})/, '$1-$2-$3-$4-')) + (suffix ?? '0'.repeat(12));
+    const details = { holder, isRepeated: suffix === undefined }; // `renew` may shorten the lock
+    return new OwnClaim(settings.prefix + key, { ...defaults, ttl, minHold: ttl }, details); // `minHold`: outlives the process
   };
   return {
     async acquire(key, owner, ttl) {
