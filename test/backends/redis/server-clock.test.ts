@@ -49,10 +49,9 @@ describe.each([
       expect(lock.signal.reason).toMatchObject({ name: 'LockLostError', reason: 'stolen' });
     } else {
       await untilRenewed(lock);
-      // A renewal removes the extra time that the clock jump has added to the lease.
+      // A renewal never shortens a lease, so the lease keeps the time that the clock jump has added.
       const left = await server.command('pttl', mode === 'exclusive' ? '{nestlock:k}' : '{nestlock:k}:shared');
-      expect(left).toBeGreaterThan(0);
-      if (mode === 'exclusive') expect(left).toBeLessThanOrEqual(ttl);
+      expect(left).toBeGreaterThan(mode === 'exclusive' ? HOUR / 2 : 0);
     }
     await lock.release();
     await locks.run('k', () => undefined);
