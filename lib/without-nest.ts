@@ -37,7 +37,7 @@ export type { Leadership } from './core/leadership';
 export type { Lock } from './core/lock';
 export { LockService } from './core/lock-service';
 export type { ListedLock, LockServiceInit } from './core/lock-service';
-export type { OnceResult } from './core/once';
+export type { OnceResult } from './core/once/once';
 export type {
   AcquireOptions,
   Duration,

@@ -1,6 +1,6 @@
 // Makes the calls of `once` and of `@OncePerTick`, and checks that work is neither repeated nor skipped.
+import type { JobBody } from '../../lib/core/jobs/tick';
 import type { Lock } from '../../lib/core/lock';
-import type { LockedBody } from '../../lib/core/locked-body';
 import type { Call, Calls } from './calls';
 import { type Holders, holdsOf } from './holders';
 import type { System } from './system';
@@ -61,7 +61,7 @@ export class Once {
           () => false,
         );
     };
-    const once = (body: LockedBody) =>
+    const once = (body: JobBody) =>
       call.owner.locks.once(key, Object.assign(work, body), { ...options, remember: '1d' });
     const method = { where: '', template: call.name };
     const result = await calls.track(call, () =>
@@ -82,7 +82,7 @@ export class Once {
   }
 
   /** Calls `once` as a request handler does: the success is recorded after the interceptors, outside the critical section. */
-  async #inRequest<T>({ owner, spec }: Call, once: (body: LockedBody) => Promise<T>): Promise<T> {
+  async #inRequest<T>({ owner, spec }: Call, once: (body: JobBody) => Promise<T>): Promise<T> {
     let record: (() => Promise<void>) | undefined;
     const deferRecord = (each: typeof record) => (record = each);
     const [retained, result] = owner.handleRequest(() => once({ retains: true, isHandler: true, deferRecord }));

@@ -2,7 +2,7 @@
 import { subscribe } from 'node:diagnostics_channel';
 import type { JobEvent } from '../../lib/core/holding/events';
 import type { jobsOf } from '../../lib/core/jobs/jobs';
-import type { Tick, TickSchedule, TickTimes } from '../../lib/core/locked-body';
+import type { Tick, TickSchedule, TickTimes } from '../../lib/core/jobs/tick';
 import type { Call, Calls } from './calls';
 import { START, type System } from './system';
 import { EPOCH } from './world';

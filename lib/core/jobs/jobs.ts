@@ -1,11 +1,17 @@
 import type { LockBackend } from '../backend';
+import { canRemember } from '../capabilities';
 import { LockUnavailableError } from '../errors';
+import type { TickEnd } from '../holding/events';
+import { resolveCall, type Settings } from '../input/options';
+import type { LeaseSections } from '../lease-sections';
 import type { LockEngine } from '../lock-engine';
-import type { LockedBy, TickSchedule, TickTimes } from '../locked-body';
+import type { LockedBy } from '../locked-body';
+import type { Once, OnceArguments } from '../once/once';
 import { callerClock, scheduleNow } from '../runtime/clock';
 import { inAllCopies } from '../runtime/copies';
 import { sleepUnlessAborted } from '../runtime/signals';
-import { isoTime, tickAfter } from './ticks';
+import { isoTime, type Tick, tickAfter, type TickSchedule, type TickTimes } from './tick';
+import { markerCall, TickCall, type TickRecord } from './tick-record';
 
 /** The `Jobs` of each `LockService`. A mock has none. */
 export const jobsOf = inAllCopies('jobs', () => new WeakMap<object, Jobs>());
@@ -24,8 +30,11 @@ export class Jobs {
   readonly #stopping = new AbortController();
 
   constructor(
+    readonly once: Once,
+    private readonly leased: LeaseSections,
     readonly engine: LockEngine,
     readonly backend: LockBackend,
+    private readonly settings: Settings,
     readonly warn: (message: string) => void,
   ) {}
 
@@ -48,6 +57,34 @@ export class Jobs {
   async backOff(since: number, until = Infinity): Promise<boolean> {
     const ms = Math.min(Math.max((scheduleNow() - since) / 10, 250), 5_000);
     return scheduleNow() + ms + 250 < until && this.pause(ms);
+  }
+
+  /** Returns the access to the tick's record or, on a backend without records, to its marker lock. */
+  recordOf({ keys, optionsOf }: OnceArguments<unknown>, tick: Tick): TickRecord {
+    const { engine, backend } = this;
+    if (canRemember(backend))
+      return new TickCall(
+        this.once.recordsOf(keys, 'once()', optionsOf),
+        tick,
+        engine.clock,
+        testBackends.has(backend),
+      );
+    const key = keys[0]!;
+    const inspect = (marker: string) => engine.request(marker, (_, storeKey) => backend.inspect!(storeKey));
+    return markerCall(key, tick, {
+      set: async (marker, minHold) => {
+        const options = { ...resolveCall('tryAcquire', { minHold }, this.settings), isJob: true };
+        await (await this.leased.acquire([marker], options, { isQuiet: true })).release();
+      },
+      isHeld:
+        backend.inspect &&
+        (async (marker) => (await engine.traceFailure(key, optionsOf, inspect(marker))).holders.length > 0),
+    });
+  }
+
+  /** Publishes the outcome of a tick. */
+  publish(key: string, { template }: LockedBy, end: TickEnd): void {
+    this.engine.holdContext.events.tickEnded(this.settings.prefix + key, template, end);
   }
 
   /**
@@ -77,7 +114,7 @@ export class Jobs {
     this.warn(
       `${job.where} has missed its ${ticks} ${isoTime(tick.time)}: the store has no record of a run. ${remedy}`,
     );
-    if (!isDue) this.engine.tickEnded(key, job, { scheduledAt: tick.time, duration: 0, outcome: 'missed' });
+    if (!isDue) this.publish(key, job, { scheduledAt: tick.time, duration: 0, outcome: 'missed' });
     return isDue ? tick : undefined;
   }
 }

@@ -1,10 +1,10 @@
 import { type LockError, LockShutdownError, LockTimeoutError } from '../errors';
 import type { JobEvent } from '../holding/events';
-import type { LockedBy, Tick } from '../locked-body';
-import type { OnceResult } from '../once';
+import type { OnceArguments, OnceResult } from '../once/once';
 import { callerClock, scheduleNow, sleep } from '../runtime/clock';
 import type { Jobs } from './jobs';
-import { isoTime, isWatched, MAX_SKEW, type TickRecord } from './ticks';
+import { isoTime, isWatched, MAX_SKEW, type Tick } from './tick';
+import type { TickRecord } from './tick-record';
 
 /** How long a call waits for another instance to record the tick, and how often it reads the record meanwhile, in ms. */
 const [RECORD_WAIT, RECORD_POLL] = [2_000, 200];
@@ -14,11 +14,9 @@ const RETRIED = /^LOCK_(UNAVAILABLE|LOST|TRANSACTION)$/;
 
 const NOT_RUN = { ran: false } as const;
 
-/** Acquires the job's lock, checks the record again, and runs the job. `onStart` is called just before the job. */
-type RunLocked<T> = (waited: number, onStart: () => void) => Promise<OnceResult<T>>;
-
 /** One tick of a job on one instance: retries until the job has started or the tick is no longer due, and reports the outcome. */
 export class TickRun<T> {
+  private readonly record: TickRecord;
   readonly #since = scheduleNow();
   #attempts = 0;
   #startedAt: number | undefined;
@@ -29,10 +27,11 @@ export class TickRun<T> {
 
   constructor(
     private readonly jobs: Jobs,
-    private readonly job: { readonly key: string; readonly method: LockedBy; readonly tick: Tick },
-    private readonly record: TickRecord,
-    private readonly runLocked: RunLocked<T>,
-  ) {}
+    private readonly job: OnceArguments<T>,
+    private readonly tick: Tick,
+  ) {
+    this.record = jobs.recordOf(job, tick);
+  }
 
   /** @throws the errors of `LockService.once`, except the LockTimeoutError of the job's own lock */
   async run(): Promise<OnceResult<T>> {
@@ -50,7 +49,7 @@ export class TickRun<T> {
 
   async #retry(): Promise<OnceResult<T>> {
     const { jobs, record } = this;
-    const { time, next, catchUp = 0, isCatchUp, isManual } = this.job.tick;
+    const { time, next, catchUp = 0, isCatchUp, isManual } = this.tick;
     const until = isManual ? 0 : Math.min(next, time + Math.max(catchUp, isCatchUp ? 0 : MAX_SKEW));
     for (; ; this.#attempts++) {
       record.isLate = Boolean(isCatchUp) || (this.#attempts > 0 && scheduleNow() > time + MAX_SKEW);
@@ -75,8 +74,8 @@ export class TickRun<T> {
 
   /** Resolves with `undefined` if the lock is busy, and no instance has started this tick. */
   async #attempt(): Promise<OnceResult<T> | undefined> {
-    const { jobs, record } = this;
-    const { key, method, tick } = this.job;
+    const { jobs, record, tick } = this;
+    const { key, method } = this.job;
     // An instance that is shutting down may have closed what the job needs. With `catchUp`, it leaves the tick to its successor.
     const yields = jobs.isStopping && !tick.isManual;
     if (await (yields ? this.#awaitRecord() : record.isDone())) return NOT_RUN;
@@ -86,10 +85,7 @@ export class TickRun<T> {
     this.#mayBeRunning ??= record.hidesRuns && jobs.seen.get(method) !== state;
     jobs.seen.set(method, state);
     try {
-      return await this.runLocked(scheduleNow() - this.#since, () => {
-        this.#startedAt = jobs.engine.clock.now();
-        if (tick.isCatchUp || this.#attempts > 0) tick.onLateStart?.();
-      });
+      return await this.#runLocked();
     } catch (error) {
       if (this.#startedAt !== undefined || !(error instanceof LockTimeoutError)) throw error;
       const isDone = await (this.#attempts === 0 ? this.#awaitRecord() : record.isDone());
@@ -97,9 +93,20 @@ export class TickRun<T> {
     }
   }
 
+  /** Acquires the job's lock within the rest of `waitTimeout`, checks the record again, and runs the job. */
+  #runLocked(): Promise<OnceResult<T>> {
+    const { jobs, job, tick } = this;
+    const waited = Math.max(0, scheduleNow() - this.#since); // the wall clock can step back
+    const options = { ...job.options, waitTimeout: Math.max(0, Number(job.options.waitTimeout) - waited) };
+    return jobs.once.runLocked({ ...job, options }, this.record, () => {
+      this.#startedAt = jobs.engine.clock.now();
+      if (tick.isCatchUp || this.#attempts > 0) tick.onLateStart?.();
+    });
+  }
+
   /** Checks whether another instance records the tick shortly. A shutdown ends the wait, but lets this call report its outcome. */
   #awaitRecord(): Promise<boolean> {
-    const ms = Math.min(RECORD_WAIT, (this.job.tick.next - scheduleNow()) / 2);
+    const ms = Math.min(RECORD_WAIT, (this.tick.next - scheduleNow()) / 2);
     return this.jobs.engine.during(async () => {
       for (let left = ms; !(await this.record.isDone()); left -= RECORD_POLL) {
         if (left < RECORD_POLL) return false;
@@ -110,14 +117,15 @@ export class TickRun<T> {
   }
 
   #report(outcome: JobEvent['outcome'], error: unknown): void {
-    const { engine, warn } = this.jobs;
-    const { key, method, tick } = this.job;
+    const { jobs, tick } = this;
+    const { engine, warn } = jobs;
+    const { key, method } = this.job;
     if (tick.isRepeat && this.#startedAt === undefined) return; // this instance has already reported the tick
     const duration = this.#startedAt === undefined ? 0 : engine.clock.now() - this.#startedAt;
     const what = `${method.where} has not run its tick of ${isoTime(tick.time)} on this instance`;
     if (outcome === 'overlapped' && isWatched(tick)) warn(`${what}: an earlier run has held its lock.`);
     if (outcome === 'missed' && (isWatched(tick) || this.record.doubt))
       warn(`${what}: ${this.record.doubt ?? String(error)}`);
-    engine.tickEnded(key, method, { scheduledAt: tick.time, duration, outcome, ...(error !== undefined && { error }) });
+    jobs.publish(key, method, { scheduledAt: tick.time, duration, outcome, ...(error !== undefined && { error }) });
   }
 }

@@ -1,12 +1,11 @@
 import { types } from 'node:util';
 import type { ApplicationConfig, ModulesContainer } from '@nestjs/core';
 import type { LockBackend } from '../../core/backend';
-import { checkCall, ONCE_ADVICE } from '../../core/capabilities';
+import { canRemember, checkCall, ONCE_ADVICE } from '../../core/capabilities';
 import { defaultsOf } from '../../core/input/checks';
 import { resolveCall, SERVICE_OPTIONS } from '../../core/input/options';
 import { LockConfigError } from '../../core/errors';
 import { scheduleNow } from '../../core/runtime/clock';
-import { canRemember } from '../../core/once';
 import { isRepeated } from '../methods/called-by-nest';
 import { adviceForJob, checkJob, useOncePerTick } from './check-jobs';
 import { LockInterceptor } from '../handlers/lock.interceptor';

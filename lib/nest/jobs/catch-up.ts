@@ -1,9 +1,9 @@
 import { inspect } from 'node:util';
 import type { OnApplicationBootstrap } from '@nestjs/common';
 import type { ModulesContainer } from '@nestjs/core';
+import { canRemember } from '../../core/capabilities';
 import { type Jobs, jobsOf } from '../../core/jobs/jobs';
-import { MAX_SKEW } from '../../core/jobs/ticks';
-import { canRemember } from '../../core/once';
+import { MAX_SKEW } from '../../core/jobs/tick';
 import type { LockServiceRef } from '../container/lock-service-ref';
 import { loggerOf } from '../container/nest-copies';
 import { instancesWith, parent } from '../container/provided-instances';

@@ -1,6 +1,6 @@
 import { LockTimeoutError } from '../../core/errors';
 import { jobsOf, testBackends } from '../../core/jobs/jobs';
-import { isoTime, MAX_SKEW } from '../../core/jobs/ticks';
+import { isoTime, type JobBody, MAX_SKEW } from '../../core/jobs/tick';
 import { MAX_TIMER_MS, scheduleNow } from '../../core/runtime/clock';
 import type { Locks } from '../container/lock-service-ref';
 import type { Job, MethodCall } from '../methods/locked-method';
@@ -40,7 +40,7 @@ export async function runJob(call: MethodCall): Promise<unknown> {
   const isManual = !isCatchUp && (isRepeat || call.request !== undefined);
   const onLateStart = (): void =>
     loggerOf('DistributedLock').log(`${where} catches up its tick of ${isoTime(tick.time)}.`);
-  body.tick = {
+  (body as JobBody).tick = {
     ...tick,
     takeover,
     catchUp,

@@ -1,8 +1,7 @@
 import { createRequire } from 'node:module';
 import type { ModulesContainer } from '@nestjs/core';
 import { LockConfigError } from '../../core/errors';
-import type { TickSchedule, TickTimes } from '../../core/locked-body';
-import { MAX_SKEW } from '../../core/jobs/ticks';
+import { MAX_SKEW, type TickSchedule, type TickTimes } from '../../core/jobs/tick';
 import { metadataOf } from '../container/nest-metadata';
 import { wrappersOf } from '../container/provided-instances';
 

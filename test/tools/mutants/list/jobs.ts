@@ -4,7 +4,7 @@ export const jobs: readonly Mutant[] = [
   {
     name: 'tick-repeated',
     breaks: 'A late instance does not repeat a tick.',
-    file: 'core/jobs/ticks.ts',
+    file: 'core/jobs/tick-record.ts',
     from: 'if (began > time - tolerance)',
     to: 'if (false as boolean)',
     suspects: ['nest/once-per-tick.test.ts'],
@@ -12,7 +12,7 @@ export const jobs: readonly Mutant[] = [
   {
     name: 'tick-queued',
     breaks: 'With takeover, a tick that falls during a successful run is skipped.',
-    file: 'core/jobs/ticks.ts',
+    file: 'core/jobs/tick-record.ts',
     from: 'if (began > this.before &&',
     to: 'if (false &&',
     suspects: ['nest/once-per-tick.test.ts'],
@@ -20,7 +20,7 @@ export const jobs: readonly Mutant[] = [
   {
     name: 'tick-recorded-late',
     breaks: 'Without takeover, a failed run is not repeated.',
-    file: 'core/jobs/ticks.ts',
+    file: 'core/jobs/tick-record.ts',
     from: 'await super.rememberUnder(hold, holding!, this.clock);',
     to: '',
     suspects: ['nest/once-per-tick.test.ts'],
@@ -28,7 +28,7 @@ export const jobs: readonly Mutant[] = [
   {
     name: 'takeover-not-recorded',
     breaks: 'With takeover, a successful run is not repeated.',
-    file: 'core/jobs/ticks.ts',
+    file: 'core/jobs/tick-record.ts',
     from: 'if (this.tick.takeover) await',
     to: 'if (false as boolean) await',
     suspects: ['nest/once-per-tick.test.ts'],
@@ -36,7 +36,7 @@ export const jobs: readonly Mutant[] = [
   {
     name: 'takeover-recorded-early',
     breaks: 'With takeover, a failed run is repeated.',
-    file: 'core/jobs/ticks.ts',
+    file: 'core/jobs/tick-record.ts',
     from: 'if (!hold || takeover) return',
     to: 'if (!hold) return',
     suspects: ['nest/once-per-tick.test.ts'],
@@ -52,7 +52,7 @@ export const jobs: readonly Mutant[] = [
   {
     name: 'interval-runs-early',
     breaks: 'An @Interval job runs once per interval on average, with many instances.',
-    file: 'core/jobs/ticks.ts',
+    file: 'core/jobs/tick-record.ts',
     from: 'Math.max(time, began + period)',
     to: 'time',
     suspects: ['nest/once-per-tick.test.ts'],
@@ -68,7 +68,7 @@ export const jobs: readonly Mutant[] = [
   {
     name: 'future-tick-silent',
     breaks: 'A record in the future causes an error instead of silently skipped ticks.',
-    file: 'core/jobs/ticks.ts',
+    file: 'core/jobs/tick-record.ts',
     from: 'throw clockError(began);',
     to: 'void clockError;',
     suspects: ['nest/once-per-tick.test.ts'],
@@ -92,7 +92,7 @@ export const jobs: readonly Mutant[] = [
   {
     name: 'tick-without-marker',
     breaks: 'A late instance does not repeat a tick on ZooKeeper.',
-    file: 'core/jobs/ticks.ts',
+    file: 'core/jobs/tick-record.ts',
     from: 'const marker = `${key}@',
     to: 'const marker = `${Math.random()}@',
     suspects: ['backends/all/jobs.test.ts'],
@@ -108,7 +108,7 @@ export const jobs: readonly Mutant[] = [
   {
     name: 'tick-lock-not-kept',
     breaks: 'Instances that still use minHold skip a tick that has just run.',
-    file: 'core/jobs/ticks.ts',
+    file: 'core/jobs/tick-record.ts',
     from: 'if (!isFake(setTimeout) &&',
     to: 'if (isFake(setTimeout) &&',
     suspects: ['backends/all/jobs.test.ts'],
@@ -180,7 +180,7 @@ export const jobs: readonly Mutant[] = [
   {
     name: 'unconfirmed-tick-silent',
     breaks: 'A tick that was recorded but not started is reported as missed.',
-    file: 'core/jobs/ticks.ts',
+    file: 'core/jobs/tick-record.ts',
     from: 'this.#hasWritten = !this.memory.isTransactional;',
     to: '',
     suspects: ['nest/job-outcomes.test.ts'],
@@ -196,7 +196,7 @@ export const jobs: readonly Mutant[] = [
   {
     name: 'catch-up-without-evidence',
     breaks: 'A late tick runs only after the record of an earlier tick.',
-    file: 'core/jobs/ticks.ts',
+    file: 'core/jobs/tick-record.ts',
     from: 'if (this.isLate && !this.isDue())',
     to: 'if (false as boolean)',
     suspects: ['nest/job-catch-up.test.ts'],
@@ -204,7 +204,7 @@ export const jobs: readonly Mutant[] = [
   {
     name: 'catch-up-other-schedule',
     breaks: 'The record of another schedule causes no catch-up.',
-    file: 'core/jobs/ticks.ts',
+    file: 'core/jobs/tick.ts',
     from: 'recorded?.time === began ? recorded.next : undefined',
     to: 'began === -Infinity ? undefined : schedule.lastTick(began).next',
     suspects: ['nest/job-catch-up.test.ts'],
@@ -236,7 +236,7 @@ export const jobs: readonly Mutant[] = [
   {
     name: 'record-expires-early',
     breaks: 'The record outlasts an outage of the application.',
-    file: 'core/jobs/ticks.ts',
+    file: 'core/jobs/tick-record.ts',
     from: 'tick.next - tick.time + evidence',
     to: 'tick.next - tick.time + 0 * evidence',
     suspects: ['nest/job-catch-up.test.ts'],

@@ -156,7 +156,7 @@ export const mongodb: readonly Mutant[] = [
   {
     name: 'once-counts-from-late-reply',
     breaks: '`once` does not repeat work because an outage has delayed the call.',
-    file: 'core/once.ts',
+    file: 'core/once/once-call.ts',
     from: 'now - (sentAt - this.#calledAt)',
     to: 'now',
     suspects: ['unit/once.test.ts'],

@@ -5,12 +5,9 @@ import type { Holding } from '../backend';
 import { LockConfigError, LockTimeoutError } from '../errors';
 import type { Hold } from '../holding/hold';
 import type { JobEvent } from '../holding/events';
-import type { Tick, TickSchedule } from '../locked-body';
-import { OnceCall, type OnceRecords } from '../once';
+import { OnceCall, type OnceRecords } from '../once/once-call';
 import { type Clock, isFake, MAX_TIMER_MS, scheduleNow } from '../runtime/clock';
-
-/** The longest supported difference between the clocks of two instances, and the longest delay of a timer, in ms. */
-export const MAX_SKEW = 300_000;
+import { isoTime, isWatched, MAX_SKEW, type Tick, tickAfter } from './tick';
 
 /** The longest time for which a short run keeps its lock, in ms. */
 const MAX_MIN_HOLD = 5_000;
@@ -121,21 +118,6 @@ export function markerCall(key: string, { time, next, period }: Tick, markers: M
     },
     rememberUnder: () => Promise.resolve(),
   };
-}
-
-/** Checks whether a tick that does not run needs a warning. Without `catchUp`, a frequent job simply runs again soon. */
-export function isWatched({ time, next, catchUp }: Tick): boolean {
-  return Boolean(catchUp) || next - time > MAX_SKEW;
-}
-
-/** Returns the tick after the recorded one, or `undefined` if there is no record of a tick of this schedule. */
-export function tickAfter(schedule: TickSchedule, began = -Infinity): number | undefined {
-  const recorded = began === -Infinity ? undefined : schedule.tickAt(began);
-  return recorded?.time === began ? recorded.next : undefined;
-}
-
-export function isoTime(time: number): string {
-  return new Date(time).toISOString();
 }
 
 function clockError(recorded: number): Error {

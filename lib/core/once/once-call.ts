@@ -1,35 +1,13 @@
-import type { Holding, LockBackend, Recollection } from './backend';
-import { type Clock, sleep, systemClock } from './runtime/clock';
-import { LockLostError, LockShutdownError, LockUnavailableError } from './errors';
-import type { Hold } from './holding/hold';
+import type { Holding, Recollection } from '../backend';
+import { type Clock, sleep, systemClock } from '../runtime/clock';
+import { LockLostError, LockShutdownError, LockUnavailableError } from '../errors';
+import type { Hold } from '../holding/hold';
 
 /** How long a success record outlives the `remember` period, in ms, for calls that were made in the period but still wait for the lock. */
 const EXTRA_RETENTION = 600_000;
 
 /** The delay before retrying a failed write of the record, in ms. */
 const RETRY_AFTER = 250;
-
-/** The result of `LockService.once()`. If the work was already done, `ran` is `false` and there is no `result`. */
-export type OnceResult<T> =
-  { readonly ran: true; readonly result: T } | { readonly ran: false; readonly result?: undefined };
-
-/** Checks whether the backend can record completed work, which `once()` requires. */
-export function canRemember({ attempts, recall, remember }: LockBackend): boolean {
-  return recall !== undefined && remember !== undefined && attempts === undefined;
-}
-
-/** The services for which `warnOfRelease` has already warned. */
-const warned = new WeakSet<object>();
-
-/** Warns once per service if the work released its own lock, because its success cannot be recorded without the lock. */
-export function warnOfRelease(service: object, { key, hasEnded, isLost }: Hold, warn: (message: string) => void): void {
-  if (!hasEnded || isLost || warned.has(service)) return;
-  warned.add(service);
-  warn(
-    `The work of once() for "${key}" has released its lock itself, so it is not remembered, and the next call repeats it. ` +
-      'Leave the release to once().',
-  );
-}
 
 /** Reads and writes the store's record of completed work for one key. */
 export interface OnceRecords {

@@ -1,0 +1,60 @@
+import type { LockedBody } from '../locked-body';
+
+/** The longest supported difference between the clocks of two instances, and the longest delay of a timer, in ms. */
+export const MAX_SKEW = 300_000;
+
+/** The properties that `@OncePerTick` sets on the function that it passes to `LockService.once`. */
+export interface JobBody extends LockedBody {
+  /** Makes `once` deduplicate the ticks of a scheduled job, instead of the calls within a period. */
+  tick?: Tick | undefined;
+}
+
+/** The tick that a call of a scheduled job belongs to. Times are Unix timestamps, and durations are in ms. */
+export interface Tick {
+  readonly time: number;
+  /** The time of the next tick. */
+  readonly next: number;
+  /** A run that was recorded less than this before `time` counts as a run of this tick. */
+  readonly tolerance: number;
+  /** The interval of a job whose instances fire at different times, or 0 for a cron expression. */
+  readonly period: number;
+  /** Whether a failed or crashed run is repeated. */
+  readonly takeover: boolean;
+  /** How long the tick stays due. Needs `schedule`. */
+  readonly catchUp?: number | undefined;
+  /** The cron schedule, if the job has one. */
+  readonly schedule?: TickSchedule | undefined;
+  /** Whether the tick fired before this instance had booted. */
+  readonly isCatchUp?: boolean;
+  /** Whether this instance has already called the job for this tick. */
+  readonly isRepeat?: boolean;
+  /** Whether a caller waits for the result. If so, the call is neither retried nor delayed. */
+  readonly isManual?: boolean;
+  /** Called before a run that was retried or is caught up. */
+  onLateStart?(): void;
+}
+
+export type TickTimes = Pick<Tick, 'time' | 'next' | 'tolerance' | 'period'>;
+
+/** When a job is due. The arguments are Unix timestamps. */
+export interface TickSchedule {
+  /** Returns the tick that a call at this time belongs to, or `undefined` for a manual call. */
+  tickAt(now: number): TickTimes | undefined;
+  /** Returns the last tick up to this time. The schedule must have one. */
+  lastTick(now: number): TickTimes;
+}
+
+/** Checks whether a tick that does not run needs a warning. Without `catchUp`, a frequent job simply runs again soon. */
+export function isWatched({ time, next, catchUp }: Tick): boolean {
+  return Boolean(catchUp) || next - time > MAX_SKEW;
+}
+
+/** Returns the tick after the recorded one, or `undefined` if there is no record of a tick of this schedule. */
+export function tickAfter(schedule: TickSchedule, began = -Infinity): number | undefined {
+  const recorded = began === -Infinity ? undefined : schedule.tickAt(began);
+  return recorded?.time === began ? recorded.next : undefined;
+}
+
+export function isoTime(time: number): string {
+  return new Date(time).toISOString();
+}

@@ -1,0 +1,113 @@
+import type { LockBackend } from '../backend';
+import { checkCapability } from '../capabilities';
+import { LockConfigError, LockUnavailableError } from '../errors';
+import type { Hold } from '../holding/hold';
+import { holdOf } from '../holding/hold-set';
+import { oncePeriod, type ResolvedOptions, type Settings } from '../input/options';
+import type { Lock } from '../lock';
+import type { LockEngine } from '../lock-engine';
+import type { LockedBody, LockedBy } from '../locked-body';
+import type { OrUndefined, RunOptions } from '../options';
+import { OnceCall, type OnceRecords } from './once-call';
+
+const LOST_BEFORE_WORK =
+  'The lock was lost before the work began, since this process was blocked or the store was slow. Try again later.';
+
+/** The result of `LockService.once()`. If the work was already done, `ran` is `false` and there is no `result`. */
+export type OnceResult<T> =
+  { readonly ran: true; readonly result: T } | { readonly ran: false; readonly result?: undefined };
+
+/** The arguments of `LockService.once`, except `remember`. */
+export interface OnceArguments<T> {
+  readonly key: string;
+  /** The validated `key`. */
+  readonly keys: readonly string[];
+  readonly work: (lock: Lock) => T | PromiseLike<T>;
+  readonly method: LockedBy;
+  readonly options: OrUndefined<RunOptions>;
+  /** Resolves `options`, for tracing. */
+  readonly optionsOf: () => ResolvedOptions;
+}
+
+/** The part of `LockService` that `once` is built on. */
+interface Service {
+  run<T>(key: string, fn: (lock: Lock) => Promise<T>, options: OrUndefined<RunOptions>): Promise<T>;
+  readonly canRetain: boolean;
+}
+
+/** Implements `LockService.once` on top of `run`: reads the record, reads it again under the lock, runs the work, and records it. */
+export class Once {
+  #hasWarned = false;
+
+  constructor(
+    private readonly service: Service,
+    private readonly engine: LockEngine,
+    private readonly backend: LockBackend,
+    private readonly settings: Settings,
+    private readonly warn: (message: string) => void,
+  ) {}
+
+  /** Runs the work, unless it has succeeded within the period `remember`. @throws the errors of `LockService.once` */
+  async run<T>(args: OnceArguments<T>, remember: unknown): Promise<OnceResult<T>> {
+    const records = this.recordsOf(args.keys, 'once()', args.optionsOf);
+    const call = new OnceCall(records, oncePeriod('remember', remember), this.backend.clock);
+    return (await call.isDone()) ? { ran: false } : this.runLocked(args, call);
+  }
+
+  /** Acquires the lock, and runs the work unless it is done by then. `onStart` is called just before the work. */
+  async runLocked<T>(
+    { key, work, method, options }: OnceArguments<T>,
+    call: Pick<OnceCall, 'isDone' | 'rememberUnder'>,
+    onStart?: () => void,
+  ): Promise<OnceResult<T>> {
+    let ran = false;
+    const section = async (lock: Lock): Promise<T | undefined> => {
+      const hold = holdOf(lock);
+      const { transactions } = this.settings;
+      const holding = transactions ? { transaction: transactions.tx } : { grant: hold.grant };
+      if (await call.isDone(holding, hold)) return undefined;
+      if (!lock.held) throw new LockUnavailableError(LOST_BEFORE_WORK, { key, cause: hold.lostError() });
+      ran = true;
+      onStart?.();
+      const result = await work(lock);
+      const record = (): Promise<void> => call.rememberUnder(hold, holding, this.engine.clock, options.signal);
+      const { deferRecord } = work as LockedBody;
+      await (deferRecord && this.service.canRetain ? deferRecord(record) : record());
+      this.#warnOfRelease(hold);
+      return result; // if the lock was lost, `run` rejects
+    };
+    const annotated = Object.assign(section, { method, isTaken: () => true }, work); // copies its `LockedBody` properties
+    const result = await this.service.run<T | undefined>(key, annotated, options);
+    return ran ? { ran, result: result as T } : { ran: false };
+  }
+
+  /**
+   * Returns the access to the record of a key. `optionsOf` is for tracing.
+   *
+   * @throws LockConfigError if the backend does not support `once`, or there are several keys
+   */
+  recordsOf(keys: readonly string[], what: string, optionsOf: () => ResolvedOptions): OnceRecords {
+    checkCapability(this.backend, 'once', what);
+    const [key, ...others] = keys as [string];
+    if (others.length > 0) throw new LockConfigError(`${what} needs a single key, got ${keys.length}.`);
+    return {
+      isTransactional: this.backend.transactional === true,
+      recall: (holding) => {
+        const read = this.engine.request(key, (backend, storeKey) => backend.recall!(storeKey, holding));
+        return holding ? read : this.engine.traceFailure(key, optionsOf, read);
+      },
+      remember: (work, holding) =>
+        this.engine.request(key, (backend, storeKey) => backend.remember!(storeKey, work, holding), true),
+    };
+  }
+
+  /** Warns once if the work released its own lock, because its success cannot be recorded without the lock. */
+  #warnOfRelease({ key, hasEnded, isLost }: Hold): void {
+    if (!hasEnded || isLost || this.#hasWarned) return;
+    this.#hasWarned = true;
+    this.warn(
+      `The work of once() for "${key}" has released its lock itself, so it is not remembered, and the next call repeats it. ` +
+        'Leave the release to once().',
+    );
+  }
+}
