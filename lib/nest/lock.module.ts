@@ -23,7 +23,7 @@ import { ConfigurableModuleClass, INTERCEPTOR, OWN_REF, OWN_SERVICE } from './lo
 import { checkMethods, warnIfOnceUnsupported } from './checks/check-methods';
 import { startElections } from './decorators/leader.decorator';
 import { catchUpJobs } from './jobs/catch-up';
-import { schedulerOf } from './jobs/schedule';
+import { prepareJobs } from './jobs/find-tick';
 import { warnOfMixedVersions } from './container/package-versions';
 import { attachProvided, warnOfUnlockedOverrides } from './container/provided-instances';
 import { flushOutages } from './requests/log-outage';
@@ -103,8 +103,7 @@ export class LockModule
     warnOfSameKeys(this.modules, this.ref);
     warnIfOnceUnsupported(this.modules, this.ref);
     checkMethods(this.modules, this.config!, this.ref);
-    const jobs = jobsOf.get(this.locks!);
-    if (jobs) jobs.isScheduled = schedulerOf(this.modules);
+    prepareJobs(this.modules, this.ref, this.locks);
   }
 
   /** Starts the `shutdownTimeout` countdown. Nest then closes its servers and waits for open requests. */

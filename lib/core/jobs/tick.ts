@@ -9,8 +9,16 @@ export interface JobBody extends LockedBody {
   tick?: Tick | undefined;
 }
 
+/** The options of `@OncePerTick` that the core reads. They reach `Tick` unchanged. Durations are in ms. */
+export interface TickPolicy {
+  /** Whether a failed or crashed run is repeated. */
+  readonly takeover: boolean;
+  /** How long the tick stays due. Needs `Tick.schedule`. */
+  readonly catchUp?: number | undefined;
+}
+
 /** The tick that a call of a scheduled job belongs to. Times are Unix timestamps, and durations are in ms. */
-export interface Tick {
+export interface Tick extends TickPolicy {
   readonly time: number;
   /** The time of the next tick. */
   readonly next: number;
@@ -18,10 +26,6 @@ export interface Tick {
   readonly tolerance: number;
   /** The interval of a job whose instances fire at different times, or 0 for a cron expression. */
   readonly period: number;
-  /** Whether a failed or crashed run is repeated. */
-  readonly takeover: boolean;
-  /** How long the tick stays due. Needs `schedule`. */
-  readonly catchUp?: number | undefined;
   /** The cron schedule, if the job has one. */
   readonly schedule?: TickSchedule | undefined;
   /** Whether the tick fired before this instance had booted. */

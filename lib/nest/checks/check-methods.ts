@@ -5,7 +5,6 @@ import { canRemember, checkCall, ONCE_ADVICE } from '../../core/capabilities';
 import { defaultsOf } from '../../core/input/checks';
 import { resolveCall, SERVICE_OPTIONS } from '../../core/input/options';
 import { LockConfigError } from '../../core/errors';
-import { scheduleNow } from '../../core/runtime/clock';
 import { isRepeated } from '../methods/called-by-nest';
 import { adviceForJob, checkJob, useOncePerTick } from './check-jobs';
 import { LockInterceptor } from '../handlers/lock.interceptor';
@@ -42,10 +41,7 @@ export function checkMethods(modules: ModulesContainer, config: ApplicationConfi
       const isHandler = hasMetadata(method, 'route', 'resolver', 'patterns');
       if (areGlobalsOutside && isHandler && outlasting.length > 0 && ref.service?.canRetain) uncovered.push(where);
       const own = locks.filter(({ instance }) => instance === ref.instance);
-      for (const locked of own) {
-        checkJob(method, locked, where, backend);
-        if (ref.service) locked.job?.firedAt.set(ref.service, scheduleNow());
-      }
+      for (const locked of own) checkJob(method, locked, where, backend);
       const advice =
         own.map((locked) => backend && adviceForBackend(method, locked, backend)).find(Boolean) ??
         (own[0] === locks[0] && (adviceForJob(each) ?? adviceForClientStream(each)));

@@ -1,5 +1,6 @@
 import { LockConfigError } from '../../core/errors';
 import type { LockKey } from '../../core/input/key';
+import type { TickPolicy } from '../../core/jobs/tick';
 import type { Lock } from '../../core/lock';
 import type { LockedBody, LockedBy } from '../../core/locked-body';
 import type { Duration, RunOptions } from '../../core/options';
@@ -33,10 +34,8 @@ export interface LockedMethod extends LockedBy {
 }
 
 /** The options that only `@OncePerTick` has. Durations are in ms. */
-export interface Job {
-  readonly takeover: boolean;
+export interface Job extends TickPolicy {
   readonly period: number | undefined;
-  readonly catchUp: number | undefined;
   /** The Unix timestamp at which each application started or, for `@Interval`, at which its timer last fired. */
   readonly firedAt: WeakMap<Locks, number>;
 }

@@ -60,7 +60,7 @@ export const jobs: readonly Mutant[] = [
   {
     name: 'interval-manual-call',
     breaks: 'A manual call of an @Interval job runs, and changes no tick.',
-    file: 'nest/jobs/run-job.ts',
+    file: 'nest/jobs/find-tick.ts',
     from: 'return elapsed > MAX_SKEW;',
     to: 'return false;',
     suspects: ['nest/once-per-tick.test.ts'],
@@ -244,8 +244,8 @@ export const jobs: readonly Mutant[] = [
   {
     name: 'disabled-job-catches-up',
     breaks: 'A job that the scheduler does not fire catches up nothing.',
-    file: 'nest/lock.module.ts',
-    from: 'jobs.isScheduled = schedulerOf(this.modules);',
+    file: 'nest/jobs/find-tick.ts',
+    from: 'jobs.isScheduled = schedulerOf(modules);',
     to: 'jobs.isScheduled = () => true;',
     suspects: ['nest/job-catch-up.test.ts'],
   },
