@@ -12,6 +12,7 @@ import type { ApplicationConfig, ModulesContainer } from '@nestjs/core';
 import { warnOfExtraArguments } from '../core/input/checks';
 import { LockConfigError } from '../core/errors';
 import { jobsOf } from '../core/jobs/jobs';
+import { scheduleNow } from '../core/runtime/clock';
 import type { OrUndefined } from '../core/options';
 import { closeRef, type Locks, LockServiceRef, openRef } from './container/lock-service-ref';
 import type { LockModuleExtras, LockModuleOptions } from './lock-module.options';
@@ -23,7 +24,7 @@ import { ConfigurableModuleClass, INTERCEPTOR, OWN_REF, OWN_SERVICE } from './lo
 import { checkMethods, warnIfOnceUnsupported } from './checks/check-methods';
 import { startElections } from './decorators/leader.decorator';
 import { catchUpJobs } from './jobs/catch-up';
-import { prepareJobs } from './jobs/find-tick';
+import { timersOf } from './jobs/schedule';
 import { warnOfMixedVersions } from './container/package-versions';
 import { attachProvided, warnOfUnlockedOverrides } from './container/provided-instances';
 import { flushOutages } from './requests/log-outage';
@@ -88,6 +89,8 @@ export class LockModule
     this.checkUnique();
     if (locks && !ref.service) openRef(ref, locks); // a test has overridden the provider of the service
     this.addHooks();
+    const jobs = jobsOf.get(locks!);
+    if (jobs) [jobs.isBooting, jobs.timersOf] = [true, (method, self) => timersOf(modules, method, self)];
   }
 
   /** Removes the global interceptor from HTTP routes that do not need it. Nest calls this method just before it builds the routes. */
@@ -103,7 +106,8 @@ export class LockModule
     warnOfSameKeys(this.modules, this.ref);
     warnIfOnceUnsupported(this.modules, this.ref);
     checkMethods(this.modules, this.config!, this.ref);
-    prepareJobs(this.modules, this.ref, this.locks);
+    const jobs = jobsOf.get(this.locks!);
+    if (jobs) jobs.bootedAt = scheduleNow();
   }
 
   /** Starts the `shutdownTimeout` countdown. Nest then closes its servers and waits for open requests. */

@@ -127,15 +127,14 @@ it('cron.md: of two instances, one runs the tick, and a manual call runs too', a
   await until('the manual run', async () => (await jobs[1].send(), printed.length === 2), 30_000);
 });
 
-it('cron.md: an instance that boots before 09:00 catches up the tick', async () => {
-  const works = { 'async bill() {}': "async bill() { console.log('works'); }" };
-  const { BillingJob } = await load(example('cron', 'BillingJob'), works);
-  const now = jest.spyOn(Date, 'now').mockReturnValue(Date.UTC(2027, 0, 4, 3, 0));
+it('cron.md: an instance that boots before 05:00 catches up the tick of the day before', async () => {
+  const { BillingJob } = await load(example('cron', 'BillingJob'));
+  const now = jest.spyOn(Date, 'now').mockReturnValue(Date.UTC(2027, 0, 4, 23, 0));
   await (await provided(BillingJob)).bill();
-  now.mockReturnValue(Date.UTC(2027, 0, 5, 8, 59));
+  now.mockReturnValue(Date.UTC(2027, 0, 6, 4, 59, 59));
   await boot({ imports: [ScheduleModule.forRoot(), locked()], providers: [BillingJob] });
   await until('the catch-up', () => printed.length > 1, 60_000);
-  expect(printed).toEqual(['works', 'works']);
+  expect(printed).toEqual(['Billing 2027-01-04T23:00:00.000Z', 'Billing 2027-01-05T23:00:00.000Z']);
 });
 
 it("cron.md: a manual run needs the job's lock, and does not count as a tick", async () => {

@@ -2,10 +2,10 @@
 import { applyDecorators, Module } from '@nestjs/common';
 import { Cron, Interval, ScheduleModule, SchedulerRegistry } from '@nestjs/schedule';
 import { type LockBackend, LockModule, memoryBackend, type OncePerTickOptions } from 'nestlock';
-import { FakeClock } from 'nestlock/testing';
-import { advanceTo, DAILY, DAY, events, fail, fleet, holdNextRun, HOUR, MINUTE } from './job-fleet';
+import { FakeClock, TestLockBackend } from 'nestlock/testing';
+import { advanceTo, BOOT_DELAY, DAILY, DAY, events, fail, fleet, holdNextRun, HOUR, MINUTE } from './job-fleet';
 import { outcomes, SECOND, TICK, unreliable } from './job-fleet';
-import { boot, gate, log, settle, SpyBackend, until } from './support';
+import { boot, gate, log, SpyBackend, until } from './support';
 
 const CATCH_UP = { catchUp: '6h' } as const;
 
@@ -29,7 +29,7 @@ describe('a missed tick', () => {
       await advanceTo(DAY + late + MINUTE);
       await jobs.deploy(DAY + late + MINUTE);
       await advanceTo(2 * DAY + MINUTE);
-      expect([jobs.runs, log.warnings, log.errors]).toEqual([[DAY + late, 2 * DAY], [], []]);
+      expect([jobs.runs, log.warnings, log.errors]).toEqual([[DAY + late + BOOT_DELAY, 2 * DAY], [], []]);
       expect(events[0]).toMatchObject({ scheduledAt: TICK + DAY, outcome: 'succeeded' });
       expect(log.messages.filter((text) => text.includes('catches up'))).toEqual([
         'Job.send catches up its tick of 2027-03-02T03:00:00.000Z.',
@@ -42,13 +42,15 @@ describe('a missed tick', () => {
     const jobs = await afterFirstTick(CATCH_UP, memoryBackend({ clock }));
     await clock.advance(20 * DAY);
     await jobs.deploy(20 * DAY + HOUR);
-    expect([jobs.runs, events]).toMatchObject([[20 * DAY + HOUR], [{ scheduledAt: TICK + 20 * DAY }]]);
+    await advanceTo(20 * DAY + HOUR + MINUTE);
+    expect([jobs.runs, events]).toMatchObject([[20 * DAY + HOUR + BOOT_DELAY], [{ scheduledAt: TICK + 20 * DAY }]]);
     expect(log.warnings).toEqual([expect.stringMatching(/missed its ticks from 2027-03-02T03.* to 2027-03-21T03/)]);
   });
 
   it('of a yearly job is found', async () => {
     const jobs = await afterFirstTick({ catchUp: '60d' }, memoryBackend(), Cron('0 3 1 3 *', { timeZone: 'UTC' }));
     await jobs.deploy((366 + 50) * DAY);
+    await advanceTo((366 + 50) * DAY + MINUTE);
     expect([jobs.runs.length, events[0]!.scheduledAt]).toEqual([1, TICK + 366 * DAY]);
   });
 
@@ -111,6 +113,7 @@ describe('nothing is repeated or reported', () => {
   it('by the first deployment', async () => {
     const jobs = fleet(DAILY, CATCH_UP);
     await jobs.deploy(MINUTE);
+    await advanceTo(HOUR);
     expect([jobs.runs, log.warnings]).toEqual([[], []]);
   });
 
@@ -122,6 +125,7 @@ describe('nothing is repeated or reported', () => {
     await afterFirstTick({}, backend);
     const jobs = fleet(schedule, CATCH_UP, backend);
     await jobs.deploy(2 * HOUR);
+    await advanceTo(3 * HOUR);
     expect([jobs.runs, log.warnings]).toEqual([[], []]);
   });
 
@@ -135,7 +139,7 @@ describe('nothing is repeated or reported', () => {
     const jobs = fleet(schedule, CATCH_UP, backend);
     jest.setSystemTime(TICK + DAY + HOUR);
     await jobs.start(...imports);
-    await settle();
+    await advanceTo(DAY + 2 * HOUR);
     expect([jobs.runs, log.warnings]).toEqual([[], []]);
   });
 
@@ -149,7 +153,7 @@ describe('nothing is repeated or reported', () => {
     }
     jest.setSystemTime(TICK + DAY + HOUR);
     await boot(App);
-    await settle();
+    await advanceTo(DAY + 2 * HOUR);
     expect(jobs.runs).toEqual([]);
   });
 });
@@ -175,8 +179,50 @@ it.each([false, true])('a failed run stays due only with takeover: %p', async (t
   await advanceTo(DAY + MINUTE);
   await stop();
   await jobs.deploy(DAY + HOUR);
-  expect(jobs.runs).toEqual(takeover ? [DAY, DAY + HOUR] : [DAY]);
+  await advanceTo(DAY + HOUR + MINUTE);
+  expect(jobs.runs).toEqual(takeover ? [DAY, DAY + HOUR + BOOT_DELAY] : [DAY]);
   if (takeover) expect(log.errors.at(-1)).toMatch(/^Job.send has failed to catch up: Error: failed\n +at /);
+});
+
+describe('a boot during a run with takeover', () => {
+  async function bootDuringRun(end?: () => void, backend = memoryBackend()) {
+    const jobs = await afterFirstTick({ takeover: true }, backend);
+    const run = holdNextRun(jobs, end);
+    await jobs.deploy(DAY - MINUTE);
+    await advanceTo(DAY + MINUTE);
+    await jobs.deploy(DAY + MINUTE);
+    await advanceTo(DAY + 2 * MINUTE);
+    const during = [...log.warnings];
+    run.finish();
+    await until(() => events.length > 0);
+    await advanceTo(DAY + 3 * MINUTE);
+    return during;
+  }
+
+  it('reports nothing', async () => {
+    expect([await bootDuringRun(), log.warnings, outcomes()]).toEqual([[], [], ['succeeded']]);
+  });
+
+  it('reports the tick after the run has failed', async () => {
+    expect([await bootDuringRun(fail), outcomes()]).toEqual([[], ['failed', 'missed']]);
+    expect(log.warnings).toEqual([expect.stringContaining('start it manually')]);
+  });
+
+  it('advises no manual start if the store cannot show its locks', async () => {
+    const during = await bootDuringRun(undefined, Object.assign(memoryBackend(), { inspect: undefined }));
+    expect(during).toEqual([expect.stringMatching(/no record of a run. The run may still be in progress[^.]*.$/)]);
+  });
+});
+
+it.each<[OncePerTickOptions['catchUp'], string[]]>([
+  [3_600, [`"catchUp" is 3600 ms. If you mean seconds, write catchUp: '3600s'.`]],
+  [MINUTE, []],
+  ['30s', []],
+])('catchUp: %p warns: %p', (catchUp, warnings) => {
+  const emitWarning = jest.spyOn(process, 'emitWarning').mockImplementation(() => undefined);
+  fleet(DAILY, { catchUp: catchUp! });
+  expect(emitWarning.mock.calls.map(([message]) => message)).toEqual(warnings);
+  emitWarning.mockRestore();
 });
 
 describe('a catch-up', () => {
@@ -191,10 +237,12 @@ describe('a catch-up', () => {
     jest.setSystemTime(TICK + DAY + HOUR);
     const booted = boot(App);
     await isBooting.passed;
-    await settle();
+    await advanceTo(DAY + HOUR + MINUTE);
     const early = [...jobs.runs];
     mayBoot.open();
-    await Promise.all([booted, run.started]);
+    await booted;
+    await advanceTo(DAY + HOUR + 2 * MINUTE);
+    await run.started;
     run.finish();
     expect(early).toEqual([]);
   });
@@ -214,10 +262,36 @@ describe('a catch-up', () => {
     @Module({ providers: [monitored.Job] })
     class Again {}
     await monitored.deploy(DAY + HOUR, 1, Again);
+    await advanceTo(DAY + HOUR + BOOT_DELAY);
     await until(() => events.length > 0);
     await monitored.deploy(DAY + 2 * HOUR);
-    expect([calls, monitored.runs]).toEqual([[DAY + HOUR], [DAY + HOUR]]);
+    await advanceTo(DAY + 3 * HOUR);
+    expect([calls, monitored.runs]).toEqual([[DAY + HOUR + BOOT_DELAY], [DAY + HOUR + BOOT_DELAY]]);
     expect(events).toMatchObject([{ scheduledAt: TICK + DAY, outcome: 'succeeded' }]);
+  });
+
+  it('is left to the server by a script that exits within ten seconds', async () => {
+    const jobs = await afterFirstTick(CATCH_UP);
+    const script = await jobs.deploy(DAY + MINUTE);
+    await advanceTo(DAY + MINUTE + 10 * SECOND);
+    await script.stop();
+    await jobs.deploy(DAY + HOUR);
+    await advanceTo(DAY + HOUR + 15 * SECOND);
+    expect([jobs.runs, log.warnings]).toEqual([[DAY + HOUR + BOOT_DELAY], []]);
+  });
+
+  it('starts sooner near the end of its window', async () => {
+    const jobs = await afterFirstTick(CATCH_UP);
+    await jobs.deploy(DAY + 6 * HOUR - 4 * SECOND);
+    await advanceTo(DAY + 7 * HOUR);
+    expect(jobs.runs).toEqual([DAY + 6 * HOUR - 2 * SECOND]);
+  });
+
+  it('starts at once with a backend of nestlock/testing', async () => {
+    const jobs = await afterFirstTick(CATCH_UP, new TestLockBackend());
+    await jobs.deploy(DAY + HOUR);
+    await until(() => jobs.runs.length === 1);
+    expect(jobs.runs).toEqual([DAY + HOUR]);
   });
 
   it('waits for initialDelay', async () => {

@@ -1,13 +1,15 @@
 // Helpers for the tests of `@OncePerTick`. Fake timers set the time of the schedule. The store and the tests' own waits use real time.
 import { Injectable } from '@nestjs/common';
 import { Cron, ScheduleModule } from '@nestjs/schedule';
-import type { Lock, LockBackend, OncePerTickOptions } from 'nestlock';
+import type { CurrentTick, Lock, LockBackend, OncePerTickOptions } from 'nestlock';
 import { LockModule, LockService, LockUnavailableError, memoryBackend, OncePerTick } from 'nestlock';
 import { type BackendFaults, faultyBackend } from 'nestlock/testing';
 import { boot, gate, recordJobEvents, settle } from './support';
 
 export const [SECOND, MINUTE, HOUR, DAY] = [1_000, 60_000, 3_600_000, 86_400_000];
 export const TICK = Date.parse('2027-03-01T03:00:00Z');
+/** How long a catch-up waits after the boot. */
+export const BOOT_DELAY = 14 * SECOND;
 export const DAILY = Cron('0 3 * * *', { timeZone: 'UTC' });
 
 export const events = recordJobEvents();
@@ -23,13 +25,17 @@ export async function advanceTo(ms: number): Promise<void> {
   await settle();
 }
 
-/** Defines a scheduled job. Returns functions that boot application instances on one store, and `runs`, the job's start times. */
+/** Defines a scheduled job. Returns functions that boot application instances on one store, and the start time and tick of each run. */
 export function fleet(
   schedule: MethodDecorator,
   options: OncePerTickOptions = {},
   backend: LockBackend = memoryBackend(),
 ) {
-  const state = { runs: [] as number[], work: (_: Lock): unknown => undefined };
+  const state = {
+    runs: [] as number[],
+    ticks: [] as (CurrentTick | undefined)[],
+    work: (_: Lock): unknown => undefined,
+  };
   @Injectable()
   class Job {
     constructor(readonly locks: LockService) {}
@@ -38,6 +44,7 @@ export function fleet(
     @OncePerTick('report', options)
     async send(): Promise<string | undefined> {
       state.runs.push(Date.now() - TICK);
+      state.ticks.push(this.locks.currentTick());
       await state.work(this.locks.current()!);
       return 'sent';
     }

@@ -5,7 +5,7 @@ import { Cron, Interval, ScheduleModule } from '@nestjs/schedule';
 import { Test } from '@nestjs/testing';
 import { LockModule, LockService, LockUnavailableError, memoryBackend, OncePerTick } from 'nestlock';
 import { attachLocks, faultyBackend, LockTestingModule, TestLockBackend } from 'nestlock/testing';
-import { advanceTo, DAILY, DAY, events, fail, fleet, holdNextRun, HOUR, MINUTE } from './job-fleet';
+import { advanceTo, BOOT_DELAY, DAILY, DAY, events, fail, fleet, holdNextRun, HOUR, MINUTE } from './job-fleet';
 import { outcomes, SECOND, TICK, unreliable } from './job-fleet';
 import { errorOf, gate, log, serve, SpyBackend, until } from './support';
 
@@ -174,7 +174,8 @@ describe('an instance that is shutting down', () => {
     await advanceTo(DAY + 10 * SECOND);
     await finish();
     await jobs.deploy(DAY + MINUTE);
-    expect(jobs.runs).toEqual([0, DAY + MINUTE]);
+    await advanceTo(DAY + 2 * MINUTE);
+    expect(jobs.runs).toEqual([0, DAY + MINUTE + BOOT_DELAY]);
   });
 });
 

@@ -26,7 +26,7 @@ export class Once {
     const { world, program, losesData, slack } = system;
     const key = call.spec.keys[0]!;
     const tick = call.spec.op === 'tick' ? await this.ticks.tickOf(call) : undefined;
-    if (call.spec.boots && !tick) return;
+    if (call.spec.op === 'tick' && !tick) return;
     const { time = 0, next = 0, period = 0, takeover = true, catchUp } = tick ?? {};
     if (tick)
       call = {
@@ -67,7 +67,7 @@ export class Once {
     const result = await calls.track(call, () =>
       call.spec.keeps ? this.#inRequest(call, once) : once(tick ? { tick, method } : {}),
     );
-    const outcome = tick && this.ticks.onEnd(call, hasStarted);
+    const outcome = tick && this.ticks.onEnd(call, tick, hasStarted);
     world.log?.(`${call.name} returns ${JSON.stringify(result)}`);
     calls.markUsed(key, call.spec.options.minHold); // `minHold` also applies to a call that acquires the lock and then skips its work
     if (result?.ran) this.#done.add(time);

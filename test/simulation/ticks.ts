@@ -1,13 +1,14 @@
 // Models the schedule of the simulated job, and checks that its ticks start and are reported.
 import { subscribe } from 'node:diagnostics_channel';
 import type { JobEvent } from '../../lib/core/holding/events';
+import { JobHistory } from '../../lib/core/jobs/find-tick';
 import type { jobsOf } from '../../lib/core/jobs/jobs';
 import type { Tick, TickSchedule, TickTimes } from '../../lib/core/jobs/tick';
 import type { Call, Calls } from './calls';
 import { START, type System } from './system';
 import { EPOCH } from './world';
 
-const MAX_SKEW = 300_000;
+const [MAX_SKEW, EARLY] = [300_000, 50];
 
 /** The events of the current run, by the name of the call. */
 const events = new Map<string | undefined, JobEvent[]>();
@@ -25,6 +26,7 @@ interface Duty {
 
 export class Ticks {
   readonly #duties: Duty[] = [];
+  readonly #histories = new Map<object, JobHistory>();
   /** The runs of the job. `until` includes the time for which the lock may remain. */
   readonly #runs: { readonly time: number; readonly since: number; readonly until: number }[] = [];
   /** For each tick with a request to record it, whether the store has confirmed the record. */
@@ -49,46 +51,87 @@ export class Ticks {
     return this.#records.size > 0;
   }
 
-  /** Computes the tick as lib/nest/jobs/ does. For an instance that boots, resolves with the tick to catch up, if any. */
+  /**
+   * Classifies a timer's call with nestlock's own `JobHistory`. For an instance that boots, resolves with the tick to catch up, if any.
+   * Resolves with `undefined` for a call outside the schedule.
+   */
   async tickOf(call: Call): Promise<Tick | undefined> {
-    const { world, program } = this.system;
-    const { period, isInterval, takeover, catchUp } = program.job!;
+    const { isInterval, takeover, catchUp } = this.system.program.job!;
     const { owner, spec, name } = call;
-    const now = owner.unixTime;
+    const schedule = this.#schedule;
     events.set(name, []);
-    if (isInterval) return { time: now, next: now + period, tolerance: 0.9 * period, period, takeover };
+    const duty = isInterval
+      ? undefined
+      : this.#addDuty(call, schedule.lastTick(owner.unixTime + (spec.boots ? 0 : EARLY)).time);
+    const jobs = owner.copy.get<typeof jobsOf>('core/jobs/jobs', 'jobsOf').get(owner.locks)!;
+    const due = spec.boots && (await jobs.findMissed('job', { where: name }, schedule, catchUp));
+    if (spec.boots && !due) return void (duty!.endedAt = this.system.world.now);
+    // The previous release has no such class, so its processes use the present one.
+    const History = owner.options.isOld
+      ? JobHistory
+      : owner.copy.get<typeof JobHistory>('core/jobs/find-tick', 'JobHistory');
+    if (!this.#histories.has(owner)) this.#histories.set(owner, new History());
+    const [now, timer] = [owner.unixTime, isInterval ? 'interval' : 'cron'] as const;
+    const facts = {
+      key: 'job',
+      now,
+      bootedAt: 0,
+      schedule,
+      timer,
+      timers: { count: 1, firedAt: now },
+      isAwaited: false,
+    };
+    const found = this.#histories.get(owner)!.findTick({ ...facts, due });
+    // After a long pause, a process makes several calls for one tick. Only the first is responsible for the tick.
+    if (duty && (!found || !/scheduler|catch-up/.test(found.origin)))
+      this.#duties.splice(this.#duties.indexOf(duty), 1);
+    if (!found) return undefined;
+    const isRepeat = found.origin === 'repeat';
+    const flags = { isCatchUp: found.origin === 'catch-up', isRepeat, isManual: isRepeat }; // for the previous release
+    return { ...found, ...flags, takeover, catchUp, schedule: isInterval ? undefined : schedule };
+  }
+
+  get #schedule(): TickSchedule {
+    const { period, isInterval } = this.system.program.job!;
     const lastTick = (at: number): TickTimes => {
+      if (isInterval) return { time: at, next: at + period, tolerance: 0.9 * period, period };
       const time = at - ((at - EPOCH - START) % period);
       return { time, next: time + period, tolerance: Math.min(period / 2, MAX_SKEW), period: 0 };
     };
-    const schedule: TickSchedule = { lastTick, tickAt: lastTick };
-    const { time } = lastTick(now + 50);
-    const hasEvidence = [...this.#records].some(([other, isConfirmed]) => other < time && isConfirmed);
-    const window = Math.min(period, Math.max(hasEvidence ? (catchUp ?? 0) : 0, spec.boots ? 0 : MAX_SKEW));
-    const duty: Duty = { call, time, since: world.now, until: time - EPOCH + window };
-    this.#duties.push(duty);
-    if (!spec.boots) return { ...lastTick(time), takeover, catchUp, schedule };
-    const jobs = owner.copy.get<typeof jobsOf>('core/jobs/jobs', 'jobsOf').get(owner.locks)!;
-    const due = await jobs.findMissed('job', { where: name }, schedule, catchUp);
-    if (!due) duty.endedAt = world.now;
-    return due && { ...due, takeover, catchUp, schedule, isCatchUp: true };
+    const tickAt = (at: number): TickTimes | undefined => {
+      const tick = lastTick(at + EARLY);
+      return at - tick.time > MAX_SKEW ? undefined : tick;
+    };
+    return { lastTick, tickAt };
   }
 
-  onStart(call: Call, { time, isCatchUp }: Tick): void {
+  #addDuty(call: Call, time: number): Duty {
+    const { period, catchUp = 0 } = this.system.program.job!;
+    const hasEvidence = [...this.#records].some(([other, isConfirmed]) => other < time && isConfirmed);
+    const window = Math.min(period, Math.max(hasEvidence ? catchUp : 0, call.spec.boots ? 0 : MAX_SKEW));
+    const duty = { call, time, since: this.system.world.now, until: time - EPOCH + window };
+    this.#duties.push(duty);
+    return duty;
+  }
+
+  onStart(call: Call, { time, origin }: Tick): void {
     const { world, program } = this.system;
+    const isCatchUp = origin === 'catch-up';
     this.#runs.push({ time, since: world.now, until: world.now + call.spec.lasts + this.#recovery });
     if (isCatchUp && ![...this.#records.keys()].some((other) => other < time))
       this.calls.fail(call, 'catch-up without evidence');
-    // Without takeover, only the requests of one attempt can delay a start beyond the window.
-    const until = time - EPOCH + Math.max(program.job!.catchUp ?? 0, isCatchUp ? 0 : MAX_SKEW);
+    // Without takeover, only the requests of one attempt can delay a start beyond the window. A late timer has its own window.
+    const from = call.since > time - EPOCH + MAX_SKEW ? call.since : time - EPOCH;
+    const until = Math.max(time - EPOCH + (program.job!.catchUp ?? 0), isCatchUp ? time - EPOCH : from + MAX_SKEW);
     if (!program.job!.takeover && world.now > until + this.#recovery) this.calls.fail(call, 'tick after its window');
   }
 
   /** Checks that the call has published one event, and returns its outcome. */
-  onEnd(call: Call, hasStarted: boolean): JobEvent['outcome'] | undefined {
+  onEnd(call: Call, { origin }: Tick, hasStarted: boolean): JobEvent['outcome'] | undefined {
     const [event, ...others] = events.get(call.name)!;
     const duty = this.#duties.find((each) => each.call.name === call.name);
     if (duty) duty.endedAt = this.system.world.now;
+    if (origin === 'repeat' && !hasStarted && !event) return undefined; // the first call reports the tick
     if (!event || others.length > 0 || hasStarted !== /succeeded|failed/.test(event.outcome))
       this.calls.fail(call, 'wrong job event', `${others.length} more, ${event?.outcome}`);
     return event?.outcome;

@@ -10,6 +10,7 @@ import type { Once, OnceArguments } from '../once/once';
 import { callerClock, scheduleNow } from '../runtime/clock';
 import { inAllCopies } from '../runtime/copies';
 import { sleepUnlessAborted } from '../runtime/signals';
+import type { Timers } from './find-tick';
 import { isoTime, type Tick, tickAfter, type TickSchedule, type TickTimes } from './tick';
 import { markerCall, TickCall, type TickRecord } from './tick-record';
 
@@ -19,10 +20,17 @@ export const jobsOf = inAllCopies('jobs', () => new WeakMap<object, Jobs>());
 /** The in-memory backends of `nestlock/testing`. With these, a direct call of a job always runs. */
 export const testBackends = inAllCopies('test backends', () => new WeakSet<object>());
 
+const START_IT = 'If you still need that run, start it manually.';
+const MAY_BE_RUNNING = 'The run may still be in progress on another instance.';
+
 /** The state that the scheduled jobs of one service share. */
 export class Jobs {
-  /** Checks whether the application's scheduler fires this method. Set at boot. */
-  isScheduled: (method: object) => boolean = () => false;
+  /** Returns the timers with which the application's schedulers call this method of this object. Set by `LockModule`. */
+  timersOf: (method: object, self: object) => Timers = () => ({ count: 0, firedAt: 0 });
+  /** When the application's modules were initialised, as a Unix timestamp. */
+  bootedAt = 0;
+  /** Whether a lifecycle hook of the boot may still be running. */
+  isBooting = false;
   /** The tick that the next call of a job catches up, by key. Not an argument, since the call passes through other decorators. */
   readonly due = new Map<string, TickTimes>();
   /** For each job, the record at the last tick that was not done yet. */
@@ -41,6 +49,11 @@ export class Jobs {
   /** Whether the application has begun to shut down. */
   get isStopping(): boolean {
     return this.#stopping.signal.aborted;
+  }
+
+  /** Whether the locks are in an in-memory backend of `nestlock/testing`. */
+  get isTest(): boolean {
+    return testBackends.has(this.backend);
   }
 
   stop(): void {
@@ -63,12 +76,7 @@ export class Jobs {
   recordOf({ keys, optionsOf }: OnceArguments<unknown>, tick: Tick): TickRecord {
     const { engine, backend } = this;
     if (canRemember(backend))
-      return new TickCall(
-        this.once.recordsOf(keys, 'once()', optionsOf),
-        tick,
-        engine.clock,
-        testBackends.has(backend),
-      );
+      return new TickCall(this.once.recordsOf(keys, 'once()', optionsOf), tick, engine.clock, this.isTest);
     const key = keys[0]!;
     const inspect = (marker: string) => engine.request(marker, (_, storeKey) => backend.inspect!(storeKey));
     return markerCall(key, tick, {
@@ -95,26 +103,41 @@ export class Jobs {
     const now = scheduleNow();
     // Give other instances time to record a tick that has just fired, before reporting it as missed.
     if (!catchUp) await this.pause((schedule.tickAt(now)?.time ?? 0) + 2_000 - now);
-    let record;
-    while (!record && !this.isStopping) {
-      record = await this.engine
-        .request(key, (backend, storeKey) => backend.recall!(storeKey))
-        .catch(async (error: unknown) => {
-          if (!(error instanceof LockUnavailableError) && !this.isStopping) throw error;
-          await this.backOff(now);
-        });
-    }
-    const first = tickAfter(schedule, record?.began);
-    if (first === undefined || first > now) return undefined;
+    const first = await this.#firstUnrecorded(key, schedule, now);
+    if (first === undefined) return undefined;
     const tick = schedule.lastTick(now);
     const isDue = scheduleNow() < Math.min(tick.next, tick.time + catchUp);
     if (isDue && first >= tick.time) return tick;
+    if (!isDue && this.backend.inspect) {
+      // With `takeover`, a run in progress has no record yet.
+      while ((await this.#read(key, (backend, storeKey) => backend.inspect!(storeKey)))?.holders.length)
+        if (!(await this.backOff(now, tick.next))) return undefined;
+      if ((await this.#firstUnrecorded(key, schedule, now)) === undefined) return undefined;
+    }
     const ticks = first < tick.time ? `ticks from ${isoTime(first)} to` : 'tick of';
-    const remedy = isDue ? 'Only the last one is caught up.' : 'If you still need that run, start it manually.';
+    const remedy = isDue ? 'Only the last one is caught up.' : this.backend.inspect ? START_IT : MAY_BE_RUNNING;
     this.warn(
       `${job.where} has missed its ${ticks} ${isoTime(tick.time)}: the store has no record of a run. ${remedy}`,
     );
     if (!isDue) this.publish(key, job, { scheduledAt: tick.time, duration: 0, outcome: 'missed' });
     return isDue ? tick : undefined;
+  }
+
+  /** Resolves with the tick after the recorded one, if that tick is not later than `now`. */
+  async #firstUnrecorded(key: string, schedule: TickSchedule, now: number): Promise<number | undefined> {
+    const first = tickAfter(schedule, (await this.#read(key, (backend, storeKey) => backend.recall!(storeKey)))?.began);
+    return first !== undefined && first <= now ? first : undefined;
+  }
+
+  /** Retries a request during an outage. Resolves with `undefined` at shutdown. */
+  async #read<T>(key: string, request: (backend: LockBackend, storeKey: string) => Promise<T>): Promise<T | undefined> {
+    for (const since = scheduleNow(); !this.isStopping; await this.backOff(since)) {
+      try {
+        return await this.engine.request(key, request);
+      } catch (error) {
+        if (!(error instanceof LockUnavailableError) && !this.isStopping) throw error;
+      }
+    }
+    return undefined;
   }
 }

@@ -104,7 +104,8 @@ interface Markers {
 /** Returns one call of a job, on a backend without records. Each tick has its own marker, so a stale marker never blocks the next tick. */
 export function markerCall(key: string, { time, next, period }: Tick, markers: Markers): TickRecord {
   const marker = `${key}@${isoTime(period ? time - (time % period) : time)}`;
-  const minHold = Math.min(2 * (period || Math.min(next - time, MAX_SKEW)), MAX_TIMER_MS);
+  // A late timer belongs to this tick until the next one, so the marker must outlast that tick.
+  const minHold = Math.min(next - time + (period || Math.min(next - time, MAX_SKEW)), MAX_TIMER_MS);
   return {
     outcome: 'skipped',
     hidesRuns: !markers.isHeld,

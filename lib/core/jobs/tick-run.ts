@@ -18,6 +18,8 @@ const NOT_RUN = { ran: false } as const;
 export class TickRun<T> {
   private readonly record: TickRecord;
   readonly #since = scheduleNow();
+  /** Whether the application waits for the result, or another call is responsible for the tick. If so, the call is not retried or delayed. */
+  readonly #isImmediate: boolean;
   #attempts = 0;
   #startedAt: number | undefined;
   /** The last error of the store. */
@@ -31,6 +33,7 @@ export class TickRun<T> {
     private readonly tick: Tick,
   ) {
     this.record = jobs.recordOf(job, tick);
+    this.#isImmediate = tick.origin !== 'scheduler' && tick.origin !== 'catch-up';
   }
 
   /** @throws the errors of `LockService.once`, except the LockTimeoutError of the job's own lock */
@@ -49,10 +52,12 @@ export class TickRun<T> {
 
   async #retry(): Promise<OnceResult<T>> {
     const { jobs, record } = this;
-    const { time, next, catchUp = 0, isCatchUp, isManual } = this.tick;
-    const until = isManual ? 0 : Math.min(next, time + Math.max(catchUp, isCatchUp ? 0 : MAX_SKEW));
+    const { time, next, catchUp = 0, origin } = this.tick;
+    // A timer that fires after the five minutes, as in a process that was frozen, gets five minutes of its own.
+    const lateAt = origin === 'catch-up' ? 0 : (this.#since > time + MAX_SKEW ? this.#since : time) + MAX_SKEW;
+    const until = this.#isImmediate ? 0 : Math.min(next, Math.max(time + catchUp, lateAt));
     for (; ; this.#attempts++) {
-      record.isLate = Boolean(isCatchUp) || (this.#attempts > 0 && scheduleNow() > time + MAX_SKEW);
+      record.isLate = origin === 'catch-up' || (this.#attempts > 0 && scheduleNow() > lateAt);
       try {
         const result = await this.#attempt();
         if (result) return result;
@@ -74,10 +79,10 @@ export class TickRun<T> {
 
   /** Resolves with `undefined` if the lock is busy, and no instance has started this tick. */
   async #attempt(): Promise<OnceResult<T> | undefined> {
-    const { jobs, record, tick } = this;
+    const { jobs, record } = this;
     const { key, method } = this.job;
     // An instance that is shutting down may have closed what the job needs. With `catchUp`, it leaves the tick to its successor.
-    const yields = jobs.isStopping && !tick.isManual;
+    const yields = jobs.isStopping && !this.#isImmediate;
     if (await (yields ? this.#awaitRecord() : record.isDone())) return NOT_RUN;
     if (yields && record.isDue()) throw new LockShutdownError(key);
     // If runs are recorded at their end, an unchanged record means that the run of an earlier tick has not succeeded.
@@ -100,7 +105,7 @@ export class TickRun<T> {
     const options = { ...job.options, waitTimeout: Math.max(0, Number(job.options.waitTimeout) - waited) };
     return jobs.once.runLocked({ ...job, options }, this.record, () => {
       this.#startedAt = jobs.engine.clock.now();
-      if (tick.isCatchUp || this.#attempts > 0) tick.onLateStart?.();
+      if (this.record.isLate || this.#attempts > 0) tick.onLateStart?.(this.record.isLate === true);
     });
   }
 
@@ -120,7 +125,8 @@ export class TickRun<T> {
     const { jobs, tick } = this;
     const { engine, warn } = jobs;
     const { key, method } = this.job;
-    if (tick.isRepeat && this.#startedAt === undefined) return; // this instance has already reported the tick
+    const isReported = tick.origin === 'repeat' || tick.origin === 'duplicate';
+    if (isReported && this.#startedAt === undefined) return;
     const duration = this.#startedAt === undefined ? 0 : engine.clock.now() - this.#startedAt;
     const what = `${method.where} has not run its tick of ${isoTime(tick.time)} on this instance`;
     if (outcome === 'overlapped' && isWatched(tick)) warn(`${what}: an earlier run has held its lock.`);

@@ -17,6 +17,17 @@ export interface TickPolicy {
   readonly catchUp?: number | undefined;
 }
 
+/** Who has called a job for a tick. Decision 25 says how each origin is recognised. */
+export type Origin = 'scheduler' | 'catch-up' | 'duplicate' | 'awaited' | 'direct' | 'repeat';
+
+/** The tick that a job is running for: see `LockService.currentTick`. */
+export interface CurrentTick {
+  /** The scheduled time, as a Unix timestamp in ms. Equals `scheduledAt` of the run's `JobEvent`. */
+  readonly scheduledAt: number;
+  /** Whether `catchUp` has started this run: at boot, or after more than five minutes of retries. */
+  readonly isCatchUp: boolean;
+}
+
 /** The tick that a call of a scheduled job belongs to. Times are Unix timestamps, and durations are in ms. */
 export interface Tick extends TickPolicy {
   readonly time: number;
@@ -28,14 +39,9 @@ export interface Tick extends TickPolicy {
   readonly period: number;
   /** The cron schedule, if the job has one. */
   readonly schedule?: TickSchedule | undefined;
-  /** Whether the tick fired before this instance had booted. */
-  readonly isCatchUp?: boolean;
-  /** Whether this instance has already called the job for this tick. */
-  readonly isRepeat?: boolean;
-  /** Whether a caller waits for the result. If so, the call is neither retried nor delayed. */
-  readonly isManual?: boolean;
+  readonly origin: Origin;
   /** Called before a run that was retried or is caught up. */
-  onLateStart?(): void;
+  onLateStart?(isCatchUp: boolean): void;
 }
 
 export type TickTimes = Pick<Tick, 'time' | 'next' | 'tolerance' | 'period'>;

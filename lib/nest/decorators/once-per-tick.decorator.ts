@@ -1,4 +1,4 @@
-import { checkNames, expected, flag } from '../../core/input/checks';
+import { checkNames, expected, flag, warnOfMistake } from '../../core/input/checks';
 import { oncePeriod } from '../../core/input/options';
 import type { Duration, OrUndefined } from '../../core/options';
 import { checkCalled } from './decorated-method';
@@ -29,10 +29,11 @@ const OPTIONS = { takeover: 1, catchUp: 1, period: 1, ttl: 1, maxHold: 1, label:
 
 /**
  * Runs each tick of a `@Cron` or `@Interval` job on one instance. Runs never overlap: a tick that falls during a run is skipped. A skipped
- * call resolves with `undefined`. `LockService.current()` returns the job's lock.
+ * call resolves with `undefined`. `LockService.current()` returns the job's lock, and `currentTick()` its scheduled time.
  *
  * The boot fails with a `LockConfigError` if the schedule cannot be read, or the backend cannot run the job. While the store is
- * unavailable, a call is retried for five minutes or `catchUp`, but not beyond the next tick. It then rejects with `LockUnavailableError`.
+ * unavailable, a scheduled call is retried for five minutes or `catchUp`, but not beyond the next tick. It then rejects with
+ * `LockUnavailableError`, as a direct call does at once.
  * A call rejects with `LockLostError` if the lock was lost during the run. Each tick publishes a `JobEvent`.
  *
  * @param key - the name of the job's lock, or a function that returns the name. It must be unique among the services that share the store
@@ -54,7 +55,9 @@ export function OncePerTick<A extends unknown[]>(
     takeover: flag('takeover', takeover),
     period: period === undefined ? period : oncePeriod('period', period),
     catchUp: catchUp === undefined ? catchUp : oncePeriod('catchUp', catchUp),
-    firedAt: new WeakMap(),
+    histories: new WeakMap(),
   };
+  if (typeof catchUp === 'number' && catchUp < 60_000)
+    warnOfMistake('ARGUMENT', `"catchUp" is ${catchUp} ms. If you mean seconds, write catchUp: '${catchUp}s'.`);
   return lockDecorator('@OncePerTick', key, { ...others, onBusy: 'skip', scope: 'method' }, job);
 }

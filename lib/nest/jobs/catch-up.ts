@@ -4,12 +4,16 @@ import type { ModulesContainer } from '@nestjs/core';
 import { canRemember } from '../../core/capabilities';
 import { type Jobs, jobsOf } from '../../core/jobs/jobs';
 import { MAX_SKEW } from '../../core/jobs/tick';
+import { scheduleNow } from '../../core/runtime/clock';
 import type { LockServiceRef } from '../container/lock-service-ref';
 import { loggerOf } from '../container/nest-copies';
 import { instancesWith, parent } from '../container/provided-instances';
 import type { LockedMethod } from '../methods/locked-method';
 import { lockedMethodsOf } from '../methods/method-locks';
 import { cronOptionsOf, scheduleOf } from './schedule';
+
+/** How long a catch-up waits after the boot, in ms. Leaves a second for its requests, so that the job starts within 15 s. */
+const BOOT_DELAY = 14_000;
 
 /** A method with `@OncePerTick`, and its object. */
 interface JobMethod {
@@ -33,12 +37,15 @@ export function catchUpJobs(
     for (const { method, locks } of isSingleton ? lockedMethodsOf(parent(self)!) : [])
       for (const locked of locks)
         if (locked.job && locked.instance === ref.instance) found.push({ self, method, locked });
-  if (found.length === 0 || !jobs || !canRemember(jobs.backend)) return;
+  if (!jobs) return;
+  jobs.isBooting = found.length > 0;
+  if (found.length === 0) return;
   const own = root.onApplicationBootstrap?.bind(root);
   root.onApplicationBootstrap = async (): Promise<void> => {
     await own?.();
+    jobs.isBooting = false;
     const keys = new Set<string>(); // a class can have several instances
-    for (const each of found)
+    for (const each of canRemember(jobs.backend) ? found : [])
       catchUp(jobs, each, keys).catch((error: unknown) =>
         loggerOf('DistributedLock', String).error(`${each.locked.where} has failed to catch up: ${inspect(error)}`),
       );
@@ -49,11 +56,16 @@ async function catchUp(jobs: Jobs, { self, method, locked }: JobMethod, keys: Se
   const { period, catchUp: window } = locked.job!;
   const schedule = scheduleOf(method, locked.where, period);
   if (!schedule.isAligned || (!window && schedule.gap(2) <= MAX_SKEW)) return;
-  if (!(await jobs.pause(cronOptionsOf(method)?.initialDelay ?? 0)) || !jobs.isScheduled(method)) return;
+  const isScheduled = (): boolean => !jobs.isStopping && jobs.timersOf(method, self).count > 0;
+  // Let a short script that boots the application exit before it takes the tick. Use at most half of the tick's remaining window.
+  const last = window && !jobs.isTest ? schedule.lastTick(scheduleNow()) : undefined;
+  const delay = last ? Math.min(BOOT_DELAY, (Math.min(last.next, last.time + window!) - scheduleNow()) / 2) : 0;
+  await jobs.pause(Math.max(delay, cronOptionsOf(method)?.initialDelay ?? 0));
+  if (!isScheduled()) return;
   const key = locked.keyOf(self, []) as string;
   if (keys.size === keys.add(key).size) return;
   const tick = await jobs.findMissed(key, locked, schedule, window);
-  if (!tick || jobs.isStopping || !jobs.isScheduled(method)) return;
+  if (!tick || !isScheduled()) return;
   jobs.due.set(key, tick);
   await (self as Record<PropertyKey, () => unknown>)[locked.property]!();
 }

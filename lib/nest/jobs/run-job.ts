@@ -1,33 +1,42 @@
 import { LockTimeoutError } from '../../core/errors';
-import { jobsOf, testBackends } from '../../core/jobs/jobs';
+import { type JobCall, JobHistory } from '../../core/jobs/find-tick';
+import { type Jobs, jobsOf } from '../../core/jobs/jobs';
 import { isoTime, type JobBody } from '../../core/jobs/tick';
 import { MAX_TIMER_MS, scheduleNow } from '../../core/runtime/clock';
 import type { MethodCall } from '../methods/locked-method';
 import { logSkipped } from '../methods/log-skipped';
-import { loggerOf } from '../container/nest-copies';
-import { findTick, type JobCall } from './find-tick';
-import { scheduleOf } from './schedule';
+import { loggerOf, warnOnce } from '../container/nest-copies';
+import { RequestContext } from '../requests/request-context';
+import { type Schedule, scheduleOf } from './schedule';
+
+const SCHEDULED_TWICE =
+  'is scheduled more than once in this application. Import ScheduleModule.forRoot() in one module only, and give the provider no alias.';
 
 /** Runs one call of a method with `@OncePerTick`, unless its tick is done. @throws the errors of `LockService.once` */
 export async function runJob(call: MethodCall): Promise<unknown> {
-  const { locks, body, options } = call;
+  const { self, locks, body, options } = call;
   const { where } = call.method;
-  const jobCall = jobCallOf(call);
-  const { key, schedule, isTest, now } = jobCall;
-  const { period, firedAt: _, ...policy } = jobCall.job;
-  const found = findTick(jobCall);
-  if (!found) return runManually(call, isTest);
-  const { times: tick, isCatchUp, isRepeat, isDirect } = found;
-  if (isDirect && isTest && !(period && call.request)) return runManually(call, isTest); // such a route is the scheduler
+  const { period, histories, ...policy } = call.method.job!;
+  const jobs = jobsOf.get(locks);
+  const facts = factsOf(call, jobs);
+  const { key, schedule, now } = facts;
+  jobs?.due.delete(key);
+  if (!histories.has(self)) histories.set(self, new JobHistory());
+  const tick = histories.get(self)!.findTick(facts);
+  const isDirect = tick?.origin === 'direct' || tick?.origin === 'repeat';
+  const isTest = jobs?.isTest === true;
+  if (!tick || (isDirect && isTest && !(period && call.request))) return runManually(call, isTest); // such a route is the scheduler
+  if (tick.origin === 'duplicate') warnOnce(call.method, `${where} ${SCHEDULED_TWICE}`);
 
+  call.tick = { scheduledAt: tick.time, isCatchUp: false };
   (body as JobBody).tick = {
     ...tick,
     ...policy,
     schedule: schedule.isAligned ? schedule : undefined,
-    isCatchUp,
-    isRepeat,
-    isManual: !isCatchUp && (isRepeat || call.request !== undefined),
-    onLateStart: () => loggerOf('DistributedLock').log(`${where} catches up its tick of ${isoTime(tick.time)}.`),
+    onLateStart(isCatchUp) {
+      call.tick = { scheduledAt: tick.time, isCatchUp };
+      loggerOf('DistributedLock').log(`${where} catches up its tick of ${isoTime(tick.time)}.`);
+    },
   };
   const waitTimeout = policy.takeover ? Math.min(Math.max(0, tick.next - now), MAX_TIMER_MS) : 0;
   const { ran, result } = await locks.once!(key, body, { ...options, waitTimeout, remember: tick.tolerance + 1 });
@@ -36,13 +45,20 @@ export async function runJob(call: MethodCall): Promise<unknown> {
   return result;
 }
 
-/** Collects the inputs of `findTick`. @throws LockConfigError if the schedule cannot be read */
-function jobCallOf({ self, locks, key, method: { where, property, job } }: MethodCall): JobCall {
-  const [jobs, now] = [jobsOf.get(locks), scheduleNow()];
-  const method = Reflect.get(Object.getPrototypeOf(self) as object, property) as object;
+/** Collects the inputs of `findTick`. A mock of the service has no `jobs`. @throws LockConfigError if the schedule cannot be read */
+function factsOf(call: MethodCall, jobs: Jobs | undefined): JobCall & { readonly schedule: Schedule } {
+  const [{ where, property, job }, key, now] = [call.method, call.key as string, scheduleNow()];
+  const method = Reflect.get(Object.getPrototypeOf(call.self) as object, property) as object; // with all decorators applied
   const schedule = scheduleOf(method, where, job!.period);
-  const isTest = jobs !== undefined && testBackends.has(jobs.backend);
-  return { self, locks, key: key as string, job: job!, method, schedule, jobs, isTest, now };
+  const timer = !jobs || job!.period ? 'unknown' : schedule.isAligned ? 'cron' : 'interval';
+  const { count, firedAt } = jobs?.timersOf(method, call.self) ?? { count: 1, firedAt: 0 };
+  // With `period`, the application may have its own scheduler. In a test, only a `CronJob` that has just fired counts as one.
+  const timers = { count: count || Number(timer === 'unknown' && !jobs?.isTest), firedAt };
+  const isAwaited =
+    Boolean(call.request ?? RequestContext.current()?.isOpen) ||
+    (timer !== 'cron' && jobs?.isBooting === true) ||
+    (timer === 'unknown' && jobs?.isTest === true && firedAt < now - 1_000);
+  return { key, now, schedule, timer, timers, isAwaited, bootedAt: jobs?.bootedAt ?? 0, due: jobs?.due.get(key) };
 }
 
 /** Runs a call that belongs to no tick, unless the job's lock is held. */

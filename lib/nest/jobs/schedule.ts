@@ -1,6 +1,7 @@
 import { createRequire } from 'node:module';
 import type { ModulesContainer } from '@nestjs/core';
 import { LockConfigError } from '../../core/errors';
+import type { Timers } from '../../core/jobs/find-tick';
 import { MAX_SKEW, type TickSchedule, type TickTimes } from '../../core/jobs/tick';
 import { metadataOf } from '../container/nest-metadata';
 import { wrappersOf } from '../container/provided-instances';
@@ -20,8 +21,9 @@ type CronOptions = Record<'cronTime' | 'timeZone' | 'utcOffset' | 'name' | 'disa
 
 /** The public API of `SchedulerRegistry`. `cron` 4 has renamed `running` to `isActive`. */
 interface Registry {
-  getCronJobs(): Map<string, { isActive?: boolean; running?: boolean; cronTime: { source: unknown } }>;
+  getCronJobs(): Map<string, CronJob>;
 }
+type CronJob = { isActive?: boolean; running?: boolean; cronTime: { source: unknown }; lastDate?(): Date | null };
 
 /** The public API of `CronTime` in the package `cron`, versions 3 and 4. */
 interface CronTime {
@@ -39,18 +41,22 @@ const MAX_LOOKBACK = 5 * 3_600_000;
 
 export const cronOptionsOf = (method: object) => metadataOf(method, 'cron') as CronOptions | undefined;
 
-/** Returns a function that checks whether the application has a scheduler and, for `@Cron`, whether the method's job is started. */
-export function schedulerOf(modules: ModulesContainer): (method: object) => boolean {
-  let registries: readonly { instance: unknown }[] | undefined; // found at the first use, since most applications have no jobs
-  return (method) => {
-    registries ??= [...wrappersOf(modules)].filter(({ name }) => name === 'SchedulerRegistry');
-    const cron = cronOptionsOf(method);
-    if (!cron) return registries.length > 0;
-    // The scheduler gives an unnamed job a random name, so only its expression identifies it.
-    return registries
-      .flatMap(({ instance }) => [...((instance as Partial<Registry> | undefined)?.getCronJobs?.() ?? [])])
-      .filter(([name]) => (cron.name ? name === cron.name : !cron.disabled))
-      .some(([, job]) => (job.isActive ?? job.running) && job.cronTime.source === cron.cronTime);
+/** Returns the timers that call a method of `self`: one per scheduler and provider token. For `@Cron`, counts only started jobs. */
+export function timersOf(modules: ModulesContainer, method: object, self: object): Timers {
+  const [wrappers, cron] = [[...wrappersOf(modules)], cronOptionsOf(method)];
+  // The scheduler gives an unnamed job a random name, so only its expression identifies it.
+  const isMatch = ([name, job]: [string, CronJob]): unknown =>
+    !cron ||
+    ((cron.name ? name === cron.name : !cron.disabled) &&
+      (job.isActive ?? job.running) &&
+      job.cronTime.source === cron.cronTime);
+  const schedulers = wrappers
+    .filter(({ name }) => name === 'SchedulerRegistry')
+    .map(({ instance }) => [...((instance as Partial<Registry> | undefined)?.getCronJobs?.() ?? [])].filter(isMatch))
+    .filter((jobs) => !cron || jobs.length > 0);
+  return {
+    count: schedulers.length * (wrappers.filter(({ instance }) => instance === self).length || 1),
+    firedAt: schedulers.flat().reduce((latest, [, job]) => Math.max(latest, Number(job.lastDate?.() ?? 0)), 0),
   };
 }
 

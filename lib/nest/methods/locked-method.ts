@@ -1,9 +1,11 @@
 import { LockConfigError } from '../../core/errors';
 import type { LockKey } from '../../core/input/key';
-import type { TickPolicy } from '../../core/jobs/tick';
+import type { JobHistory } from '../../core/jobs/find-tick';
+import type { CurrentTick, TickPolicy } from '../../core/jobs/tick';
 import type { Lock } from '../../core/lock';
 import type { LockedBody, LockedBy } from '../../core/locked-body';
 import type { Duration, RunOptions } from '../../core/options';
+import { setTick } from '../../core/sections/sections';
 import { type Locks, locksOf } from '../container/lock-service-ref';
 import type { KeyOf } from '../keys/method-key';
 import type { RequestContext } from '../requests/request-context';
@@ -36,8 +38,8 @@ export interface LockedMethod extends LockedBy {
 /** The options that only `@OncePerTick` has. Durations are in ms. */
 export interface Job extends TickPolicy {
   readonly period: number | undefined;
-  /** The Unix timestamp at which each application started or, for `@Interval`, at which its timer last fired. */
-  readonly firedAt: WeakMap<Locks, number>;
+  /** The earlier calls, for each object that has the method. */
+  readonly histories: WeakMap<object, JobHistory>;
 }
 
 /** Rejects an Observable from a method whose runs are recorded. @throws LockConfigError */
@@ -68,6 +70,8 @@ export class MethodCall {
   /** The current request, if Nest is calling the method as its handler. */
   request: RequestContext | undefined;
   progress: RequestProgress | undefined; // set only for the handler's innermost lock
+  /** Set by `runJob` if the call belongs to a tick. */
+  tick: CurrentTick | undefined;
   hasStarted = false;
 
   /** @throws LockNotReadyError, LockKeyError */
@@ -88,6 +92,7 @@ export class MethodCall {
       for (const each of earlier) each?.assertHeld(); // it may have been lost while this call waited
       held.splice(0, Infinity, ...earlier, lock);
       this.hasStarted = true;
+      if (method.job) setTick(this.tick ?? null);
       if (this.progress) this.progress.hasStarted = true;
       return section(lock, this);
     };

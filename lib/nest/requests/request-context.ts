@@ -138,6 +138,11 @@ export class RequestContext implements Requester {
     return this.isGone || this.#isClosed ? undefined : this;
   }
 
+  /** Whether the application has yet to end its response. A timer that a request has started inherits the request's context. */
+  get isOpen(): boolean {
+    return !this.#isClosed && this.#response?.writableEnded === false;
+  }
+
   get isGone(): boolean {
     const mayBeGone = this.#controller !== undefined || this.#isCancelled || this.#isClosed;
     return mayBeGone && this.goneSignal.aborted;
