@@ -38,22 +38,17 @@ export async function play(program: Program, trace?: string[]): Promise<Result> 
 
 /** Checks that every call settles, and that no lock or timer is left. */
 async function runToEnd(system: System): Promise<void> {
-  const { world, program, store, isCalm, longest, slack } = system;
+  const { world, store, isCalm, longest, slack } = system;
   await world.run(5e6, system.isIdle);
   await world.run(system.faultsUntil);
   await world.run(5e6, system.isIdle);
   if (!system.isIdle()) return world.fail('call never settles', '');
   // Without faults, only tickets, short ticks and `minHold` keep a lock. After a fault, a lock may remain until it expires.
   const mayRemain = !system.isBrief || system.uses('ticket');
-  const minHolds = program.calls.map(({ op, options }) =>
-    op === 'tick' ? system.keptAfterTick : (options.minHold ?? 0),
-  );
   const expiry = isCalm
     ? longest
     : 2 * longest + 2 * store.commandTimeout + system.durationOf('clock-back', 'freeze', 'suspend');
-  await world.run(
-    world.now + (mayRemain ? expiry + 5_000 : Math.max(2_600, ...minHolds.map((ms) => ms * 1.01))) + slack,
-  );
+  await world.run(world.now + (mayRemain ? expiry + 5_000 : Math.max(2_600, system.longestMinHold * 1.01)) + slack);
   for (const [key, holders] of store.locks() ?? []) if (holders.size > 0) world.fail('leaked lock', key);
   for (const instance of system.instances)
     if (!instance.isDead && instance.closingSince === Infinity) system.close(instance);

@@ -42,6 +42,8 @@ export class System {
   readonly shutdownTimeout: number;
   /** The tolerance of timing checks, in ms: enough for several round trips and one polling interval. */
   readonly slack: number;
+  /** The longest time for which a call may keep its lock after its work, in ms. */
+  readonly longestMinHold: number;
   /** The longest ttl, `minHold` or ticket ttl, in ms. */
   readonly longest: number;
   /** Called when an instance has closed. */
@@ -68,7 +70,8 @@ export class System {
     const { calls, faults, settings, latency, processes } = program;
     const ttls = calls.map(({ op, options, keeps = 0 }) => Math.max(options.ttl ?? 0, op === 'ticket' ? keeps : 0));
     const minHolds = calls.map(({ op, options }) => (op === 'tick' ? this.keptAfterTick : (options.minHold ?? 0)));
-    this.longest = Math.max(settings.ttl, ...ttls, ...minHolds);
+    this.longestMinHold = Math.max(0, ...minHolds);
+    this.longest = Math.max(settings.ttl, ...ttls, this.longestMinHold);
     this.store = STORES[program.store](world, this.longest);
     this.isCalm = faults.every(({ kind }) => kind === 'close');
     this.hasOnlyExits = faults.every(({ kind }) => kind === 'close' || kind === 'kill');
