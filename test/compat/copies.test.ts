@@ -4,6 +4,7 @@ import { dirname, join } from 'node:path';
 import { version } from '../../package.json';
 import { root } from '../package/npm';
 import { reportOf, spawnScript } from '../support/processes/spawn';
+import type { JobReport } from './copies-job.fixture';
 import type { Report } from './copies.fixture';
 import { entriesOf, releases } from './versions';
 
@@ -24,6 +25,15 @@ it('a single copy works, without a warning', async () => {
 
 describe.each(['the present version', 'the release'])('if %s provides LockModule', (provider) => {
   const bootWith = (file: string) => (provider === 'the release' ? boot(file, SOURCES) : boot(SOURCES, file));
+
+  it('a job runs once per tick on two instances, with 0.3.0', async () => {
+    const release = releases.find(({ name }) => name === '0.3.0')!;
+    const file = await realpath((await entriesOf(release, 'default')).get('nestlock')!);
+    const copies = provider === 'the release' ? [file, SOURCES] : [SOURCES, file];
+    const report = await reportOf<JobReport>(spawnScript(join(__dirname, 'copies-job.fixture.ts'), copies));
+    expect(report.errors).toEqual([]);
+    expect(new Set(report.ticks).size).toBe(3);
+  });
 
   for (const release of releases) {
     const entry = async () => realpath((await entriesOf(release, 'default')).get('nestlock')!);

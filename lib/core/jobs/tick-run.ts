@@ -33,7 +33,7 @@ export class TickRun<T> {
     private readonly tick: Tick,
   ) {
     this.record = jobs.recordOf(job, tick);
-    this.#isImmediate = tick.origin !== 'scheduler' && tick.origin !== 'catch-up';
+    this.#isImmediate = ['awaited', 'direct', 'repeat', 'duplicate'].includes(tick.origin); // 0.3.0 sets no origin
   }
 
   /** @throws the errors of `LockService.once`, except the LockTimeoutError of the job's own lock */

@@ -51,7 +51,7 @@ function factsOf(call: MethodCall, jobs: Jobs | undefined): JobCall & { readonly
   const method = Reflect.get(Object.getPrototypeOf(call.self) as object, property) as object; // with all decorators applied
   const schedule = scheduleOf(method, where, job!.period);
   const timer = !jobs || job!.period ? 'unknown' : schedule.isAligned ? 'cron' : 'interval';
-  const { count, firedAt } = jobs?.timersOf(method, call.self) ?? { count: 1, firedAt: 0 };
+  const { count, firedAt } = jobs?.timersOf?.(method, call.self) ?? { count: 1, firedAt: 0 }; // missing in 0.3.0
   // With `period`, the application may have its own scheduler. In a test, only a `CronJob` that has just fired counts as one.
   const timers = { count: count || Number(timer === 'unknown' && !jobs?.isTest), firedAt };
   const isAwaited =
