@@ -33,7 +33,7 @@ export {
 export type { LockErrorCode, LockLostReason } from './core/errors';
 export type { JobEvent, LockEvent, LockTrace } from './core/holding/events';
 export type { LockKey } from './core/input/key';
-export type { CurrentTick } from './core/jobs/tick';
+export type { CurrentTick } from './core/sections/sections';
 export type { Leadership } from './core/leadership';
 export type { Lock } from './core/lock';
 export { LockService } from './core/lock-service';

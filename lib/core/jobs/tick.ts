@@ -20,14 +20,6 @@ export interface TickPolicy {
 /** Who has called a job for a tick. Decision 25 says how each origin is recognised. */
 export type Origin = 'scheduler' | 'catch-up' | 'duplicate' | 'awaited' | 'direct' | 'repeat';
 
-/** The tick that a job is running for: see `LockService.currentTick`. */
-export interface CurrentTick {
-  /** The scheduled time, as a Unix timestamp in ms. Equals `scheduledAt` of the run's `JobEvent`. */
-  readonly scheduledAt: number;
-  /** Whether `catchUp` has started this run: at boot, or after more than five minutes of retries. */
-  readonly isCatchUp: boolean;
-}
-
 /** The tick that a call of a scheduled job belongs to. Times are Unix timestamps, and durations are in ms. */
 export interface Tick extends TickPolicy {
   readonly time: number;

@@ -1,11 +1,11 @@
 import { LockConfigError } from '../../core/errors';
 import type { LockKey } from '../../core/input/key';
 import type { JobHistory } from '../../core/jobs/find-tick';
-import type { CurrentTick, TickPolicy } from '../../core/jobs/tick';
+import type { TickPolicy } from '../../core/jobs/tick';
 import type { Lock } from '../../core/lock';
 import type { LockedBody, LockedBy } from '../../core/locked-body';
 import type { Duration, RunOptions } from '../../core/options';
-import { setTick } from '../../core/sections/sections';
+import { type CurrentTick, setTick } from '../../core/sections/sections';
 import { type Locks, locksOf } from '../container/lock-service-ref';
 import type { KeyOf } from '../keys/method-key';
 import type { RequestContext } from '../requests/request-context';
