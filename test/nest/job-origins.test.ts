@@ -49,6 +49,21 @@ describe('scheduler', () => {
     expect(outcomes()).toEqual(['succeeded']);
   });
 
+  it.each([
+    ['after the boot is retried', -HOUR, 'succeeded'],
+    ['before the boot is not retried', SECOND, 'missed'],
+  ])('with fireOnTick(), a tick %s', async (_, bootAt, outcome) => {
+    const store = unreliable();
+    const [app] = (await fleet(DAILY, {}, store.backend).deploy(bootAt)).apps;
+    store.goDown();
+    jest.setSystemTime(TICK + 2 * SECOND);
+    for (const job of app!.get(SchedulerRegistry).getCronJobs().values()) void job.fireOnTick();
+    await advanceTo(MINUTE);
+    store.comeUp();
+    await advanceTo(2 * MINUTE);
+    expect(outcomes()).toEqual([outcome]);
+  });
+
   it('is retried if the application has its own timer, which a request has started', async () => {
     const store = unreliable();
     const jobs = fleet(...PERIOD, store.backend);

@@ -8,6 +8,8 @@ export interface Timers {
   readonly count: number;
   /** When a matching `CronJob` last fired, as a Unix timestamp, or 0. */
   readonly firedAt: number;
+  /** Whether such a job is calling its callback. `CronJob.fireOnTick()` does so without changing `firedAt`. */
+  readonly isFiring?: boolean;
 }
 
 /** The facts about one call. Times are Unix timestamps. */
@@ -47,8 +49,9 @@ export class JobHistory {
     return { ...times, origin };
   }
 
-  #originOf({ timer, timers, isAwaited }: JobCall, { time, tolerance }: TickTimes, isNew: boolean): Origin {
-    const isTimerDue = this.#calls < timers.count && (timer !== 'cron' || timers.firedAt > time - tolerance);
+  #originOf({ timer, timers, isAwaited, bootedAt }: JobCall, { time, tolerance }: TickTimes, isNew: boolean): Origin {
+    const hasFired = timers.firedAt > time - tolerance || (timers.isFiring && bootedAt <= time);
+    const isTimerDue = this.#calls < timers.count && (timer !== 'cron' || hasFired);
     if (isTimerDue && !isAwaited) return this.#calls++ === 0 ? 'scheduler' : 'duplicate';
     if (!isNew) return 'repeat';
     return isTimerDue ? 'awaited' : 'direct';

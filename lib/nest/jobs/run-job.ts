@@ -51,13 +51,13 @@ function factsOf(call: MethodCall, jobs: Jobs | undefined): JobCall & { readonly
   const method = Reflect.get(Object.getPrototypeOf(call.self) as object, property) as object; // with all decorators applied
   const schedule = scheduleOf(method, where, job!.period);
   const timer = !jobs || job!.period ? 'unknown' : schedule.isAligned ? 'cron' : 'interval';
-  const { count, firedAt } = jobs?.timersOf?.(method, call.self) ?? { count: 1, firedAt: 0 }; // missing in 0.3.0
+  const found = jobs?.timersOf?.(method, call.self) ?? { count: 1, firedAt: 0 }; // missing in 0.3.0
   // With `period`, the application may have its own scheduler. In a test, only a `CronJob` that has just fired counts as one.
-  const timers = { count: count || Number(timer === 'unknown' && !jobs?.isTest), firedAt };
+  const timers = { ...found, count: found.count || Number(timer === 'unknown' && !jobs?.isTest) };
   const isAwaited =
     Boolean(call.request ?? RequestContext.current()?.isOpen) ||
     (timer !== 'cron' && jobs?.isBooting === true) ||
-    (timer === 'unknown' && jobs?.isTest === true && firedAt < now - 1_000);
+    (timer === 'unknown' && jobs?.isTest === true && found.firedAt < now - 1_000);
   return { key, now, schedule, timer, timers, isAwaited, bootedAt: jobs?.bootedAt ?? 0, due: jobs?.due.get(key) };
 }
 

@@ -23,7 +23,8 @@ type CronOptions = Record<'cronTime' | 'timeZone' | 'utcOffset' | 'name' | 'disa
 interface Registry {
   getCronJobs(): Map<string, CronJob>;
 }
-type CronJob = { isActive?: boolean; running?: boolean; cronTime: { source: unknown }; lastDate?(): Date | null };
+type CronFlags = Partial<Record<'isActive' | 'running' | 'isCallbackRunning', boolean>>;
+type CronJob = CronFlags & { cronTime: { source: unknown }; lastDate?(): Date | null };
 
 /** The public API of `CronTime` in the package `cron`, versions 3 and 4. */
 interface CronTime {
@@ -57,6 +58,7 @@ export function timersOf(modules: ModulesContainer, method: object, self: object
   return {
     count: schedulers.length * (wrappers.filter(({ instance }) => instance === self).length || 1),
     firedAt: schedulers.flat().reduce((latest, [, job]) => Math.max(latest, Number(job.lastDate?.() ?? 0)), 0),
+    isFiring: schedulers.flat().some(([, job]) => job.isCallbackRunning),
   };
 }
 

@@ -309,7 +309,7 @@ export const jobs: readonly Mutant[] = [
     name: 'direct-call-retried',
     breaks: 'A direct call is not retried.',
     file: 'core/jobs/find-tick.ts',
-    from: "timer !== 'cron' || timers.firedAt > time - tolerance",
+    from: "timer !== 'cron' || hasFired",
     to: 'true',
     suspects: ['nest/job-origins.test.ts'],
   },
