@@ -28,7 +28,7 @@ const RELEASE_TESTS = [
   'test/tools/chaos/(short-runs|broken-backends)\\.test',
   'test/simulation/(more-seeds|conformance|replay)\\.test',
   'test/backends/all/(leaders|memory-leaks|once|process-exit|replaced-promise|tickets)\\.test',
-  'test/backends/zookeeper/(load|long-queue|long-ticks|permit-queue|sockets|configuration/servers)\\.test',
+  'test/backends/zookeeper/(child-processes|load|long-queue|long-ticks|permit-queue|sockets|configuration/servers)\\.test',
   'test/backends/sql/large-table\\.test',
   // Cases that have already passed on the same store, repeated with another driver, topology or ORM.
   'test/backends/redis/(conformance/(grace|ioredis5|node-redis)|configuration/.+-ioredis5|iovalkey)\\.test',

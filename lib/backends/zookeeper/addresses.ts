@@ -10,8 +10,8 @@ const LOOKUP_TIMEOUT = 1_000;
 
 /** The servers' addresses, which are tried one at a time, in rounds, until a server accepts the session. */
 export class Addresses {
-  /** The result of the last successful lookup. */
-  #known: readonly string[] = [];
+  /** The last known addresses of each configured server. */
+  #found: (readonly string[])[] = [];
   /** The lookup in progress. There is at most one, because each occupies a thread of Node's pool. */
   #lookup: Promise<unknown> | undefined;
   #untried: string[] = [];
@@ -23,6 +23,10 @@ export class Addresses {
     private readonly settings: ZooKeeperSettings,
     private readonly clock: Clock,
   ) {}
+
+  get #known(): string[] {
+    return this.#found.flat();
+  }
 
   get count(): number {
     return this.#known.length;
@@ -51,14 +55,16 @@ export class Addresses {
   async nextRound(): Promise<void> {
     if (this.#rounds++ > 0 || this.count === 0) await this.#refresh();
     const { host_order_deterministic: isOrdered } = this.settings.options as { host_order_deterministic?: unknown };
-    this.#untried = isOrdered ? [...this.#known] : shuffled(this.#known);
+    this.#untried = isOrdered ? this.#known : shuffled(this.#known);
   }
 
   /** Probes the other servers, or the only one, and makes the first that responds the next address. Rejects if none responds in `ms`. */
   async selectResponsive(ms: number): Promise<void> {
-    await this.#refresh();
-    const others = this.#known.filter((address) => address !== this.#current || this.count === 1);
-    this.#untried = [await Promise.any(others.map((address) => probe(address, ms)))];
+    const others = (): string[] => this.#known.filter((address) => address !== this.#current || this.count === 1);
+    const probeAll = (addresses: string[]) => Promise.any(addresses.map((address) => probe(address, ms)));
+    const known = others(); // probed at once, because the name server may have failed together with the silent server
+    const probeNew = () => probeAll(others().filter((address) => !known.includes(address)));
+    this.#untried = [await Promise.any([probeAll(known), this.#refresh().then(probeNew)])];
   }
 
   async #refresh(): Promise<void> {
@@ -68,13 +74,12 @@ export class Addresses {
   }
 
   /** Resolves the host names, and applies each answer as it arrives. The client's own DNS lookup would block the event loop. */
-  #lookUp(): Promise<unknown> {
-    const found: string[][] = [];
+  async #lookUp(): Promise<void> {
     const lookups = this.settings.servers.map(async ({ host, port }, i) => {
-      found[i] = (await lookup(host, { all: true })).map(({ address }) => `${address}:${port}`);
-      this.#known = found.flat();
+      return (this.#found[i] = (await lookup(host, { all: true })).map(({ address }) => `${address}:${port}`));
     });
-    return Promise.allSettled(lookups);
+    const found = (await Promise.allSettled(lookups)).map((each) => (each.status === 'fulfilled' ? each.value : []));
+    if (found.flat().length > 0) this.#found = found; // forget the names that no longer resolve, unless the name server has failed
   }
 }
 

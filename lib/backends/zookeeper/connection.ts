@@ -84,7 +84,7 @@ export class Connection {
   /** Closes the connection without ending the session, which `close()` alone would do. */
   abandon(): void {
     if (this.#isOver) return;
-    this.#client.set_servers('0.0.0.0:1'); // never contacted, because the client is closed first
+    this.#client.set_servers('0.0.0.0:1,:::1'); // never contacted. One address must resolve, and a machine may lack either family
     if (this.#client.state !== CONNECTED) this.#lose();
   }
 

@@ -2,6 +2,9 @@ import type dns from 'node:dns/promises';
 import { once } from 'node:events';
 import { type AddressInfo, createServer } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { Addresses } from '../../../lib/backends/zookeeper/addresses';
+import { resolveZooKeeperOptions } from '../../../lib/backends/zookeeper/options';
+import { FakeClock } from '../../../lib/testing';
 import { untilPhase } from '../../support/faults/renewal-cycle';
 import { until, untilRenewed } from '../../support/servers/until';
 import { untilQueued, proxyOf, serviceOn, useZooKeeper } from './support';
@@ -91,4 +94,32 @@ it('a session moves from a silent server to a server whose address has changed',
   await untilRenewed(lock);
   expect(lock.held).toBe(true);
   await lock.release();
+});
+
+it('a session leaves a silent server without waiting for the name server', async () => {
+  const { server } = zookeeper;
+  const proxy = await proxyOf(server);
+  mockLookup.mockImplementation((host) => (host === 'other' ? Promise.resolve([{ address: server.host }]) : undefined));
+  const settings = resolveZooKeeperOptions(`${proxy.connectString},other:${server.port}`);
+  const addresses = new Addresses({ ...settings, options: { host_order_deterministic: true } }, new FakeClock());
+  await addresses.nextRound();
+  expect(addresses.next()).toBe(proxy.connectString);
+  proxy.drop('both');
+  // The fake clock never ends the wait for this lookup. The second move must still know the address of the slow name.
+  mockLookup.mockImplementation((host) => (host === 'other' ? new Promise(() => undefined) : undefined));
+  for (let move = 0; move < 2; move++) await addresses.selectResponsive(30_000);
+  expect(addresses.next()).toBe(server.connectString);
+});
+
+it('a name that no longer resolves is forgotten, unless no name resolves', async () => {
+  const addresses = new Addresses(resolveZooKeeperOptions('a,b'), new FakeClock());
+  const counts = [];
+  for (const names of ['ab', '', 'a']) {
+    mockLookup.mockImplementation((host: string) =>
+      names.includes(host) ? Promise.resolve([{ address: host }]) : Promise.reject(new Error('ENOTFOUND')),
+    );
+    await addresses.nextRound();
+    counts.push(addresses.count);
+  }
+  expect(counts).toEqual([2, 2, 1]);
 });

@@ -69,8 +69,8 @@ export const zookeeper: readonly Mutant[] = [
     name: 'zookeeper-probes-stale-addresses',
     breaks: 'A session finds a server whose address has changed.',
     file: 'backends/zookeeper/addresses.ts',
-    from: '    await this.#refresh();\n    const others',
-    to: '    const others',
+    from: ', this.#refresh().then(probeNew)]',
+    to: ']',
     suspects: ['backends/zookeeper/addresses.test.ts'],
   },
   {
@@ -160,5 +160,21 @@ export const zookeeper: readonly Mutant[] = [
     from: ' % TOKENS_PER_CHANGE',
     to: '',
     suspects: ['backends/zookeeper/unit/attempt.test.ts'],
+  },
+  {
+    name: 'zookeeper-move-waits-for-dns',
+    breaks: 'A session leaves a silent server without waiting for DNS.',
+    file: 'backends/zookeeper/addresses.ts',
+    from: '[probeAll(known), ',
+    to: '[this.#refresh().then(() => probeAll(known)), ',
+    suspects: ['backends/zookeeper/addresses.test.ts'],
+  },
+  {
+    name: 'zookeeper-move-needs-ipv4',
+    breaks: 'A session can move on a machine with only IPv6.',
+    file: 'backends/zookeeper/connection.ts',
+    from: "'0.0.0.0:1,:::1'",
+    to: "'0.0.0.0:1'",
+    suspects: ['backends/zookeeper/ipv6.test.ts'],
   },
 ];
