@@ -7,6 +7,8 @@ import { warnOfMixedVersions } from '../container/package-versions';
 
 /** Marks the interceptor classes that `checkSetup` creates, in all copies of nestlock. */
 export const SETUP_CHECK = Symbol.for('nestlock: setup check');
+/** Counts the checks without this copy's `LockModule`. Only the first scans the loaded modules. */
+let checks = 0;
 
 /**
  * Returns a decorator that adds a `LockInterceptor` to the method. Nest instantiates the interceptor in each module that provides the
@@ -25,7 +27,7 @@ export function checkSetup(where: string, instance: string | undefined, { needsM
     private readonly ref?: object;
 
     onModuleInit(): void {
-      if (this.ref?.constructor !== LockServiceRef) warnOfMixedVersions(); // the `LockModule` of an old copy does not warn
+      if (this.ref?.constructor !== LockServiceRef && checks++ === 0) warnOfMixedVersions(); // an old `LockModule` does not warn
       if (!this.ref && (needsModule || !providedLocks(this, instance)))
         throw new LockNotReadyError(`nestlock: ${importAdvice(instance)}. ${where} needs it for its lock.`);
     }
