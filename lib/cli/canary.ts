@@ -28,7 +28,8 @@ export class Canary {
   }
 
   end(): void {
-    this.#process.kill('SIGKILL'); // a stopped process reacts only to SIGKILL
+    // A stopped process reacts only to SIGKILL. Just after a failed spawn, `kill()` would signal an arbitrary pid.
+    if (this.#process.pid !== undefined) this.#process.kill('SIGKILL');
   }
 }
 

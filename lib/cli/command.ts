@@ -2,11 +2,13 @@ import { once } from 'node:events';
 import { setImmediate as endOfTurn } from 'node:timers/promises';
 import { spawn } from 'cross-spawn';
 import type { Lock } from '../core/lock';
+import { machineNow } from '../core/runtime/clock';
 import { Deadline } from './deadline';
 import { RUNS } from './process-tree';
 import { stdioFor } from './files';
 import { Canary } from './canary';
-import type { Guard } from './guard';
+import { DUPLICATE_WINDOW, type Guard } from './guard';
+import type { Log } from './output';
 import { exitCodeOf, IS_WINDOWS, signals } from './signals';
 import { hasTerminal, leaveTerminal } from './terminal';
 
@@ -30,11 +32,17 @@ export async function runCommand(
   lock: Lock,
   guard: Guard,
   onRemaining: (left: readonly string[]) => void,
+  log: Log,
 ): Promise<number> {
   // In a terminal, the command stays in the foreground, so that it can prompt for a password and receives Ctrl+C directly. Otherwise it
   // gets its own session, so that a signal reaches all its descendants at once.
   const detached = !IS_WINDOWS && !hasTerminal();
   const deadline = new Deadline(lock, guard);
+  const terminate = (signal: NodeJS.Signals, reason: string): void =>
+    deadline.terminateRemaining((processes) => {
+      const text = `${reason} ${signal}, so these child processes are terminated: ${processes.join(', ')}`;
+      if (processes.length > 0) log('terminated', text, { signal, processes });
+    });
   let canary: Canary | undefined;
   try {
     const runs = [process.env[RUNS], guard.run].filter(Boolean).join();
@@ -43,7 +51,15 @@ export async function runCommand(
     const child = spawn(file!, args, { stdio, detached, shell: isScript, env });
     guard.send({ first: child.pid });
     canary = detached || IS_WINDOWS ? undefined : new Canary();
-    signals.onSignal = (name) => void forwardSignal(name, guard, canary);
+    let interruptedAt = Infinity;
+    signals.onSignal = (name) => {
+      void forwardSignal(name, guard, canary);
+      if (name !== 'SIGINT') return;
+      // A script's background commands ignore SIGINT. While the command itself runs, it decides what Ctrl+C means.
+      interruptedAt = Math.min(interruptedAt, machineNow());
+      const hasExited = (child.exitCode ?? child.signalCode) !== null;
+      if (hasExited && machineNow() > interruptedAt + DUPLICATE_WINDOW) terminate(name, 'received another');
+    };
     const [code, signal] = (await once(child, 'exit')) as [number | null, NodeJS.Signals | null];
     if (signal === 'SIGKILL' || (IS_WINDOWS && code === 1)) deadline.onKill();
     process.on('beforeExit', () => leaveTerminal(signal === 'SIGKILL'));
@@ -51,7 +67,7 @@ export async function runCommand(
     const hasEndedByItself = signal === null && !deadline.stopped;
     await collectLateSignals(canary);
     if (hasEndedByItself && !signals.mayHaveEnded) return code!;
-    if (signal !== null && !signals.received.has(signal)) deadline.onCrash();
+    if (signal !== null && !signals.received.has(signal)) terminate(signal, 'the command died of');
     await guard.allEnded(onRemaining);
     if (deadline.stopped) throw deadline.stopped;
     return code ?? exitCodeOf(signal!);

@@ -31,7 +31,7 @@ export class Deadline {
   isClosed = false;
   /** When the watchdog kills the command unless the lock is renewed, on the machine's clock. */
   #killAt = Infinity;
-  /** The limit that `onCrash` has set for `#killAt`. */
+  /** The limit that `terminateRemaining` has set for `#killAt`. */
   #limit = Infinity;
   readonly #alarm = new Alarm(systemClock);
 
@@ -92,9 +92,10 @@ export class Deadline {
     else if (machineNow() >= this.#killAt) this.#stop(new StoppedError(RENEWAL_OVERDUE, 'expired'));
   }
 
-  /** Terminates the processes that a crashed command has left, which could otherwise keep the lock indefinitely. */
-  onCrash(): void {
-    if (this.stopped) return;
+  /** Terminates the processes that the command has left, which could otherwise keep the lock indefinitely. */
+  terminateRemaining(onTold: Guard['onTold']): void {
+    if (this.stopped || this.#limit < Infinity) return;
+    this.guard.onTold = onTold;
     this.#limit = machineNow() + GRACE_PERIOD;
     this.guard.send({ tell: 'SIGTERM', until: Math.min(this.#killAt, this.#limit) });
   }

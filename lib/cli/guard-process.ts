@@ -4,12 +4,9 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { Alarm } from '../core/runtime/alarm';
 import { machineNow, systemClock } from '../core/runtime/clock';
 import { checkProcessList, ProcessTree } from './process-tree';
-import { GRACE_PERIOD, type Instruction, type Report } from './guard';
+import { DUPLICATE_WINDOW, GRACE_PERIOD, type Instruction, type Report } from './guard';
 import { printError } from './output';
 import { signals } from './signals';
-
-/** Repeats of a signal within this period count as one signal, in ms. Repeats occur if it is sent twice, or sent to all processes. */
-const DUPLICATE_WINDOW = 300;
 
 const [, , run = '', killedMessage = ''] = process.argv;
 const tree = new ProcessTree(run);
@@ -51,9 +48,11 @@ function sendReport(report: Report): void {
   if (process.connected) process.send!(report, () => undefined);
 }
 
+const labelOf = ({ name, pid }: { name: string; pid: number }): string => `${name} (${pid})`;
+
 async function reportUntilExited(): Promise<void> {
   for (let ms = 10; ; ms = Math.min(2 * ms, 200)) {
-    const left = tree.findCached().map(({ name, pid }) => `${name} (${pid})`);
+    const left = tree.findCached().map(labelOf);
     if (left.length === 0 || ms > 100) sendReport({ left });
     if (left.length === 0) return;
     await sleep(ms);
@@ -70,7 +69,7 @@ function onInstruction({
 }: Instruction): void {
   if (first !== undefined) tree.setRoot(first);
   if (time !== undefined) killAt(time);
-  if (tell) tree.signal(tell);
+  if (tell) sendReport({ told: tree.signal(tell).map(labelOf) });
   if (name) void forwardSignal(name, hasGroupHeard);
   if (isReportWanted) void reportUntilExited();
   if (time !== undefined) tree.find(); // record descendants now, so that they are still known if they are orphaned

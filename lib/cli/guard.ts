@@ -6,6 +6,8 @@ import { stdioFor } from './files';
 
 /** How long a command has to exit after the CLI was killed or lost the lock, in ms. After that, the command is killed. */
 export const GRACE_PERIOD = 10_000;
+/** Repeats of a signal within this period count as one signal, in ms. Repeats occur if it is sent twice, or sent to all processes. */
+export const DUPLICATE_WINDOW = 300;
 /** How long the watchdog process may take to start, in ms. */
 const START_TIMEOUT = 20_000;
 
@@ -28,6 +30,8 @@ export interface Instruction {
 /** An IPC message from the watchdog to the CLI. The first says whether the watchdog is ready. Later ones list the command's processes. */
 export interface Report {
   readonly left?: readonly string[];
+  /** The processes that have received the signal in `tell`. */
+  readonly told?: readonly string[];
   /** The first report has either `now`, the time on the watchdog's clock, or `failure`, the reason why the watchdog cannot work. */
   readonly now?: number;
   readonly failure?: string;
@@ -40,6 +44,8 @@ export class GuardError extends Error {}
 export class Guard {
   /** The id of this run. The watchdog recognises the command's descendants by this id in their environment. */
   readonly run = randomUUID();
+  /** Receives the processes that the watchdog has signalled for a `tell` instruction. */
+  onTold: ((processes: readonly string[]) => void) | undefined;
   #process!: ChildProcess;
   /** The instructions to send when the watchdog starts or restarts: the lasting ones, such as the deadline, and any undelivered ones. */
   #state: Instruction = {};
@@ -77,7 +83,8 @@ export class Guard {
     this.#onFailure?.(error);
   }
 
-  #onReport({ left, now, failure }: Report): void {
+  #onReport({ left, told, now, failure }: Report): void {
+    if (told) return this.onTold?.(told);
     if (left) return this.#onRemaining?.(left);
     if (now === undefined) return this.#fail(new Error(failure));
     if (!HAS_MACHINE_CLOCK) this.#offset = now - machineNow();
@@ -128,6 +135,6 @@ export class Guard {
 
   async end(): Promise<void> {
     this.#isClosed = true;
-    if (this.#process.kill('SIGKILL')) await once(this.#process, 'exit');
+    if (this.#process.pid !== undefined && this.#process.kill('SIGKILL')) await once(this.#process, 'exit');
   }
 }

@@ -64,9 +64,9 @@ export class ProcessTree {
     return isMember;
   }
 
-  /** Sends a signal to the tree. @param exceptGroupOf - the pid of a process whose group has already received the signal */
-  signal(name: NodeJS.Signals, exceptGroupOf?: number): void {
-    if (IS_WINDOWS) return name === 'SIGTERM' || name === 'SIGKILL' ? this.#terminateOnWindows() : undefined;
+  /** Signals the tree, and returns the recipients. @param exceptGroupOf - the pid of a process whose group already has the signal */
+  signal(name: NodeJS.Signals, exceptGroupOf?: number): readonly Process[] {
+    if (IS_WINDOWS && (name === 'SIGTERM' || name === 'SIGKILL')) this.#terminateOnWindows();
     const members = this.find();
     const known = exceptGroupOf === undefined ? undefined : processes().find(({ pid }) => pid === exceptGroupOf)?.group;
     const left = members.filter(({ group }) => group !== known);
@@ -77,6 +77,7 @@ export class ProcessTree {
       for (const group of groups) kill(-group, each);
       for (const { pid, group } of left) if (!groups.has(group)) kill(pid, each);
     }
+    return left;
   }
 
   /** Terminates the process tree at once. Windows has no signals to forward: its console sends Ctrl+C to every attached process. */

@@ -139,7 +139,7 @@ class Run {
       signals.waiting.throwIfAborted(); // a signal may have arrived since the lock was granted
       if (!lock.held) throw new LockUnavailableError('The lock ended before the command began: the store is too slow.');
       this.#isRunning = true;
-      this.#finish(await runCommand(this.args.command, lock, guard, (left) => this.#onRemaining(left)));
+      this.#finish(await runCommand(this.args.command, lock, guard, (left) => this.#onRemaining(left), this.log));
     } finally {
       await guard.end();
     }
@@ -162,11 +162,9 @@ class Run {
 
   #onRemaining = (left: readonly string[]): void => {
     this.#onRemaining = () => undefined;
-    this.log(
-      'left',
-      `keeps the lock ${this.#quotedKey}, because child processes are still running: ${left.join(', ')}`,
-      { left },
-    );
+    const text = `keeps the lock ${this.#quotedKey}, because child processes are still running: ${left.join(', ')}`;
+    const advice = signals.received.has('SIGINT') ? '. Press Ctrl+C again to terminate them' : '';
+    this.log('left', text + advice, { left });
   };
 
   /** Logs the error and returns its exit code. Rethrows errors that are unrelated to running the command. */

@@ -56,3 +56,18 @@ test('without a terminal, a command that exits at a SIGTERM to all processes is 
   expect(await wasRecorded('service')).toBe(false);
   expect((await run.ended).stderr).toContain('not remembered as done');
 });
+
+test('one Ctrl+C that arrives twice, because npm forwards it, terminates no child process', async () => {
+  const job = new Job(folder, 'npm');
+  const script = `trap 'exit 0' INT; echo $$; ${job.words(1_500).join(' ')} & wait`;
+  const env = { NESTLOCK_URL: store.redis.url, NODE_OPTIONS };
+  const run = new Command(['run', 'npm', '-c', script], env, ['setsid', process.execPath, ...MAIN]);
+  await job.waitUntilRunning();
+  for (const count of [1, 2]) {
+    run.signal('SIGINT');
+    await until('the signal', () => run.stderr.split('delaying SIGINT').length > count);
+  }
+  process.kill(parseInt(run.stdout), 'SIGINT');
+  expect(await job.linesWhileLocked(store.locks, 'npm')).toBe(0);
+  expect(job.signals).toEqual(['SIGINT']);
+});
