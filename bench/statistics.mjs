@@ -13,3 +13,9 @@ export function overlaps(sections) {
   const inOrder = sections.toSorted((a, b) => a.entered - b.entered);
   return inOrder.filter((section, i) => i > 0 && section.entered < inOrder[i - 1].left).length;
 }
+
+/** Counts the critical sections of one lock that ran in another process than the previous one. */
+export function handOvers(sections) {
+  const inOrder = sections.toSorted((a, b) => a.entered - b.entered);
+  return inOrder.filter(({ worker }, i) => i > 0 && worker !== inOrder[i - 1].worker).length;
+}

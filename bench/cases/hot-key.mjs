@@ -68,7 +68,7 @@ export async function nextInLine(bench, { title, sectionMs }) {
 
 /**
  * Measures the hand-off between processes with one caller each. A polling library has a higher rate here, because its holder takes the lock
- * again while the other processes sleep. The rows therefore also show the longest wait.
+ * again while the other processes sleep. The comparison is therefore with the fastest rival that starves no process.
  */
 export async function handOver(bench, { title, processes, sectionMs = 0, goal }) {
   const contenders = bench.contenders.filter(({ setting }) => bench.plan.allRivals || setting !== 'default');
@@ -77,13 +77,16 @@ export async function handOver(bench, { title, processes, sectionMs = 0, goal })
   const figures = await contended(bench, { contenders, pools, ...shape });
   for (const pool of pools.values()) pool.stop();
   const [nestlock, ...rivals] = figures;
-  const fastest = rivals.reduce((best, rival) => (rival.rate > best.rate ? rival : best));
-  const row = (suffix, name, unit) => ({
+  const byRate = rivals.toSorted((a, b) => b.rate - a.rate);
+  const fastest = byRate.find(({ starved }) => starved === 0) ?? byRate[0];
+  const row = (suffix, name, unit, rival = fastest) => ({
     title: title + suffix,
     nestlock: `${number(nestlock[name])}${unit}`,
-    against: `${nameOf(fastest)} ${number(fastest[name])}${unit}`,
-    result: `${number(nestlock[name] / fastest[name])} ×`,
+    against: `${nameOf(rival)} ${number(rival[name])}${unit}`,
+    result: `${number(nestlock[name] / rival[name])} ×`,
   });
+  const { head, body } = figuresTable(title, figures);
+  const shares = figures.map(({ handOvers }) => number(100 * handOvers));
   const commands = { result: number(nestlock.perSection), goal: `≤ ${number(goal)}`, met: nestlock.perSection <= goal };
   return {
     rows: [
@@ -97,8 +100,9 @@ export async function handOver(bench, { title, processes, sectionMs = 0, goal })
         result: '–',
       },
       { ...row(': commands per lock', 'perSection', ''), ...commands },
+      ...(fastest === byRate[0] ? [] : [row(': fastest rival that starves processes', 'rate', '/s', byRate[0])]),
     ],
-    tables: [figuresTable(title, figures)],
+    tables: [{ title, head: [...head, 'hand-overs, %'], body: body.map((cells, i) => [...cells, shares[i]]) }],
     problems: problemsOf(figures),
   };
 }

@@ -1,6 +1,6 @@
 import { now } from '../clock.mjs';
 import { untilWarm } from '../rounds.mjs';
-import { median, overlaps, percentile, sum } from '../statistics.mjs';
+import { handOvers, median, overlaps, percentile, sum } from '../statistics.mjs';
 
 /** Creates a separate pool of worker processes for each library. */
 export function poolsOf(bench, contenders, processes) {
@@ -78,6 +78,7 @@ function summary(gatherings, commands) {
     perSection: commands / all('sections').length,
     cpu: total(({ cpu }) => cpu) / all('sections').length,
     overlaps: total(({ sections }) => overlaps(sections)),
+    handOvers: total(({ sections }) => handOvers(sections)) / all('sections').length,
     unserved: all('unserved').length,
     starved: total(({ starved }) => starved),
     failures: failures.map(({ error }) => error),
@@ -86,7 +87,7 @@ function summary(gatherings, commands) {
 
 /** Merges the results of all processes. A burst lasts until its last caller has finished, and a sustained round ends at `until`. */
 function merged(results, { until, giveUpAt }) {
-  const sections = results.flatMap((result) => result.sections);
+  const sections = results.flatMap((result, worker) => result.sections.map((section) => ({ ...section, worker })));
   const unserved = results.flatMap((result) => result.unserved);
   const lastLeft = sections.reduce((last, { left }) => Math.max(last, left), 0);
   const allServed = unserved.length === 0 && sections.length > 0;
@@ -113,6 +114,7 @@ function figuresOf(rounds) {
     longest: Math.max(...each(({ waits }) => percentile(waits, 1))),
     perSection: median(each(({ perSection }) => perSection)),
     cpu: median(each(({ cpu }) => cpu)),
+    handOvers: median(each(({ handOvers }) => handOvers)),
     unserved: sum(each(({ unserved }) => unserved)),
     starved: Math.max(...each(({ starved }) => starved)),
     overlaps: sum(each(({ overlaps }) => overlaps)),

@@ -27,13 +27,12 @@ export async function uncontended(bench, { title, keys, goal, own = 'nestlock', 
 
 /**
  * Measures sequential uncontended locks in three nestlock configurations. Compares their rates with the fastest rival library and with
- * the `floor` contender, which runs only minimal Redis scripts.
+ * the `floor` contender, which runs only minimal Redis scripts. All alternate in the same rounds.
  */
 export async function freeLock(bench, { title, rivals, goal, unconfirmedGoal, fileGoal }) {
   const own = ['nestlock', 'nestlock-unconfirmed', 'nestlock-sqlite'];
-  const { pairs } = bench.plan;
-  const shape = { keys: 1, rivalPairs: pairs, ownPairs: pairs };
-  const figures = await allInTurn(bench, { base: 'floor', own, rivals: ['bare', ...rivals], ...shape });
+  const libraries = ['floor', 'bare', ...rivals, ...own];
+  const figures = await inTurn(bench, { libraries, base: 'floor', ...bench.plan.pairs, keys: 1 });
   const { floor, nestlock, 'nestlock-unconfirmed': unconfirmed, 'nestlock-sqlite': file } = figures;
   const fastest = fastestOf(rivals, figures);
   const row = (suffix, { rate, ratio }, rival, atLeast) =>
