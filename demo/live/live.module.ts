@@ -3,6 +3,7 @@ import { APP_GUARD } from '@nestjs/core';
 import type { Settings } from '../shop/settings';
 import { LiveController } from './live.controller';
 import { LiveService, SETTINGS } from './live.service';
+import { ManualController } from './manual.controller';
 import { SameOriginGuard } from './same-origin.guard';
 
 /** Provides the page at `/`, which compares two fleets of the shop, without and with locks. */
@@ -11,7 +12,7 @@ export class LiveModule {
   static forRoot(settings: Settings): DynamicModule {
     return {
       module: LiveModule,
-      controllers: [LiveController],
+      controllers: [LiveController, ManualController],
       providers: [
         LiveService,
         { provide: SETTINGS, useValue: settings },

@@ -35,7 +35,7 @@ export const HTML = `<!doctype html>
 </head>
 <body>
   <main>
-    <p class="brand">nestlock</p>
+    <p class="brand">nestlock <a href="/manual/docs/README.md">Manual</a></p>
     <h1>100 seats, 300 buyers, 4 instances.</h1>
     <p class="lead">Two ticket shops run the same code and receive the same concurrent requests. Only one of them uses a distributed lock.</p>
     <div class="shops">

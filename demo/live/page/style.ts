@@ -17,7 +17,8 @@ body { background: var(--page); color: var(--text); font: 16px/1.5 system-ui, sa
 main { max-width: 68rem; margin: auto; padding: clamp(1rem, 4vw, 3rem) 1rem 3rem; }
 :focus-visible { outline: 3px solid #4c8dff; outline-offset: 2px; }
 
-.brand { font-weight: 650; margin-bottom: clamp(1rem, 3vw, 2rem); }
+a { color: light-dark(#0b57d0, #8ab4f8); }
+.brand { display: flex; justify-content: space-between; font-weight: 650; margin-bottom: clamp(1rem, 3vw, 2rem); }
 h1 { font-size: clamp(1.6rem, 4.2vw, 2.4rem); line-height: 1.15; letter-spacing: -.02em; text-wrap: balance; }
 h2 { font-size: 1rem; }
 h3 { font-size: .85rem; font-weight: 400; color: var(--faint); margin-bottom: .3rem; }
@@ -65,6 +66,13 @@ pre { margin-top: .4rem; border: 1px solid light-dark(#0f1720, #2a313b); padding
 pre code { font: inherit; }
 pre span { display: block; margin: 0 -1.3rem; padding: 0 1.3rem 0 calc(1.3rem + 4ch); text-indent: -4ch; }
 pre .lock { background: #1f9d6140; color: #7fe3ae; }
+
+.manual > * { margin-top: 1rem; }
+.manual h2 { margin-top: 2rem; font-size: 1.35rem; }
+.manual h3 { font-size: 1.05rem; font-weight: 650; color: inherit; }
+.manual table { display: block; overflow-x: auto; border-collapse: collapse; }
+.manual :is(th, td) { border: 1px solid var(--line); padding: .3rem .6rem; }
+.manual img { max-width: 100%; }
 
 @media (max-width: 46rem) {
   .actions { display: grid; grid-template-columns: 1fr 1fr; margin: 1rem -1rem; padding: .6rem 1rem .3rem;
