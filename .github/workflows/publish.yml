@@ -53,11 +53,4 @@ jobs:
           npm pkg delete scripts # their files are not in the package
           node scripts/published-readme.mjs README.md
       - name: Publish
-        run: |
-          if [ -n "$NPM_TOKEN" ]; then
-            registry=$(npm config get registry)
-            npm config set "${registry#*:}:_authToken" "$NPM_TOKEN"
-          fi
-          npm publish --provenance --access public
-        env:
-          NPM_TOKEN: ${{ secrets.NPM_TOKEN }} # unnecessary once npm trusts this workflow
+        run: npm publish --provenance --access public # needs no token: npm trusts this workflow

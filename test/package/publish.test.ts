@@ -11,7 +11,8 @@ import { json } from 'node:stream/consumers';
 import { promisify } from 'node:util';
 import { parse } from 'yaml';
 import { version } from '../../package.json';
-import { root } from './npm';
+import { cachedFolder } from './cached-folder';
+import { npm, root } from './npm';
 import { pack, unpack } from './pack';
 
 interface Job {
@@ -32,32 +33,49 @@ const step = (name: string): string =>
     .flatMap(({ steps }) => steps)
     .find((each) => each.name === name)!.run!;
 
+/** The identity token that GitHub gives the workflow. A private repository keeps npm from contacting Sigstore. */
+const ID_TOKEN = `e30.${Buffer.from('{"repository_visibility":"private"}').toString('base64')}.signature`;
+
 const uploads: { authorization: string | undefined; body: Promise<Upload> }[] = [];
+/** Acts as npm's registry, and as GitHub's provider of identity tokens. */
 const registry = createServer((request, response) => {
-  if (request.method !== 'PUT') return void response.writeHead(404).end('{}');
-  uploads.push({ authorization: request.headers.authorization, body: json(request) as Promise<Upload> });
+  const { url = '', method, headers } = request;
+  if (url.startsWith('/id-token')) return void response.end(JSON.stringify({ value: ID_TOKEN }));
+  if (url.endsWith('/oidc/token/exchange/package/nestlock') && headers.authorization === `Bearer ${ID_TOKEN}`)
+    return void response.end('{"token":"short-lived"}');
+  if (method !== 'PUT') return void response.writeHead(404).end('{}');
+  uploads.push({ authorization: headers.authorization, body: json(request) as Promise<Upload> });
   request.on('end', () => response.end('{}'));
 });
+const address = (): string => `//127.0.0.1:${(registry.address() as AddressInfo).port}/`;
 
+/** The oldest version of npm that supports trusted publishing. */
+const NPM = 'npm@11.5.1';
+
+let npmFolder: string;
 let folder: string;
 let checkout: string;
 
-beforeAll(() => once(registry.listen(0, '127.0.0.1'), 'listening'));
+beforeAll(async () => {
+  npmFolder = await cachedFolder(NPM, (made) => npm(['install', '--prefix', made, NPM], made));
+  await once(registry.listen(0, '127.0.0.1'), 'listening');
+});
 afterAll(() => void registry.close());
 beforeEach(async () => {
   folder = await mkdtemp(join(tmpdir(), 'nestlock-publish-'));
   checkout = join(folder, 'checkout');
   await cp(await unpack(await pack()), checkout, { recursive: true });
-  await cp(join(root, 'scripts/published-readme.mjs'), join(checkout, 'scripts/published-readme.mjs'));
+  await cp(join(root, 'scripts'), join(checkout, 'scripts'), { recursive: true });
+  uploads.length = 0;
 });
 afterEach(() => rm(folder, { recursive: true, force: true }));
 
 /** Runs a script as GitHub does. The environment has none of the developer's npm settings, so npm reaches only the fake registry. */
 function runScript(script: string, variables: Record<string, string> = {}) {
   const env = {
-    PATH: process.env['PATH'],
+    PATH: `${join(npmFolder, 'node_modules/.bin')}:${process.env['PATH']}`,
     HOME: folder,
-    npm_config_registry: `http://127.0.0.1:${(registry.address() as AddressInfo).port}/`,
+    npm_config_registry: `http:${address()}`,
     npm_config_update_notifier: 'false',
     GITHUB_SERVER_URL: 'https://git.example',
     GITHUB_REPOSITORY: 'owner/nestlock',
@@ -77,14 +95,25 @@ it("accepts only the tag of the package's version", async () => {
   await expect(compare('v0.0.1')).rejects.toMatchObject({ stderr: expect.stringContaining(`tag v${version},`) });
 });
 
-it('uploads the package without a warning, with its repository and a README that installs it by name', async () => {
+it('creates the package with an empty version, so that the version of the tag can follow', async () => {
+  await writeFile(join(folder, '.npmrc'), `${address()}:_authToken=login\n`);
+  await runScript('npm run create-package');
+  expect(uploads.map(({ authorization }) => authorization)).toEqual(['Bearer login']);
+  expect(await uploads[0]!.body).toMatchObject({ name: 'nestlock', 'dist-tags': { latest: '0.0.0' } });
+});
+
+it('uploads the package without a stored token or a warning, with its repository and a README that installs it by name', async () => {
   await runScript(step('Prepare the package'));
   // npm can create provenance only on GitHub's runners.
   expect(step('Publish')).toContain(' --provenance');
-  const { stderr } = await runScript(step('Publish').replace(' --provenance', ''), { NPM_TOKEN: 'token' });
+  const { stderr } = await runScript(step('Publish').replace(' --provenance', ''), {
+    GITHUB_ACTIONS: 'true',
+    ACTIONS_ID_TOKEN_REQUEST_URL: `http:${address()}id-token`,
+    ACTIONS_ID_TOKEN_REQUEST_TOKEN: 'request',
+  });
   expect(stderr).not.toContain('npm warn');
 
-  expect(uploads.map(({ authorization }) => authorization)).toEqual(['Bearer token']);
+  expect(uploads.map(({ authorization }) => authorization)).toEqual(['Bearer short-lived']);
   const { versions, _attachments } = await uploads[0]!.body;
   expect(versions[version]).toMatchObject({
     repository: { url: 'git+https://git.example/owner/nestlock.git' },
