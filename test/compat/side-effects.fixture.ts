@@ -7,7 +7,7 @@ import { once } from 'node:events';
 import { type IncomingMessage, request, type Server } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { text } from 'node:stream/consumers';
-import { setImmediate } from 'node:timers/promises';
+import { setImmediate, setTimeout as sleep } from 'node:timers/promises';
 import type { ArgumentsHost, CanActivate, NestInterceptor, PipeTransform, Type } from '@nestjs/common';
 import { Controller, Get, Header, Module, NotFoundException, Query, Redirect, Res, Sse } from '@nestjs/common';
 import { StreamableFile, UseFilters, UseGuards, UseInterceptors } from '@nestjs/common';
@@ -109,6 +109,17 @@ class Responses {
   @Sse('events-that-throw') async eventsThatThrow() {
     throw new NotFoundException();
   }
+  @Sse('events-that-throw-late') async eventsThatThrowLate() {
+    await sleep(20);
+    throw new NotFoundException();
+  }
+  @Sse('events-with-header') async eventsWithHeader(
+    @Res({ passthrough: true }) response: { header(name: string, value: string): void },
+  ) {
+    await sleep(20);
+    response.header('x-own', '1');
+    return of({ data: 'a' });
+  }
 }
 
 @Controller('keys')
@@ -174,7 +185,7 @@ async function observe(platform: 'express' | 'fastify', globals: keyof typeof GL
     for (const route of ['value', 'observable', 'error'])
       for (const source of SOURCES) await ask(`${controller}/${route}`, source);
   const routes = 'nothing empty failing thenable file redirect manual events events-that-throw missing'.split(' ');
-  for (const route of routes) await ask(route);
+  for (const route of [...routes, 'events-that-throw-late', 'events-with-header']) await ask(route);
   if (mode === 'locked') for (const route of ['promise', 'observable', 'commit']) await ask(`keys/${route}`);
   await app.close();
 }

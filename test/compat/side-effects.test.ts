@@ -11,16 +11,17 @@ import type { Mode, Report } from './side-effects.fixture';
 
 const ENTER_WITH = /enterWith in (global interceptor|interceptor|pipe|handler): (after .*interceptor|operator|filter)$/;
 const FAILING_SSE = /\/events-that-throw: response$/;
+const SSE_AFTER_AWAIT = /\/events-(that-throw-late|with-header): response$/;
 /** A route without any global interceptor keeps these contexts where nestlock uses its guard. */
 const ENTER_WITH_BEHIND_GUARD = /enterWith in (global interceptor: (after .*interceptor|operator)|pipe: filter)$/;
 
 const node24 = () => nodeOf('24');
 
 describe.each([
-  { nest: '10', on: 'this Node.js', node: thisNode, known: [ENTER_WITH, FAILING_SSE] },
-  { nest: '10', on: 'Node.js 24', node: node24, known: [ENTER_WITH, FAILING_SSE] },
-  { nest: '11', on: 'Node.js 24', node: node24, known: [ENTER_WITH] },
-  { nest: '12', on: 'this Node.js', node: thisNode, known: [ENTER_WITH] },
+  { nest: '10', on: 'this Node.js', node: thisNode, known: [ENTER_WITH, FAILING_SSE, SSE_AFTER_AWAIT] },
+  { nest: '10', on: 'Node.js 24', node: node24, known: [ENTER_WITH, FAILING_SSE, SSE_AFTER_AWAIT] },
+  { nest: '11', on: 'Node.js 24', node: node24, known: [ENTER_WITH, SSE_AFTER_AWAIT] },
+  { nest: '12', on: 'this Node.js', node: thisNode, known: [ENTER_WITH, SSE_AFTER_AWAIT] },
   { nest: '12', on: 'Node.js 24', node: node24, known: [ENTER_WITH_BEHIND_GUARD] },
 ])('on Nest $nest and $on, with Express and Fastify', ({ nest, node, known }) => {
   let [without, imported, locked]: Report[] = [];
@@ -55,6 +56,16 @@ describe.each([
       'express, a global guard, /plain/value, enterWith in global guard: handler': 'tenant',
     });
     expect(differences(imported!, Object.keys({ ...without, ...imported }))).toEqual([]);
+  });
+
+  it('an @Sse route loses its error status and its header after an await, unless the guard replaces the interceptor', () => {
+    const seen = (report: Report) => {
+      const of = (route: string) =>
+        report[`express, no globals, /${route}: response`] as { status: number; headers: object };
+      return [of('events-that-throw-late').status, 'x-own' in of('events-with-header').headers];
+    };
+    expect(seen(without!)).toEqual([404, true]);
+    expect(seen(imported!)).toEqual(known.includes(SSE_AFTER_AWAIT) ? [200, false] : [404, true]);
   });
 
   it('a lock on the handler changes no response, and loses no async context', () => {
