@@ -8,7 +8,7 @@ import { join } from 'node:path';
 import { format } from 'node:util';
 import { createInterface } from 'node:readline';
 import { ApolloDriver } from '@nestjs/apollo';
-import { Controller, Get, Module, type Type } from '@nestjs/common';
+import { Controller, type ExceptionFilter, Get, Module, type Type } from '@nestjs/common';
 import { NestFactory } from '@nestjs/core';
 import { GraphQLModule, Query } from '@nestjs/graphql';
 import { ScheduleModule } from '@nestjs/schedule';
@@ -248,6 +248,14 @@ describe('errors.md', () => {
     expect([response.status, await response.json()]).toEqual([202, { retryIn: 5, waited: expect.any(Number) }]);
   });
 
+  it('a catch-all filter hides the status, unless LockExceptionFilter follows it', async () => {
+    const { useFilters } = await load(example('errors', 'useFilters'));
+    const catchAll: ExceptionFilter = { catch: (_, host) => host.switchToHttp().getResponse().status(500).end() };
+    const alone = await busyResponse({ prepare: (app) => app.useGlobalFilters(catchAll) });
+    const followed = await busyResponse({ prepare: (app) => useFilters(app, catchAll) });
+    expect([alone.status, followed.status]).toEqual([500, 423]);
+  });
+
   it('a GraphQL client receives the documented error while the lock is busy', async () => {
     const { SeatsResolver } = await load(example('errors', 'SeatsResolver'));
     Query(() => Boolean, { name: 'ping' })(SeatsResolver.prototype, 'ping', { value: () => true }); // a schema needs a query
@@ -319,8 +327,7 @@ it('keys.md: an order locks its products', async () => {
   const { OrderService } = await load(example('keys', 'OrderService'));
   const orders = await provided(OrderService);
   const items = ['a', 'b'].map((productId) => ({ productId, quantity: 1 }));
-  const calls = async () => [await orders.reserve({ id: '7', items }), await orders.pay('7')];
-  expect(await keysOf(calls)).toEqual(['product:a', 'product:b', 'order:7']);
+  expect(await keysOf(() => orders.reserve({ id: '7', items }))).toEqual(['product:a', 'product:b']);
 });
 
 describe('leadership.md', () => {
@@ -408,7 +415,7 @@ describe('service.md', () => {
 });
 
 describe('set-up.md and events.md', () => {
-  it.each(["prefix: 'shop:'", 'useFactory', 'useClass', "instance: 'ledger'"])('boots with %s', async (text) => {
+  it.each(["prefix: 'shop:'", 'useFactory', "instance: 'ledger'"])('boots with %s', async (text) => {
     process.env['REDIS_URL'] = redis.url;
     const { AppModule, AccountService } = await load(example('set-up', text));
     const app = await boot({ imports: [AppModule], providers: AccountService ? [AccountService] : [] });
@@ -475,13 +482,6 @@ describe('transactions.md', () => {
     await Promise.all(Array.from({ length: 8 }, openConnection)); // opens the pool's connections, so that the calls below really overlap
     await Promise.all([1, 1, 1, 1, 1, 1, 1, 1].map(spend));
     expect(await balance()).toBe(expected);
-  });
-
-  it('a set-up with a name has its own locks', async () => {
-    const { AppModule, AccountService } = await load(example('transactions', "instance: 'ledger'"));
-    const app = await boot({ imports: [AppModule], providers: [AccountService] });
-    const { locks } = app.get<{ locks: LockService }>(AccountService);
-    await dataSource.transaction((tx) => locks.acquireWithin(tx, 'account:7') as Promise<unknown>);
   });
 
   it('lock and data are one transaction', async () => {

@@ -1,7 +1,7 @@
 import { Cache, CacheModule } from '@nestjs/cache-manager';
 import { BullModule } from '@nestjs/bullmq';
 import { Queue, QueueEvents } from 'bullmq';
-import { LockModule, type LockModuleOptions, LockService } from 'nestlock';
+import { LockModule, type LockModuleOptions, LockService, LockTimeoutError, LockUnavailableError } from 'nestlock';
 import { redisBackend } from 'nestlock/redis';
 import { boot, closeLater, contended, gate, serve } from '../nest/support';
 import { startProxy } from '../support/servers/proxy';
@@ -29,6 +29,33 @@ async function recipe(name: string, work: Record<string, unknown>, replace: Reco
 /** Creates a `LockModule` with its own backend, as if each application were a separate process. */
 const locked = (options: LockModuleOptions = {}) =>
   LockModule.forRoot({ backend: redisBackend({ url: redis.url, commandTimeout: '20s' }), ...options });
+
+describe('continuing without the lock', () => {
+  const load = async () => (await run(blocks.find(({ text }) => text.includes('preferLock'))!))['preferLock'];
+
+  it('runs the work once, under the lock or in an outage, and never beside a holder', async () => {
+    const [preferLock, proxy] = [await load(), closeLater(await startProxy(redis))];
+    const warn = jest.spyOn(console, 'warn').mockReturnValue(undefined);
+    const backend = redisBackend({ url: proxy.url, commandTimeout: '5s' });
+    const locks = closeLater(new LockService({ backend, waitTimeout: 0 }));
+    const work = jest.fn(async () => locks.current() !== undefined);
+    expect(await preferLock(locks, 'cache', work)).toBe(true);
+    const held = await locks.acquire('cache');
+    await expect(preferLock(locks, 'cache', work)).rejects.toThrow(LockTimeoutError);
+    await held.release();
+    proxy.cut();
+    expect(await preferLock(locks, 'cache', work)).toBe(false);
+    expect([work.mock.calls.length, warn.mock.calls.length]).toEqual([2, 1]);
+    warn.mockRestore();
+  });
+
+  it('does not repeat work that has thrown LockUnavailableError itself', async () => {
+    const locks = (await boot({ imports: [locked()] })).get(LockService);
+    const work = jest.fn().mockRejectedValue(new LockUnavailableError('of another lock'));
+    await expect((await load())(locks, 'nested', work)).rejects.toThrow('of another lock');
+    expect(work).toHaveBeenCalledTimes(1);
+  });
+});
 
 describe('cache stampede', () => {
   const CALLERS = 20;
