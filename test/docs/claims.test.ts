@@ -3,42 +3,31 @@ import { join } from 'node:path';
 import manifest from '../../package.json';
 import { allPages, parsePage, readPage, root } from './pages';
 
-it("the README's ratios are those of bench/results.md, and compare with the fastest other library", () => {
-  /** For each ratio in the README, the heading of its case in the results. */
+it("the README's figures are those of bench/results.md, and compare with the fastest library that starves no process", () => {
+  const { text, tables } = readPage('bench/results.md');
+  /** Returns nestlock's rate, and its ratio to the fastest such library, from the summary. */
+  function measured(heading: string): { rate: number; ratio: string } {
+    const [head, ...rows] = parsePage('x.md', text.slice(text.indexOf(`### ${heading}\n`))).tables[0]!.rows;
+    const columnOf = (pattern: RegExp): number => head!.findIndex((title) => pattern.test(title));
+    const [rate, starved] = [columnOf(/\/s$/), columnOf(/^starved$/)];
+    const others = rows.filter((cells) => !/^(nestlock|bare|floor)/.test(cells[0]!) && (cells[starved] ?? '0') === '0');
+    // Uncontended cases rank the libraries by their ratios within a round, and the others by their rates.
+    const valueOf = (cells: readonly string[]) => Number(cells[Math.max(rate, columnOf(/^ratio/))]!.replace(',', ''));
+    const fastest = others.reduce((best, cells) => (valueOf(cells) > valueOf(best) ? cells : best))[rate];
+    const [, own, , ratio] = tables[0]!.rows.find(
+      ([name, , other]) => name === heading && other!.endsWith(` ${fastest}/s`),
+    )!;
+    return { rate: parseInt(own!.replace(',', '')), ratio: ratio!.replace(' ×', '') };
+  }
+  const readme = readPage('README.md');
+  const { rows } = readme.tables.find((table) => table.rows[0]!.includes('Ratio'))!;
   const cases = [
     'Uncontended, sequential, 0.5 ms away',
-    'Uncontended, sequential',
     'Hot key, 8 processes × 1, 1 ms critical section, 0.5 ms away',
-    'Hot key, 8 processes × 1',
-    'Hot key, 4 processes × 25: burst',
-    'Hot key, 4 processes × 25: burst, 1 ms critical section',
   ];
-  const { text, tables } = readPage('bench/results.md');
-  const measured = cases.map((heading) => {
-    const [head, ...rows] = parsePage('x.md', text.slice(text.indexOf(`### ${heading}\n`))).tables[0]!.rows;
-    const column = head!.findIndex((title) => title.endsWith('/s'));
-    const others = rows.filter(([library]) => !/^(nestlock|bare|floor)/.test(library!));
-    // Uncontended cases rank the libraries by their ratios within a round, and the others by their rates.
-    const rank = Math.max(
-      column,
-      head!.findIndex((title) => title.startsWith('ratio')),
-    );
-    const valueOf = (cells: readonly string[]): number => Number(cells[rank]!.replace(',', ''));
-    const fastest = others.reduce((best, cells) => (valueOf(cells) > valueOf(best) ? cells : best))[column];
-    const [, , , ratio] = tables[0]!.rows.find(
-      ([name, , other]) => name === heading.replace(': burst', '') && other!.endsWith(` ${fastest}/s`),
-    )!;
-    return ratio;
-  });
-  const readme = readPage('README.md');
-  const { rows } = readme.tables.find((table) => table.rows[0]!.includes('Loopback'))!;
-  const ratios = rows.slice(1).flatMap((cells) => cells.slice(1));
-  expect(ratios.filter((ratio) => ratio !== '–').map((ratio) => `${ratio} ×`)).toEqual(measured);
-  const waits = tables[0]!.rows.filter(([name]) => name!.endsWith(': max wait')).map(([, ...cells]) => cells);
-  expect(readme.text.slice(readme.text.indexOf('longest wait')).match(/[\d.]+ ms/g)).toEqual([
-    ...waits.map(([, other]) => /[\d,.]+ ms/.exec(other!)![0]),
-    ...waits.map(([own]) => own),
-  ]);
+  expect(rows.slice(1).map(([, ratio]) => ratio)).toEqual(cases.map((heading) => measured(heading).ratio));
+  const { rate, ratio } = measured('Uncontended, sequential');
+  expect(readme.text).toContain(`a free lock takes ${(1_000 / rate).toFixed(2)} ms, and the ratio is ${ratio}.`);
 });
 
 it('the newest release in the changelog is the version of the package', () => {

@@ -1,6 +1,4 @@
 import { mkdtempSync, rmSync } from 'node:fs';
-import { createServer } from 'node:http';
-import type { AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { type INestApplicationContext, Logger, Module, type Type } from '@nestjs/common';
@@ -91,35 +89,23 @@ describe('README', () => {
     }
   });
 
-  it('no product is sold twice, but it is without the lock', async () => {
-    let left: number;
-    const stock = createServer((request, response) => {
-      let body = '';
-      request.on('data', (chunk: Buffer) => (body += String(chunk)));
-      request.on('end', () => {
-        const answer = request.method === 'PUT' ? (left = (JSON.parse(body) as { left: number }).left) : left;
-        setTimeout(() => response.end(JSON.stringify({ left: answer })), 10);
-      });
+  it('the first example locks each order, and runs its job on one instance', async () => {
+    const { ShopService } = runFile(readme, 'src/shop.service.ts', {
+      'string) {}': 'string) { return id; }',
+      'async sendInvoices() {}': 'async sendInvoices() { return true; }',
+      "'0 3 * * *'": "'0 3 29 2 *', { timeZone: 'UTC' }",
     });
-    await new Promise<void>((resolve) => stock.listen(0, '127.0.0.1', resolve));
-    const url = `http://127.0.0.1:${(stock.address() as AddressInfo).port}`;
-    /** Lets eight callers on two instances compete for three items. Returns how many succeed. */
-    const sell = async (replace: Record<string, string>): Promise<number> => {
-      left = 3;
-      const { StockService } = runFile(readme, 'src/stock.service.ts', { 'https://stock.example': url, ...replace });
-      const instances = await start(2, here, [StockService as Type]);
-      const services = instances.map(({ app }) =>
-        app.get<{ reserve(...order: unknown[]): Promise<void> }>(StockService),
-      );
-      const sales = [...services, ...services, ...services, ...services].map((service) => service.reserve('7', 1));
-      return (await Promise.allSettled(sales)).filter(({ status }) => status === 'fulfilled').length;
-    };
-    try {
-      expect(await sell({})).toBe(3);
-      expect(await sell({ "@DistributedLock('product:{productId}')": '' })).toBeGreaterThan(3);
-    } finally {
-      await new Promise((resolve) => stock.close(resolve));
-    }
+    const instances = await start(2, here, [ShopService as Type]);
+    const [a, b] = instances.map(({ app }) => app.get<any>(ShopService));
+    const lock = await instances[0]!.app.get(LockService).acquire('order:7');
+    const paying = b.pay('7') as Promise<string>;
+    expect(await Promise.race([paying, b.pay('8')])).toBe('8');
+    await lock.release();
+    expect(await paying).toBe('7');
+    const now = jest.spyOn(Date, 'now').mockReturnValue(Date.UTC(2024, 1, 29, 3));
+    const runs = [await a.sendInvoices(), await b.sendInvoices()];
+    now.mockRestore();
+    expect(runs).toEqual([true, undefined]);
   });
 });
 
