@@ -82,8 +82,8 @@ describe('the page of npm start, in a browser', () => {
   test('the holder of the lock is killed, another one goes on, and a new process takes its place', async () => {
     await canUse(kill);
     const before = server.instances();
-    // Use the keyboard, to check that the button keeps the focus while it is disabled.
-    for (const key of ['Tab', 'Tab', 'Enter']) await page.keyboard.press(key);
+    // Use the keyboard, to check that the button keeps the focus while it is disabled. The link to the manual comes first.
+    for (const key of ['Tab', 'Tab', 'Tab', 'Enter']) await page.keyboard.press(key);
     await page.locator('#with .down', { hasText: 'is down' }).waitFor({ timeout });
     await says(
       /^Instance (\d) was killed while it held the lock. Instance (?!\1)\d continued the sale after [\d.]+ m?s.$/,
