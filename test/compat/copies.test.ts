@@ -42,11 +42,15 @@ describe.each(['the present version', 'the release'])('if %s provides LockModule
         expect(await bootWith(await entry())).toEqual(WORKING);
       });
     } else {
-      it(`the boot warns once about ${release.name}, and names the folders of both copies`, async () => {
+      it(`the boot warns about ${release.name}, and names the folders of both copies`, async () => {
         const file = await entry();
-        const warnings = (await bootWith(file)).warnings.filter((each) => each.includes('same minor version'));
-        expect(warnings).toEqual([expect.stringContaining(`${release.name} in ${dirname(dirname(file))}`)]);
+        const report = await bootWith(file);
+        const warnings = report.warnings.filter((each) => each.includes('same minor version'));
+        const warning = expect.stringContaining(`${release.name} in ${dirname(dirname(file))}`);
+        // Since 0.3.0, each copy logs its own warning.
+        expect(warnings).toEqual(/^0\.[12]\./.test(release.name) ? [warning] : [warning, warning]);
         expect(warnings[0]).toContain(`${version} in ${await realpath(root)}`);
+        if (release.name === '0.3.0') expect(report).toEqual({ ...WORKING, warnings });
       });
     }
   }
