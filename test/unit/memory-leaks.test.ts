@@ -1,4 +1,4 @@
-import { AsyncLocalStorage } from 'node:async_hooks';
+import { AsyncLocalStorage, AsyncResource } from 'node:async_hooks';
 import { getEventListeners } from 'node:events';
 import v8 from 'node:v8';
 import vm from 'node:vm';
@@ -25,22 +25,32 @@ const KEYS = 1_000;
 /** Returns a long key, so that leaked keys are measurable. */
 const keyOf = (i: number): string => `${'k'.repeat(1_000)}:${i}`;
 
-/** The heap growth per round of `KEYS` keys that counts as a leak, in bytes. */
-const LEAK = KEYS * 500;
+interface Rounds {
+  /** The number of keys in the warm-up round, and in each later round. */
+  readonly warmUp: number;
+  readonly keys: number;
+  /** The heap growth that counts as a leak, in bytes per key. */
+  readonly leak: number;
+}
 
 /**
- * Returns the heap growth in bytes per round of `KEYS` keys, after a warm-up round. Tries up to three rounds: a leak shows
- * in every round, but noise from earlier tests and from V8's compiler only in some.
+ * Asserts that the heap stops growing after a warm-up round. Tries up to three rounds: a leak shows in every round, but noise from earlier
+ * tests and from V8's compiler only in some.
+ *
+ * @param round - uses the keys in the given range, and returns the size of the heap
  */
-async function growth(round: (from: number, to: number) => Promise<number>, first: number): Promise<number> {
-  let before = await round(0, first);
-  let least = Infinity;
-  for (let i = 0; i < 3 && least >= LEAK; i++) {
-    const after = await round(first + i * KEYS, first + (i + 1) * KEYS);
-    least = Math.min(least, after - before);
+async function expectNoLeak(
+  round: (from: number, to: number) => Promise<number>,
+  { warmUp = 200, keys = KEYS, leak = 500 }: Partial<Rounds> = {},
+): Promise<void> {
+  let before = await round(0, warmUp);
+  let bytesPerKey = Infinity;
+  for (let i = 0; i < 3 && bytesPerKey >= leak; i++) {
+    const after = await round(warmUp + i * keys, warmUp + (i + 1) * keys);
+    bytesPerKey = (after - before) / keys;
     before = after;
   }
-  return least;
+  expect(bytesPerKey).toBeLessThan(leak);
 }
 
 function abortedSoon(): AbortSignal {
@@ -80,7 +90,7 @@ describe('many different keys leave no memory behind, in the core or in the memo
       script.warnings.length = 0;
       return heap();
     };
-    expect(await growth(round, 200)).toBeLessThan(LEAK);
+    await expectNoLeak(round);
     holder.finish();
     await script.clock.advance(0);
   });
@@ -100,52 +110,53 @@ describe('many different keys leave no memory behind, in the core or in the memo
       backend.claims.length = backend.commands.length = calls.length = 0;
       return heap();
     };
-    expect(await growth(round, 100)).toBeLessThan(LEAK);
+    await expectNoLeak(round, { warmUp: 100 });
   });
 
   test('10,000 keys, one after the other', async () => {
     const { clock, locks } = withMemory();
-    const round = async (name: string) => {
-      for (let i = 0; i < 10_000; i++) await locks.run(`${name}:${keyOf(i)}`, () => {});
+    const round = async (from: number, to: number) => {
+      for (let i = from; i < to; i++) await locks.run(keyOf(i), () => {});
       await clock.advance(TTL);
       return heap();
     };
-    const before = await round('a');
-    const grown = (await round('b')) - before;
-    expect(grown).toBeLessThan(10_000 * 100);
+    await expectNoLeak(round, { warmUp: 10_000, keys: 10_000, leak: 100 });
   });
 });
 
 test('memory that many keys needed at the same time is freed when all are released', async () => {
   const { locks } = withMemory();
-  const crowd = async (from: number, to: number) => {
-    const held = await Promise.all(Array.from({ length: to - from }, (_, i) => locks.acquire(keyOf(from + i))));
-    await Promise.all(held.map((lock) => lock.release()));
+  // Each round holds more keys than the previous one, so that memory which is kept for reuse grows too.
+  const round = async (_: number, to: number) => {
+    const held = await Promise.all(Array.from({ length: to }, (_, i) => locks.acquire(keyOf(i))));
+    await Promise.all(held.splice(0).map((lock) => lock.release()));
     return heap();
   };
-  const before = await crowd(0, 100);
-  const grown = (await crowd(100, 100 + 4 * KEYS)) - before;
-  expect(grown).toBeLessThan(4 * KEYS * 300);
+  await expectNoLeak(round, { warmUp: 100, keys: 4 * KEYS, leak: 300 });
   await locks.run('one more', () => {}); // keeps the service reachable until here
 });
 
 test.each([
-  ['different keys', keyOf, KEYS],
-  ['one key', () => 'job', 10 * KEYS],
+  ['different keys', keyOf, {}],
+  ['one key', () => 'job', { keys: 10 * KEYS, leak: 50 }],
 ])(
   'sections that each start the next one from inside keep nothing of earlier ones in memory: %s',
-  async (_, keyOf, n) => {
+  async (_, keyOf, rounds) => {
     const { locks } = withMemory();
     let ticks = 0;
-    const run = (until: number) =>
+    // Each round continues in the async context of the previous round's last section. A new chain would let a leaked one be collected.
+    let inLastSection = AsyncResource.bind((work: () => unknown) => work());
+    const round = (_: number, until: number) =>
       new Promise<number>((resolve) => {
-        const tick = (): unknown =>
-          locks.run(keyOf(ticks), () => void setImmediate(() => (++ticks < until ? tick() : resolve(heap()))));
-        void tick();
+        const next = (): unknown => {
+          if (++ticks < until) return tick();
+          inLastSection = AsyncResource.bind((work: () => unknown) => work());
+          return resolve(heap());
+        };
+        const tick = (): unknown => locks.run(keyOf(ticks), () => void setImmediate(next));
+        inLastSection(tick);
       });
-    const before = await run(200);
-    const after = await run(200 + n);
-    expect(after - before).toBeLessThan((KEYS * 1_000) / 2);
+    await expectNoLeak(round, rounds);
   },
 );
 
