@@ -1,5 +1,4 @@
 // A healthy store that is far away, while a nearby instance keeps changing the same keys.
-import { setTimeout as sleep } from 'node:timers/promises';
 import type { RunOptions } from '../../../lib/core/options';
 import { untilRenewed } from '../servers/until';
 import { IS_MAIN_RUN } from '../tier';
@@ -40,29 +39,25 @@ export const DISTANCE: Case = {
     const warn = (warning: unknown): void => void warnings.push(warning);
     const proxy = await scenario.proxy();
     proxy.delay(ROUND_TRIP / 2);
-    const [near, far] = [await scenario.service({ warn }), await scenario.service({ at: proxy, ttl: TTL, warn })];
+    // The nearby instance runs in a child process. ZooKeeper's driver reads one reply per iteration of the event loop, so in one process,
+    // the nearby instance's work would delay each of the `MANY` replies, and the heartbeat behind them.
+    const [near, far] = [await scenario.worker(), await scenario.service({ at: proxy, ttl: TTL, warn })];
     const contests = Object.entries(CONTESTS).slice(0, scenario.store.hasShared === false ? 1 : undefined);
-    // One contest at a time: the proxy shares its event loop with both instances. On a slow machine, the nearby callers of all keys
-    // together would stretch each round trip to seconds.
+    // One contest at a time: on a slow machine, the nearby callers of all keys together would stretch each round trip to seconds.
     for (const [key, { holds = [], ...options }] of contests) {
-      let isOver = false;
-      const keepBusy = async (): Promise<void> => {
-        while (!isOver) await near.run(key, () => sleep(10), options.near);
-      };
       const call = async (): Promise<void> => {
         for (let i = 0; i < 3; i++) await far.run(key, () => undefined, options.far);
       };
-      const busy = [1, 2, 3, 4].map(() => keepBusy().catch(warn));
+      await near.ask('startCallers', key, 4, options.near);
       try {
         const held = await Promise.all(holds.map((each) => far.acquire(each, each === key ? options.far : {})));
         await Promise.all([call(), ...[...held.slice(0, 1), ...held.slice(-1)].map((lock) => untilRenewed(lock))]);
         expect(held.filter((lock) => !lock.held)).toHaveLength(0);
         await Promise.all(held.map((lock) => lock.release()));
       } finally {
-        isOver = true;
-        await Promise.all(busy);
+        await near.ask('stopCallers').catch(warn);
       }
     }
-    expect(warnings).toEqual([]);
+    expect([...warnings, ...(await near.ask('logged'))]).toEqual([]);
   },
 };

@@ -4,7 +4,7 @@ import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promi
 import type { LockEvent } from '../../../lib/core/holding/events';
 import type { Lock } from '../../../lib/core/lock';
 import { LockService } from '../../../lib/core/lock-service';
-import type { AcquireOptions, LockServiceOptions } from '../../../lib/core/options';
+import type { AcquireOptions, LockServiceOptions, RunOptions } from '../../../lib/core/options';
 import { acquireInPhases } from '../faults/renewal-cycle';
 import { type BackendChoice, makeBackend, transactionOf } from './backend-choice';
 import { churnSockets } from './socket-churn';
@@ -49,12 +49,14 @@ export interface Job {
 type FinishSection = (statements: readonly string[]) => Promise<void>;
 
 const [backend, options] = JSON.parse(process.argv[2]!) as [BackendChoice, LockServiceOptions];
-const locks = new LockService({ backend: makeBackend(backend), ...options });
+const logged: string[] = [];
+const locks = new LockService({ backend: makeBackend(backend), warn: (line) => void logged.push(line), ...options });
 const held = new Map<string, Lock>();
 const sections = new Map<string, FinishSection>();
 const observations = new Map<string, Promise<Observation>>();
 const acquisitions = new Map<string, Promise<Lock>>();
 const contended = new Set<string>();
+let stopCallers: (() => Promise<unknown>) | undefined;
 subscribe('nestlock:contended', (event) => void contended.add((event as LockEvent).key));
 /** Makes `close()` release the held locks, so that the worker can exit at once even if the test has not released them. */
 const onShutdown = 'release';
@@ -156,6 +158,26 @@ const commands = {
     };
     await Promise.all(jobs.map(work));
     return intervals;
+  },
+  /** Starts callers that keep locking the key for 10 ms each, until `stopCallers`. Resolves after the first critical section. */
+  async startCallers(key: string, count: number, terms: RunOptions): Promise<void> {
+    const section = (): Promise<void> => locks.run(key, () => sleep(10), terms);
+    let isOver = false;
+    await section();
+    const callers = Array.from({ length: count }, async () => {
+      while (!isOver) await section();
+    });
+    const ended = Promise.all(callers);
+    ended.catch(() => undefined);
+    stopCallers = () => ((isOver = true), ended);
+  },
+  /** Stops the callers of `startCallers`. Rejects if one of their calls has failed. */
+  async stopCallers(): Promise<void> {
+    await stopCallers?.();
+  },
+  /** Resolves with the warnings that the service has logged. */
+  async logged(): Promise<string[]> {
+    return logged;
   },
   /** Enters a critical section, and sends statements in the lock's transaction. The critical section stays open until `leave`. */
   enter(key: string, statements: readonly string[]): Promise<void> {
