@@ -2,6 +2,7 @@ import { readdirSync, readFileSync } from 'node:fs';
 import { dirname, extname, join, sep } from 'node:path';
 import { Controller, Get, Header, NotFoundException, Param, StreamableFile } from '@nestjs/common';
 import MarkdownIt from 'markdown-it';
+import { headingAnchors } from './anchors';
 
 const ROOT = dirname(require.resolve('nestlock/package.json'));
 const TYPES: Record<string, string> = {
@@ -22,12 +23,7 @@ const FILES = new Set(
     .map((name) => name.replaceAll(sep, '/')),
 );
 
-const markdown = new MarkdownIt({ html: true });
-// Gives each heading the anchor that the manual's links expect.
-markdown.renderer.rules['heading_open'] = (tokens, i) => {
-  const words = tokens[i + 1]!.content.toLowerCase().replace(/[^\p{L}\p{N} _-]/gu, '');
-  return `<${tokens[i]!.tag} id="${words.replaceAll(' ', '-')}">`;
-};
+const markdown = new MarkdownIt({ html: true }).use(headingAnchors);
 
 const pageOf = (text: string): string => `<!doctype html>
 <html lang="en">

@@ -1,6 +1,7 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import { join, relative, sep } from 'node:path';
 import MarkdownIt from 'markdown-it';
+import { headingAnchors } from '../../demo/live/anchors';
 
 export const root = join(__dirname, '../..');
 
@@ -37,7 +38,7 @@ export interface Page {
   readonly codes: readonly { readonly code: string; readonly where: string }[];
 }
 
-const markdown = new MarkdownIt({ html: true });
+const markdown = new MarkdownIt({ html: true }).use(headingAnchors);
 
 /** Reads all user documentation: the README, the changelog and docs/. */
 export function allPages(): Page[] {
@@ -74,7 +75,7 @@ export function parsePage(path: string, text: string): Page {
       // `lang` is empty for indented code blocks and for fenced blocks that name no language.
       blocks.push({ page: path, lang: token.info.trim(), text: token.content, line: line + 1, notes, where });
     } else if (token.type === 'heading_open') {
-      anchors.add(anchorOf(textOf(tokens[i + 1]), anchors));
+      anchors.add(String(token.attrGet('id')));
     } else if (token.type === 'table_open') {
       tables.push({ rows: [], notes, where });
     } else if (token.type === 'tr_open') {
@@ -91,24 +92,6 @@ export function parsePage(path: string, text: string): Page {
     else if (token.level === 0) notes = new Map();
   }
   return { path, text, blocks, tables, links, anchors, codes };
-}
-
-type Token = ReturnType<typeof markdown.parse>[number];
-
-function textOf(token: Token | undefined): string {
-  return (token?.children ?? []).map(({ content }) => content).join('');
-}
-
-/** Returns the anchor that GitHub generates for a heading. */
-function anchorOf(heading: string, taken: ReadonlySet<string>): string {
-  const anchor = heading
-    .toLowerCase()
-    .replace(/[^\p{L}\p{N}\s_-]/gu, '')
-    .replace(/\s/g, '-');
-  for (let n = 0; ; n++) {
-    const each = n === 0 ? anchor : `${anchor}-${n}`;
-    if (!taken.has(each)) return each;
-  }
 }
 
 function notesOf(html: string): Map<string, string> {
