@@ -99,6 +99,8 @@ describe.each(DATABASES)('$name', (database) => {
       for (const { fencingToken } of drawn) expect(fencingToken).toBeGreaterThan(newest);
       newest = drawn.map(({ fencingToken }) => fencingToken).reduce((a, b) => (a > b ? a : b));
       await on().restart('SIGKILL');
+      // Before the holder has noticed the crash, `release` would send COMMIT, and reject because its outcome is unknown.
+      await until('the loss of the locks', () => drawn.every((lock) => lock.signal.aborted), 10_000);
       await Promise.all(drawn.map((lock) => lock.release()));
     }
   });
