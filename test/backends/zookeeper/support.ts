@@ -160,10 +160,11 @@ async function closeAll(): Promise<void> {
   if (failures.length > 0) throw failures[0];
 }
 
-/** Waits until all sessions have ended, and expects no ephemeral nodes. The session of a disconnected client must time out first. */
+/** Waits until all sessions and their ephemeral nodes are gone. The session of a disconnected client must time out first. */
 async function expectNoSessions(server: ZooKeeperServer): Promise<void> {
   await until('the end of all sessions', async () => (await sessionsOn(server)).length === 0, 90_000);
-  expect(await nodesOn(server)).toEqual([]);
+  // The server removes an expired session from its list before the transaction that deletes the session's nodes is committed.
+  await until('the deletion of all ephemeral nodes', async () => (await nodesOn(server)).length === 0, 30_000);
 }
 
 function byNumber(a: string, b: string): number {
