@@ -60,9 +60,8 @@ async function startService(on: Fixture, options: Options): Promise<LockService>
   return locks;
 }
 
-/** Locks a new and a known key 20 times a second. The returned function stops the load and resolves with the errors. */
-function startLoad(locks: LockService): () => Promise<string[]> {
-  const errors: string[] = [];
+/** Locks a new and a known key 20 times a second, and adds each error to `errors`. The returned function stops the load. */
+function startLoad(locks: LockService, errors: string[] = []): () => Promise<void> {
   const calls: Promise<unknown>[] = [];
   const call = (key: string): void =>
     void calls.push(locks.run(key, () => true, { waitTimeout: 3_000 }).catch((error) => errors.push(String(error))));
@@ -70,22 +69,24 @@ function startLoad(locks: LockService): () => Promise<string[]> {
   return async () => {
     clearInterval(timer);
     await Promise.all(calls);
-    return errors;
   };
 }
 
-async function expectBoundedSessions(on: Fixture, stall: Stall, options: Options): Promise<string[]> {
+/** Keeps the load running until a call has failed with `expected`: on a busy machine, the first calls time out before they connect. */
+async function expectBoundedSessions(on: Fixture, stall: Stall, options: Options, expected = /./): Promise<string[]> {
   const locks = await startService(on, options);
   const resume = await stall(on);
   const sessions = async (): Promise<number> =>
     (await on.query(on.database.sessions)).filter(({ query }) => !String(query).includes('counters')).length;
-  const stopLoad = startLoad(locks);
+  const errors: string[] = [];
+  const stopLoad = startLoad(locks, errors);
   const counts: number[] = [];
-  let errors: string[];
   try {
     while (counts.length < 10) counts.push(await sleep(commandTimeout).then(sessions));
+    await until(`an error that matches ${expected}`, () => errors.some((error) => expected.test(error)));
+    counts.push(await sessions());
   } finally {
-    errors = await stopLoad();
+    await stopLoad();
     await resume();
   }
   expect(Math.max(...counts)).toBeLessThanOrEqual(LIMIT + CLOSING);
@@ -98,8 +99,9 @@ describe('PostgreSQL cannot write', () => {
   const on = useDatabase(POSTGRES);
 
   it.each(STRATEGIES)('%s: sessions are bounded while the synchronous standby is down', async (strategy) => {
-    const errors = await expectBoundedSessions(on(), standbyDown, { strategy });
-    expect(errors.join()).toMatch(/LockUnavailableError: .*still running \d+ statements.*synchronous standby/);
+    const expected = /LockUnavailableError: .*still running \d+ statements.*synchronous standby/;
+    const errors = await expectBoundedSessions(on(), standbyDown, { strategy }, expected);
+    expect(errors.join()).toMatch(expected);
   });
 
   it.each(['lease', 'transaction'] as const)('%s: sessions are bounded behind PgBouncer', async (strategy) => {
