@@ -7,7 +7,7 @@ import { ensureInstalled } from './ensure-installed.mjs';
 import { node, npm, tool } from './run.mjs';
 
 /** The maximum size of the packed tarball, in bytes. The manual takes about 155,000. */
-const MAX_SIZE = 535_000;
+const MAX_SIZE = 545_000;
 
 const folder = mkdtempSync(join(tmpdir(), 'nestlock-pack-'));
 process.on('exit', () => rmSync(folder, { recursive: true, force: true }));

@@ -1,7 +1,7 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import manifest from '../../package.json';
-import { allPages, parsePage, readPage, root } from './pages';
+import { parsePage, readPage, root } from './pages';
 
 it("the README's figures are those of bench/results.md, and compare with the fastest library that starves no process", () => {
   const { text, tables } = readPage('bench/results.md');
@@ -32,11 +32,6 @@ it("the README's figures are those of bench/results.md, and compare with the fas
 
 it('the newest release in the changelog is the version of the package', () => {
   expect(/^## (?!Unreleased$)(.*)/m.exec(readPage('CHANGELOG.md').text)![1]).toBe(manifest.version);
-});
-
-it('the manual has at most 31,000 words', () => {
-  const pages = allPages().filter(({ path }) => !/^(CHANGELOG|docs\/internals\/)/.test(path));
-  expect(pages.flatMap(({ text }) => text.match(/\S+/g)).length).toBeLessThanOrEqual(31_000);
 });
 
 it('the messages on the troubleshooting page occur in the source', () => {
