@@ -8,6 +8,13 @@ import { addressOf } from './location';
 /** Matches the "unknown command" errors of Redis, of a Redis script and of the Envoy proxy. */
 const UNKNOWN_COMMAND = /(unknown|unsupported) (redis )?command/i;
 
+/** Matches the words with which providers refuse a command, as in "command 'WAIT' is not allowed". */
+const DISABLED =
+  /not (allowed|available|implemented|permitted|support)|blocked|denied|disabled|forbidden|restricted|unsupported/i;
+
+/** Matches an error that is about the command itself: it names WAIT, or is as short as "ERR command not allowed". */
+const ABOUT_COMMAND = /\bWAIT\b|['"`]wait['"`]|^ERR (\w+ command|command (is )?(not )?\w+)\.?$/;
+
 /** How to react to an error. `refuse`: fail at boot, since the options must change. `fail`: fail the operation. `retry`: retry it. */
 type Reaction = 'refuse' | 'fail' | 'retry';
 
@@ -88,9 +95,12 @@ export function isPermanent(error: unknown): boolean {
   return (knownErrorOf(error)?.[1] ?? 'retry') !== 'retry';
 }
 
-/** Checks whether a script has failed for a permanent reason, or with an error that the server attributes to the script. */
-export function isRefusedScript(error: unknown): boolean {
-  return isPermanent(error) || /user_script|Error (running|compiling) script/.test(messageOf(error));
+/** Checks for a permanent error, an error that the server attributes to a script, or a command that a provider has disabled. */
+export function isRefusal(error: unknown): boolean {
+  const message = messageOf(error);
+  const isScriptError = /user_script|Error (running|compiling) script/.test(message);
+  const isDisabledCommand = DISABLED.test(message) && ABOUT_COMMAND.test(message);
+  return isPermanent(error) || isScriptError || isDisabledCommand;
 }
 
 /** Checks whether an error is known to be temporary, such as LOADING or OOM. */

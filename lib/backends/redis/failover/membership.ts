@@ -6,7 +6,7 @@ import { emitWarning } from '../../../core/input/checks';
 import { atExit } from '../../../core/shutdown/process-exit';
 import { messageOf } from '../../kit/unavailable';
 import { type OwnRedisClient, statusOf } from '../connection/client';
-import { isRefusedScript, isTemporary } from '../connection/failures';
+import { isRefusal, isTemporary } from '../connection/failures';
 import type { FailoverGate } from '../failover-gate';
 import { JOIN, type JoinReply, KEYS, LEAVE } from './registry';
 import { Confirmations, type Heartbeat } from './replicas';
@@ -30,7 +30,7 @@ const NEEDS_ALL_LOCKS = new Set(['acquire', 'acquireShared', 'resume', 'free']);
 /** The operations that are safe to send to a primary that was replaced. */
 const HARMLESS = new Set(['release', 'outdate', 'inspect', 'recall', 'forget']);
 
-/** A process gives up after the server has refused the JOIN script (registry.ts) this many times without a success in between. */
+/** A process gives up after the server has refused the JOIN script (registry.ts) or WAIT this many times without a success in between. */
 const MAX_REFUSALS = 5;
 
 /** The longest delay between two runs of the JOIN script while new locks are blocked, in ms. */
@@ -195,14 +195,31 @@ export class Membership implements FailoverGate {
     const [wasPrimary, heartbeat] = [this.isPrimary, { sentAt, time }];
     const needsNoConfirmation = !needsReplicas && (applied.length === 0 || sentAt >= this.#newUntil);
     let confirmed = this.#confirmations.onHeartbeat(heartbeat, written, applied);
-    if (needsNoConfirmation || (!wasPrimary && (await this.#confirmations.ask(applied)))) confirmed = heartbeat;
+    if (needsNoConfirmation || (!wasPrimary && (await this.#askReplicas(applied, needsReplicas === 1))))
+      confirmed = heartbeat;
     if (round !== this.#round) return;
     if (confirmed) this.#confirm(confirmed, lasts, needsReplicas === 1);
     return this.#advance(round, wait, needsReplicas === 1 && sentAt < this.#joined.contestedUntil, wasPrimary);
   }
 
+  /**
+   * Checks with WAIT whether the replicas follow the server. Without `min-replicas-to-write`, only a process that has just
+   * joined needs that check, so a refused WAIT does not disable the rest of `grace`.
+   */
+  async #askReplicas(applied: readonly string[], needsReplicas: boolean): Promise<boolean> {
+    try {
+      return await this.#confirmations.ask(applied);
+    } catch (error) {
+      if (needsReplicas || !isRefusal(error)) throw error;
+      this.#report(
+        `"grace" cannot check whether a failover has replaced the primary: ${messageOf(error)}. Let the user run WAIT.`,
+      );
+      return true;
+    }
+  }
+
   #onJoined(round: Round, server: string, sentAt: number, isNew: boolean): void {
-    [round.server, round.refusals] = [server, 0];
+    round.server = server;
     if (server !== this.#joined.server)
       this.#joined = { server, contestedUntil: systemClock.now() + OLD_PRIMARY_OVERLAP + CONFIRMATION_TTL };
     if (isNew) [this.#newUntil, this.#primaryUntil] = [sentAt + OLD_PRIMARY_OVERLAP, 0];
@@ -211,6 +228,7 @@ export class Membership implements FailoverGate {
   /** Enters the stage that a heartbeat allows. Returns the server's remaining `wait` for missing members, in ms, if there is one. */
   #advance(round: Round, wait: number, isContested: boolean, wasPrimary: boolean): number | void {
     this.error = undefined;
+    round.refusals = 0;
     this.#report();
     const isOpen = wait <= 0 && this.isPrimary;
     this.#enter(isOpen ? 'open' : wait > 0 && isContested ? 'contested' : 'joined', !wasPrimary && this.isPrimary);
@@ -225,7 +243,10 @@ export class Membership implements FailoverGate {
     this.error = error;
     if (isTemporary(error) || error instanceof LockUnavailableError) return;
     [this.#stage, round.server] = ['unjoined', '']; // a proxy may route the next command to another server
-    if (isRefusedScript(error) && ++round.refusals >= MAX_REFUSALS) this.#giveUp(messageOf(error));
+    if (!isRefusal(error)) return;
+
+    round.refusals++;
+    if (round.refusals >= MAX_REFUSALS) this.#giveUp(messageOf(error));
   }
 
   /** Trusts the server for `lasts` ms from a heartbeat, which counts as durable once it is replicated, or older than `DATA_LOSS_WINDOW`. */

@@ -1,7 +1,11 @@
 import { LockService } from 'nestlock';
 import { redisBackend, type RedisBackendOptions } from 'nestlock/redis';
 import { startCluster } from '../../../support/servers/cluster';
-import { startRedis } from '../../../support/servers/redis';
+import { freePort } from '../../../support/servers/ports';
+import { TcpProxy } from '../../../support/servers/proxy';
+import { type RedisServer, startRedis } from '../../../support/servers/redis';
+import { until } from '../../../support/servers/until';
+import { follow } from '../support';
 import { bootWith, withLongTimeout } from './rejected-configurations';
 import { RIGHTS } from './acl-commands';
 
@@ -38,6 +42,77 @@ test.each([
   expect(warnings[0]).toMatch(reason);
   await expectLocks({ url, grace }, prefix);
   await server.stop();
+});
+
+describe('if WAIT fails on a primary with a replica', () => {
+  const NO_EFFECT = expect.stringMatching(/^"grace" has no effect.*WAIT/);
+  let primary: RedisServer;
+  let replica: RedisServer;
+  let proxy: TcpProxy;
+  let url: string;
+  /** The error with which the proxy replaces the refusal of the ACL, if any. */
+  let refusal: string | undefined;
+  let refusals: number;
+
+  function rewriteReply(reply: Buffer): Buffer {
+    const text = reply.toString('latin1').replace(/-NOPERM .*'wait'.*/g, (original) => {
+      refusals++;
+      return refusal ? `-${refusal}` : original;
+    });
+    return Buffer.from(text, 'latin1');
+  }
+
+  beforeAll(async () => {
+    primary = await startRedis({ conf: ['repl-diskless-sync-delay 0'] });
+    replica = await startRedis();
+    await follow(replica, primary);
+    await until('the replica', async () => String(await primary.command('info')).includes('state=online'));
+    proxy = new TcpProxy(primary, await freePort(), { rewriteReply });
+    await proxy.restore();
+    url = `redis://locks:pw@${proxy.host}:${proxy.port}`;
+  });
+  beforeEach(async () => {
+    refusal = undefined;
+    refusals = 0;
+    await primary.command('acl', 'setuser', 'locks', 'on', '>pw', '~*', '&*', '+@all', '-wait');
+    await primary.command('config', 'set', 'min-replicas-to-write', 1);
+  });
+  afterAll(async () => {
+    await proxy.close();
+    await replica.stop();
+    await primary.stop();
+  });
+
+  test.each([
+    ['the ACL', undefined],
+    ['a server without the command', "ERR unknown command 'wait'"],
+    ['a provider that forbids it', "ERR command 'WAIT' is not allowed"],
+    ['a provider that has disabled it', "ERR command 'wait' has been disabled"],
+    ['a provider that does not name it', 'ERR command is not allowed'],
+    ['a provider that lacks it', "ERR Command is not available: 'WAIT'"],
+  ])('because of %s, the boot warns, and locks work', async (_, error) => {
+    refusal = error;
+    expect(await bootWith({ url, grace })).toEqual([NO_EFFECT]);
+    await expectLocks({ url, grace });
+  });
+
+  test.each([
+    'LOADING Redis is loading the dataset in memory',
+    'upstream failure',
+    'ERR command not available during failover',
+  ])('with the error "%s", "grace" stays in effect', async (error) => {
+    refusal = error;
+    const booted = bootWith({ url, grace });
+    await until('repeated attempts', () => refusals > 10);
+    await primary.command('acl', 'setuser', 'locks', '+wait');
+    expect(await booted).toEqual([]);
+  });
+
+  test('without min-replicas-to-write, the boot warns only about the missing check, and locks work', async () => {
+    await primary.command('config', 'set', 'min-replicas-to-write', 0);
+    expect(await bootWith({ url, grace })).toEqual([expect.stringMatching(/"grace" cannot check .*WAIT/)]);
+    await expectLocks({ url, grace });
+  });
 });
 
 test('with a Cluster, the boot warns that "grace" has no effect, and locks work', async () => {
