@@ -73,12 +73,13 @@ describe.each([
   it('to confirm a trial grant and release it, while the others are still on trial', async () => {
     await queueBehindWriter(readers);
     const cost = await commandsPerWaiter(async () => {
-      for (const [i, id] of ids.entries()) {
+      // In reverse order, so that the waiters at the front of the queue stay on trial.
+      for (const [i, id] of [...ids.entries()].reverse()) {
         expect(await send(readers[i]!)).toEqual([expect.any(Number)]);
         expect(await send(release(id))).toEqual([1]);
       }
     });
-    expect(cost).toBeLessThan(40);
+    expect(cost).toBeLessThan(30);
     expect(await queue()).toEqual([]);
   });
 
@@ -92,7 +93,7 @@ describe.each([
 
   it('to release in a batch, and the writer behind them gets the lock from the last release', async () => {
     await queueBehindWriter([...readers, write('writer')]);
-    const [fast, slow] = [ids.slice(0, WAITERS / 2), ids.slice(WAITERS / 2)];
+    const [slow, fast] = [ids.slice(0, WAITERS / 2), ids.slice(WAITERS / 2)];
     await send(...fast.map((id) => read(id, permits)));
     expect(await commandsPerWaiter(() => send(...fast.map(release)))).toBeLessThan(10);
     expect(await server.command('get', KEYS[0]!)).toBeNull();
@@ -114,4 +115,55 @@ it('a release grants its lock, although the next release of its batch is for ano
   await send(write('holder'), write('waiter'));
   await server.command('evalsha', SHA, 12, ...KEYS, ...keysOf('other'), ...release('holder'), ...release('other'));
   expect(await server.command('hget', KEYS[3]!, 'waiter')).toMatch(/ 1 0 -$/);
+});
+
+describe('the shared waiters of a dead process', () => {
+  /** Returns the claim of a waiter whose channel has no subscriber. */
+  const unreachable = (id: string, permits = 0): Operation => ['acquireShared', id, TTL, 1, `${permits} 1 1 gone`];
+  const unreachableReaders = ids.map((id) => unreachable(id));
+  const silentReaders = ids.map((id) => read(id));
+  const kept = ids.slice(0, 8);
+
+  it.each([
+    ['have no connection', () => send(write('builder'), ...unreachableReaders, release('builder'))],
+    ['are on trial', () => queueBehindWriter(silentReaders)],
+    ['have missed their trial', () => queueBehindWriter(silentReaders, -1)],
+  ])('cost a new reader a constant number of commands if they %s', async (_, prepare) => {
+    await prepare();
+    const cost = await commandsPerWaiter(async () => {
+      for (let i = 0; i < WAITERS; i++) {
+        expect(await send(read('live'))).toEqual([expect.any(Number)]);
+        await send(release('live'));
+      }
+    });
+    expect(cost).toBeLessThan(150);
+    expect(await queue()).toEqual(kept);
+  });
+
+  it('are also removed if an earlier release has given them their trial', async () => {
+    await send(write('builder'), ...silentReaders);
+    const claim = String(await server.command('hget', KEYS[3]!, ids[0]!)).replace(/ 0 0 -$/, ' 1 0 -');
+    await server.command('hset', KEYS[3]!, ...ids.flatMap((id) => [id, claim]));
+    await send(release('builder'));
+    expect(await queue()).toEqual(kept);
+  });
+
+  it('do not cost a writer its place, even if the writer has missed its turn', async () => {
+    const writer = ['acquire', 'writer', TTL, 1, '0 1 1 gone'];
+    await send(write('builder'), ...unreachableReaders, writer, release('builder'));
+    expect(await queue()).toEqual([...kept, 'writer']);
+  });
+
+  it('keep their places until their turn, like the live waiters behind them', async () => {
+    const before = ids.slice(0, 20).map((id) => unreachable(id, 1));
+    const after = ids.slice(20).map((id) => unreachable(id, 1));
+    await queueBehindWriter([...before, read('next', 1), ...after, read('last', 1)]);
+    expect(await queue()).toEqual([...kept, ...ids.slice(20), 'last']);
+    expect(await send(read('next', 1))).toEqual([expect.any(Number)]);
+  });
+
+  it('get the lock if their process is alive after all', async () => {
+    await send(write('builder'), ...unreachableReaders, release('builder'));
+    expect(await send(...unreachableReaders)).toEqual(ids.map(() => expect.any(Number)));
+  });
 });
