@@ -1,6 +1,7 @@
 import { CONNECTED, defer, type ZooKeeperClient } from './client';
 import type { Driver } from './driver';
 import { Requests } from './requests';
+import { reserveStaleDescriptors } from './stale-descriptors';
 
 /** The session ID and password, with which a new client can resume the session. */
 export interface Credentials {
@@ -49,6 +50,7 @@ export class Connection {
     });
     client.on('connecting', () => this.#lose());
     client.on('close', (_: unknown, code: number) => {
+      reserveStaleDescriptors(); // at once, or a socket of the application could get the descriptor
       if (this.#isOver) return;
       this.#isOver = true;
       this.requests.end();
@@ -56,6 +58,7 @@ export class Connection {
     });
     for (const event of ['deleted', 'changed', 'child'])
       client.on(event, (_: unknown, path: string) => defer(() => this.#isOver || handlers.onNodeEvent(path)));
+    reserveStaleDescriptors();
     client.init();
   }
 

@@ -67,7 +67,7 @@ const MONGODB_FAILOVER: Suite = { uses: MONGODB.uses, files: ['backends/mongodb/
 
 const ZOOKEEPER: Suite = {
   uses: ['ZooKeeper', 'zookeeper'],
-  files: ['backends/zookeeper/conformance', 'backends/zookeeper/faults'],
+  files: ['backends/zookeeper/conformance', 'backends/zookeeper/faults', 'backends/zookeeper/inherited-sockets'],
 };
 
 /** Returns the SQLite suite. The row's Node.js determines the driver: nestlock loads better-sqlite3 only if `node:sqlite` is missing. */

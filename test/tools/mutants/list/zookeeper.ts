@@ -177,4 +177,20 @@ export const zookeeper: readonly Mutant[] = [
     to: "'0.0.0.0:1'",
     suspects: ['backends/zookeeper/ipv6.test.ts'],
   },
+  {
+    name: 'stale-descriptor-reused',
+    breaks: 'A process with a child process can reconnect.',
+    file: 'backends/zookeeper/stale-descriptors.ts',
+    from: "process.platform !== 'linux'",
+    to: 'true as boolean',
+    suspects: ['backends/zookeeper/inherited-sockets.test.ts'],
+  },
+  {
+    name: 'stale-descriptor-leaked',
+    breaks: 'A reserved descriptor is freed after the child process has exited.',
+    file: 'backends/zookeeper/stale-descriptors.ts',
+    from: 'if (registered.has(fd)) continue;',
+    to: 'if (fd) continue;',
+    suspects: ['backends/zookeeper/inherited-sockets.test.ts'],
+  },
 ];
