@@ -12,6 +12,9 @@ const MISTAKES = [
     'basket/undefined/items',
     'undefined',
     'basket:null',
+    'basket: null',
+    'basket: undefined :items',
+    'basket:the null hypothesis:undefined',
     'basket:NaN',
     'basket:Invalid Date',
     'basket-undefined',
@@ -44,6 +47,11 @@ test.each([
     'undefined-behaviour',
     'article:undefined-behaviour',
     'nullable',
+    'note:The null hypothesis.md',
+    'search:null modem cable',
+    'search:why is x undefined',
+    'search:NaN boxing',
+    'ticket:fix Invalid Date in reports',
     'Null',
     'mail:null@example.org',
   ],
@@ -87,4 +95,12 @@ test('names that end with a space cause a few warnings, and leave room for other
   const { locks } = withMemory();
   for (let i = 0; i < 200; i++) await locks.run(`customer:Bob ${i} `, () => 1);
   expect(emitWarning.mock.calls.length).toBeLessThanOrEqual(5);
+});
+
+test('a prefix has no user input, so a missing value in a phrase is rejected', () => {
+  expect(() => withMemory({ prefix: 'shop undefined:' })).toThrow('Is an environment variable unset?');
+});
+
+test('a segment of several missing values is not a phrase', async () => {
+  await expect(withMemory().locks.run('user:undefined undefined', () => 1)).rejects.toThrow(LockKeyError);
 });

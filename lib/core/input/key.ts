@@ -28,24 +28,38 @@ export function checkKeys(key: unknown): readonly string[] {
   return [...new Set(Array.from(key, (each) => checkKey(each)))].sort(); // map() would skip holes
 }
 
-/** Matches the traces of a failed interpolation: `undefined`, `[object Object]`, or a placeholder like `{id}` outside a decorator. */
-const FAILED_INTERPOLATION =
-  /(?<=^|[\s:/|#,=])(?:undefined|null|NaN|Invalid Date)(?=$|[\s:/|#,=])|(?<=^\w+[-_.])(?:undefined|NaN)$|\[object \w+\]|\{(?:\w+\.)*(?:id|\w+(?:Id|_id))\}/;
+/** Matches a segment that has only missing values, such as `null` or `undefined undefined`. */
+const MISSING_SEGMENT = /^(?:(?:undefined|null|NaN|Invalid Date)(?:\s+|$))+$/;
+
+/** Matches the characters between the segments of a key. Not whitespace, because a segment may be a phrase that a user has typed. */
+const SEPARATOR = /[:/|#,=]/;
+
+/** Matches a missing value that is a separate word, as in `app undefined:`. */
+const MISSING_WORD = /(?<=^|[\s:/|#,=])(?:undefined|null|NaN|Invalid Date)(?=$|[\s:/|#,=])/;
+
+/** Matches other traces of a failed interpolation: `order-undefined`, `[object Object]`, or `{id}` outside a decorator. */
+const FAILED_INTERPOLATION = /(?<=^\w+[-_.])(?:undefined|NaN)$|\[object \w+\]|\{(?:\w+\.)*(?:id|\w+(?:Id|_id))\}/;
 
 /** Matches leading or trailing whitespace, a trailing separator left by an empty variable, or an unexpanded shell variable. */
 const MALFORMED = /^\s|[\s:|,]$|(?<=^|[\s:/|#,=])\$[A-Z_]{2}/;
 
-/** A pre-filter for `FAILED_INTERPOLATION` and `MALFORMED`. It is five times as fast, which matters because every call checks its key. */
+/** A pre-filter for the patterns above. It is five times as fast, which matters because every call checks its key. */
 const SUSPICIOUS = /undefined|null|NaN|Invalid Date|\[object |\{|^\s|[\s:|,]$|\$/;
 
-/** Returns the part of the string that shows a failed interpolation, such as `undefined` or `[object Object]`. */
+/** Returns the trace of a failed interpolation in a prefix or key template. These strings contain no user input. */
 export function failedInterpolationIn(text: string): string | undefined {
-  return SUSPICIOUS.test(text) ? FAILED_INTERPOLATION.exec(text)?.[0] : undefined;
+  return MISSING_WORD.exec(text)?.[0] ?? FAILED_INTERPOLATION.exec(text)?.[0];
+}
+
+/** Returns the trace of a failed interpolation in a key. A word such as `null` counts only if it is a whole segment. */
+function failedInterpolationInKey(key: string): string | undefined {
+  const segments = key.split(SEPARATOR).map((segment) => segment.trim());
+  return segments.find((segment) => MISSING_SEGMENT.test(segment)) ?? FAILED_INTERPOLATION.exec(key)?.[0];
 }
 
 /** Warns about a key that is probably malformed: a caller that spells it correctly would get a different lock. */
 export function warnOfMalformedKey(key: string): void {
-  const found = MALFORMED.exec(key)?.[0] ?? failedInterpolationIn(key);
+  const found = MALFORMED.exec(key)?.[0] ?? failedInterpolationInKey(key);
   if (found === undefined) return;
   const problem = found.trim() === '' ? 'has leading or trailing whitespace' : 'seems to be missing a value';
   warnOfMistake('KEY', `The lock key ${show(key)} ${problem}. It is used unchanged.`, found); // only a warning: the space may be intended
@@ -58,7 +72,7 @@ export function warnOfMalformedKey(key: string): void {
 export function rejectFailedInterpolation(keys: readonly string[]): readonly string[] {
   for (const key of keys) {
     if (!SUSPICIOUS.test(key)) continue;
-    const found = FAILED_INTERPOLATION.exec(key)?.[0];
+    const found = failedInterpolationInKey(key);
     if (found === undefined) {
       warnOfMalformedKey(key);
       continue;
