@@ -110,6 +110,51 @@ describe.each(PLATFORMS)('on %s', (platform) => {
     });
   });
 
+  describe('an interceptor that does not finish', () => {
+    const STUCK = expect.stringMatching(/^An interceptor of Routes.get .* after a timeout .* lock "k" .* "maxHold"/);
+
+    beforeEach(() =>
+      jest.useFakeTimers({
+        doNotFake: ['nextTick', 'setImmediate', 'queueMicrotask', 'performance', 'hrtime', 'Date'],
+      }),
+    );
+    afterEach(() => jest.useRealTimers());
+
+    /** Sends a request that times out during its commit. Returns a function that finishes the commit. */
+    async function timeOutDuringCommit(timeoutAt: (typeof TIMEOUTS)['an error']): Promise<() => Promise<unknown>> {
+      const committing = gate();
+      const end = gate();
+      const stuck = transaction(() => {
+        committing.open();
+        return end.passed;
+      });
+      const ask = await route({ controller: [timeoutAt(committing.passed), stuck] });
+      await ask().answer;
+      return () => {
+        end.open();
+        return until(isFree);
+      };
+    }
+
+    it.each(Object.entries(TIMEOUTS))(
+      'after a timeout with %s keeps the lock, with a warning',
+      async (_, timeoutAt) => {
+        const finish = await timeOutDuringCommit(timeoutAt);
+        jest.advanceTimersByTime(10_000);
+        await finish();
+        expect(log.warnings).toEqual([STUCK]);
+        expect(ends).toEqual(['commit']);
+      },
+    );
+
+    it('causes no warning if it is only slightly late', async () => {
+      const finish = await timeOutDuringCommit(TIMEOUTS['an error']);
+      await finish();
+      jest.advanceTimersByTime(10_000);
+      expect(log.warnings).toEqual([]);
+    });
+  });
+
   /** Creates an interceptor that responds at once, and lets the handler continue. Records in `ends` how the handler ended. */
   const respondingFirst = (respond: (context: ExecutionContext) => unknown): NestInterceptor => ({
     intercept(context, next) {

@@ -1,7 +1,8 @@
 import { types } from 'node:util';
 import type { ExecutionContext } from '@nestjs/common';
 import type { Observable, Observer, Subscriber, Subscription } from 'rxjs';
-import { systemClock } from '../../core/runtime/clock';
+import { Alarm } from '../../core/runtime/alarm';
+import { callerClock, systemClock } from '../../core/runtime/clock';
 import { RetainedLocks } from '../../core/sections/retained-locks';
 import { runWithRetained } from '../../core/sections/sections';
 import { loggerOf, warnOnce } from '../container/nest-copies';
@@ -13,6 +14,9 @@ import type { RequestProgress } from '../requests/request-progress';
 
 /** If a request fails while it waits, an interceptor that has delayed a release for this many ms is reported as a possible cause. */
 const SLOW_INTERCEPTORS = 500;
+
+/** How long interceptors may keep a lock after a timeout or disconnect before a warning is logged, in ms. */
+const STUCK_INTERCEPTORS = 10_000;
 
 /** The requests whose method has returned, but whose interceptors are still running, with the time of that return. Oldest first. */
 const committing = new Map<LockedRequest, number>();
@@ -52,6 +56,7 @@ export class LockedRequest implements RequestProgress, Observer<unknown> {
   readonly #orphans: boolean[] = [];
   #firstAbandoned = Infinity;
   #handling!: Subscription;
+  #stuckAlarm: Alarm | undefined;
 
   constructor(
     readonly interceptor: object,
@@ -113,6 +118,9 @@ export class LockedRequest implements RequestProgress, Observer<unknown> {
   onUnsubscribe(): void {
     const mustFinish = this.#phase === 'committing' || (this.#phase === 'open' && this.#isOneWay);
     if (this.#isStream || !mustFinish) this.#stop();
+
+    const isKeptForInterceptors = this.#phase !== 'open' && this.#retained.isRequested && !this.#retained.hasEnded;
+    if (isKeptForInterceptors) this.#warnIfStuck();
   }
 
   onStream(): void {
@@ -175,11 +183,11 @@ export class LockedRequest implements RequestProgress, Observer<unknown> {
     this.#phase = this.isCommitting ? 'closing' : 'closed';
     if (!committing.delete(this) && this.#commits.size + this.#records.length === 0) {
       this.hasSucceeded ??= isSuccess;
-      return this.#retained.release(result);
+      return this.#release(result);
     }
     // Wait for one microtask: RxJS may unsubscribe from an interceptor that is committing only after it has ended the request.
     return Promise.resolve().then(() => {
-      const released = this.#commitAndRecord(isSuccess).finally(() => this.#retained.release(result));
+      const released = this.#commitAndRecord(isSuccess).finally(() => this.#release(result));
       return this.isAbandoned ? void released.catch(() => undefined) : released;
     });
   }
@@ -188,6 +196,23 @@ export class LockedRequest implements RequestProgress, Observer<unknown> {
     for (const commit of this.#commits) await commit;
     this.hasSucceeded ??= isSuccess;
     for (const record of isSuccess ? this.#records : []) await record();
+  }
+
+  #release(result: unknown): Promise<void> {
+    this.#stuckAlarm?.stop();
+    return this.#retained.release(result);
+  }
+
+  /** Logs a warning unless the locks are released soon. Never releases them, because a commit may be in progress. */
+  #warnIfStuck(): void {
+    this.#stuckAlarm = new Alarm(callerClock).unref();
+    this.#stuckAlarm.set(STUCK_INTERCEPTORS, () => {
+      loggerOf('DistributedLock').warn(
+        `An interceptor of ${this.locks[0]!.where} has not finished ${STUCK_INTERCEPTORS / 1_000} s after a timeout or ` +
+          `disconnect. A commit may be in progress, so the lock ${JSON.stringify(this.#retained.key)} is kept until the ` +
+          `interceptor finishes, unless "maxHold" limits that time. ${USE_METHOD_SCOPE}`,
+      );
+    });
   }
 
   #emit(values: readonly unknown[]): void {

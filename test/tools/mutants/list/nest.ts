@@ -529,4 +529,20 @@ export const nest: readonly Mutant[] = [
     to: '',
     suspects: ['nest/arrangements.test.ts'],
   },
+  {
+    name: 'stuck-interceptor-silent',
+    breaks: 'An interceptor that keeps a lock long after a timeout is logged.',
+    file: 'nest/handlers/locked-request.ts',
+    from: 'if (isKeptForInterceptors)',
+    to: 'if (false as boolean)',
+    suspects: ['nest/commit.test.ts'],
+  },
+  {
+    name: 'finished-interceptor-reported',
+    breaks: 'An interceptor that has finished is not reported as stuck.',
+    file: 'nest/handlers/locked-request.ts',
+    from: 'this.#stuckAlarm?.stop();',
+    to: '',
+    suspects: ['nest/commit.test.ts'],
+  },
 ];
