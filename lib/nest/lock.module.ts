@@ -24,7 +24,9 @@ import { ConfigurableModuleClass, INTERCEPTOR, OWN_REF, OWN_SERVICE } from './lo
 import { checkMethods, warnIfOnceUnsupported } from './checks/check-methods';
 import { startElections } from './decorators/leader.decorator';
 import { catchUpJobs } from './jobs/catch-up';
-import { timersOf } from './jobs/schedule';
+import { isRegistry } from './jobs/registry';
+import { schedulerShutdownHooks } from './jobs/scheduler-shutdown';
+import { TimerFinder } from './jobs/timers';
 import { warnOfMixedVersions } from './container/package-versions';
 import { attachProvided, warnOfUnlockedOverrides } from './container/provided-instances';
 import { flushOutages } from './requests/log-outage';
@@ -90,7 +92,10 @@ export class LockModule
     if (locks && !ref.service) openRef(ref, locks); // a test has overridden the provider of the service
     this.addHooks();
     const jobs = jobsOf.get(locks!);
-    if (jobs) [jobs.isBooting, jobs.timersOf] = [true, (method, self) => timersOf(modules, method, self)];
+    if (jobs) {
+      jobs.isBooting = true;
+      jobs.timersOf = new TimerFinder(modules, jobs).timersOf;
+    }
   }
 
   /** Removes the global interceptor from HTTP routes that do not need it. Nest calls this method just before it builds the routes. */
@@ -107,7 +112,11 @@ export class LockModule
     warnIfOnceUnsupported(this.modules, this.ref);
     checkMethods(this.modules, this.config!, this.ref);
     const jobs = jobsOf.get(this.locks!);
-    if (jobs) jobs.bootedAt = scheduleNow();
+    if (jobs) {
+      jobs.bootedAt = scheduleNow();
+      // Replace the constructor's finder, which may have indexed the providers before Nest had created all of them.
+      jobs.timersOf = new TimerFinder(this.modules, jobs).timersOf;
+    }
   }
 
   /** Starts the `shutdownTimeout` countdown. Nest then closes its servers and waits for open requests. */
@@ -131,7 +140,6 @@ export class LockModule
    */
   private addHooks(): void {
     const { modules, ref, locks } = this;
-    const provide = Symbol('nestlock: hooks');
     const root = [...modules.values()].sort((a, b) => b.distance - a.distance).at(-1);
     // Leaders must resign before any of the application's `onModuleDestroy` hooks runs, since such a hook may wait for a leader's work.
     const onModuleDestroy = (): void => {
@@ -148,11 +156,12 @@ export class LockModule
       this.restoreInterceptor?.();
       this.restoreInterceptor = undefined;
     };
+    const startTimeout = (): void => this.beforeApplicationShutdown();
     for (const module of modules.values()) {
-      const useValue = { onModuleInit, onModuleDestroy, ...(module === root && { onApplicationBootstrap }) };
-      module.addProvider({ provide, useValue });
-      // Within a module, Nest 12 starts the provider with the highest `hierarchyLevel` last, and destroys it first.
-      Object.assign(module.providers.get(provide)!, { hierarchyLevel: Infinity });
+      addHookProvider(module, { onModuleInit, onModuleDestroy, ...(module === root && { onApplicationBootstrap }) });
+      // Other modules may provide a test's stub of the registry, which has no scheduler.
+      const registry = module.name === 'ScheduleModule' && [...module.providers.values()].find(isRegistry);
+      if (registry) addHookProvider(module, schedulerShutdownHooks(registry, startTimeout));
     }
   }
 
@@ -167,4 +176,13 @@ export class LockModule
         : `LockModule.forRoot({ instance: "${instance}" }) was imported twice. Import it once, in the root module.`,
     );
   }
+}
+
+type ContainerModule = NonNullable<ReturnType<ModulesContainer['get']>>;
+
+function addHookProvider(module: ContainerModule, hooks: object): void {
+  const provide = Symbol('nestlock: hooks');
+  module.addProvider({ provide, useValue: hooks });
+  // Within a module, Nest 12 starts the provider with the highest `hierarchyLevel` last, and destroys it first.
+  Object.assign(module.providers.get(provide)!, { hierarchyLevel: Infinity });
 }

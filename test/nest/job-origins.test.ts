@@ -170,7 +170,7 @@ describe.each([
     jest.setSystemTime(TICK - HOUR);
     const app = await boot({
       imports: [ScheduleModule.forRoot(), LockModule.forRoot({ backend: memoryBackend() })],
-      providers: [jobs.Job, { provide: 'alias', useExisting: jobs.Job }],
+      providers: [jobs.Job, { provide: 'alias', useFactory: (job: object) => job, inject: [jobs.Job] }],
     });
     await advanceTo(HOUR + MINUTE);
     await app.get(jobs.Job).send();
@@ -178,6 +178,19 @@ describe.each([
       [0, HOUR],
       [TWICE, expect.stringMatching(/^A direct call/)],
     ]);
+  });
+
+  it('is not assumed for a useExisting alias, which the scheduler ignores', async () => {
+    const jobs = fleet(schedule);
+    jest.setSystemTime(TICK - HOUR);
+    const app = await boot({
+      imports: [ScheduleModule.forRoot(), LockTestingModule.forRoot()],
+      providers: [jobs.Job, { provide: 'alias', useExisting: jobs.Job }],
+    });
+    await advanceTo(MINUTE);
+    await app.get(jobs.Job).send();
+    expect(jobs.runs).toEqual([0, MINUTE]);
+    expect(log.warnings).toEqual([]);
   });
 
   it('is not retried', async () => {

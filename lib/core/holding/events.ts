@@ -144,6 +144,9 @@ export class LockEvents {
   }
 
   lost(lease: Lease, { reason, cause }: Loss, hold: Held): void {
+    // Operators alert on `lost`, but no work runs under a marker. A running job reports the loss of its own lock.
+    if (lease.options.isMarker) return this.released(hold, lease);
+
     // Locks that are lost in a shutdown need no warning here, because the engine logs a single warning for all of them.
     if (reason !== 'shutdown') this.warn(`Lock "${lease.storeKey}" was lost while held (${reason})${because(cause)}`);
     if (lost.hasSubscribers) lost.publish(this.#event(lease, { ...this.#held(hold), reason, error: cause }));

@@ -9,7 +9,7 @@ import type { LockedBy } from '../locked-body';
 import type { Once, OnceArguments } from '../once/once';
 import { callerClock, scheduleNow } from '../runtime/clock';
 import { inAllCopies } from '../runtime/copies';
-import { sleepUnlessAborted } from '../runtime/signals';
+import { type SleepOptions, sleepUnlessAborted } from '../runtime/signals';
 import type { Timers } from './find-tick';
 import { isoTime, type Tick, tickAfter, type TickSchedule, type TickTimes } from './tick';
 import { markerCall, TickCall, type TickRecord } from './tick-record';
@@ -17,7 +17,7 @@ import { markerCall, TickCall, type TickRecord } from './tick-record';
 /** The `Jobs` of each `LockService`. A mock has none. */
 export const jobsOf = inAllCopies('jobs', () => new WeakMap<object, Jobs>());
 
-/** The in-memory backends of `nestlock/testing`. With these, a direct call of a job always runs. */
+/** The in-memory backends of `nestlock/testing`. With these, a direct call of a job runs at any time. */
 export const testBackends = inAllCopies('test backends', () => new WeakSet<object>());
 
 const START_IT = 'If you still need that run, start it manually.';
@@ -26,7 +26,7 @@ const MAY_BE_RUNNING = 'The run may still be in progress on another instance.';
 /** The state that the scheduled jobs of one service share. */
 export class Jobs {
   /** Returns the timers with which the application's schedulers call this method of this object. Set by `LockModule`. */
-  timersOf: (method: object, self: object) => Timers = () => ({ count: 0, firedAt: 0 });
+  timersOf: (method: object, self: object, period?: number) => Timers = () => ({ count: 0, firedAt: 0 });
   /** Called by the decorators of a copy of 0.3.0 in this process. */
   readonly isScheduled = (method: object): boolean => this.timersOf(method, this).count > 0;
   /** When the application's modules were initialised, as a Unix timestamp. */
@@ -63,8 +63,8 @@ export class Jobs {
   }
 
   /** Waits for `ms`, or until the application begins to shut down. Resolves with `false` in the second case. */
-  async pause(ms: number): Promise<boolean> {
-    await sleepUnlessAborted(callerClock, ms, this.#stopping.signal);
+  async pause(ms: number, options?: SleepOptions): Promise<boolean> {
+    await sleepUnlessAborted(callerClock, ms, this.#stopping.signal, options);
     return !this.isStopping;
   }
 
@@ -83,7 +83,7 @@ export class Jobs {
     const inspect = (marker: string) => engine.request(marker, (_, storeKey) => backend.inspect!(storeKey));
     return markerCall(key, tick, {
       set: async (marker, minHold) => {
-        const options = { ...resolveCall('tryAcquire', { minHold }, this.settings), isJob: true };
+        const options = { ...resolveCall('tryAcquire', { minHold }, this.settings), isJob: true, isMarker: true };
         await (await this.leased.acquire([marker], options, { isQuiet: true })).release();
       },
       isHeld:

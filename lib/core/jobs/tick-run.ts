@@ -1,16 +1,13 @@
-import { type LockError, LockShutdownError, LockTimeoutError } from '../errors';
+import { LockShutdownError, LockTimeoutError } from '../errors';
 import type { JobEvent } from '../holding/events';
 import type { OnceArguments, OnceResult } from '../once/once';
 import { callerClock, scheduleNow, sleep } from '../runtime/clock';
 import type { Jobs } from './jobs';
-import { isoTime, isWatched, MAX_SKEW, type Tick } from './tick';
+import { isFirstCall, isOutage, isoTime, isWatched, MAX_SKEW, type Tick } from './tick';
 import type { TickRecord } from './tick-record';
 
 /** How long a call waits for another instance to record the tick, and how often it reads the record meanwhile, in ms. */
 const [RECORD_WAIT, RECORD_POLL] = [2_000, 200];
-
-/** The error codes after which a job that has not started is retried. */
-const RETRIED = /^LOCK_(UNAVAILABLE|LOST|TRANSACTION)$/;
 
 const NOT_RUN = { ran: false } as const;
 
@@ -62,7 +59,7 @@ export class TickRun<T> {
         const result = await this.#attempt();
         if (result) return result;
       } catch (error) {
-        if (this.#startedAt !== undefined || !RETRIED.test((error as LockError | null)?.code ?? '')) throw error;
+        if (this.#startedAt !== undefined || !isOutage(error)) throw error;
         if (!this.#outage && scheduleNow() < until - 500 && !jobs.isStopping)
           jobs.warn(`${this.job.method.where} cannot start, and is retried until ${isoTime(until)}: ${String(error)}`);
         this.#outage = error as Error;
@@ -125,8 +122,7 @@ export class TickRun<T> {
     const { jobs, tick } = this;
     const { engine, warn } = jobs;
     const { key, method } = this.job;
-    const isReported = tick.origin === 'repeat' || tick.origin === 'duplicate';
-    if (isReported && this.#startedAt === undefined) return;
+    if (!isFirstCall(tick) && this.#startedAt === undefined) return;
     const duration = this.#startedAt === undefined ? 0 : engine.clock.now() - this.#startedAt;
     const what = `${method.where} has not run its tick of ${isoTime(tick.time)} on this instance`;
     if (outcome === 'overlapped' && isWatched(tick)) warn(`${what}: an earlier run has held its lock.`);

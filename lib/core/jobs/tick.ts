@@ -1,3 +1,4 @@
+import type { LockError } from '../errors';
 import type { LockedBody } from '../locked-body';
 
 /** The longest supported difference between the clocks of two instances, and the longest delay of a timer, in ms. */
@@ -49,6 +50,17 @@ export interface TickSchedule {
 /** Checks whether a tick that does not run needs a warning. Without `catchUp`, a frequent job simply runs again soon. */
 export function isWatched({ time, next, catchUp }: Tick): boolean {
   return Boolean(catchUp) || next - time > MAX_SKEW;
+}
+
+/** Checks whether this is the first call of its tick on this instance. A later call reports an outcome only if it runs. */
+export function isFirstCall({ origin }: Tick): boolean {
+  return origin !== 'repeat' && origin !== 'duplicate';
+}
+
+/** Checks whether the error of a job that has not started is a failure of the store. */
+export function isOutage(error: unknown): boolean {
+  const code = (error as LockError | null)?.code;
+  return code === 'LOCK_UNAVAILABLE' || code === 'LOCK_LOST' || code === 'LOCK_TRANSACTION';
 }
 
 /** Returns the tick after the recorded one, or `undefined` if there is no record of a tick of this schedule. */

@@ -14,8 +14,18 @@ export function abortWith(controller: AbortController, signal: AbortSignal | und
   return () => signal.removeEventListener('abort', abort);
 }
 
+export interface SleepOptions {
+  /** Whether the timer keeps the process alive. Default: `true`. */
+  readonly ref?: boolean;
+}
+
 /** Resolves after `ms`, or as soon as the signal aborts. */
-export async function sleepUnlessAborted(clock: Clock, ms: number, signal: AbortSignal): Promise<void> {
+export async function sleepUnlessAborted(
+  clock: Clock,
+  ms: number,
+  signal: AbortSignal,
+  { ref = true }: SleepOptions = {},
+): Promise<void> {
   if (ms <= 0 || signal.aborted) return;
   setMaxListeners(0, signal);
   await new Promise<void>((resolve) => {
@@ -25,6 +35,7 @@ export async function sleepUnlessAborted(clock: Clock, ms: number, signal: Abort
       resolve();
     };
     const timer = clock.setTimeout(end, ms);
+    if (!ref) timer.unref?.();
     signal.addEventListener('abort', end);
   });
 }

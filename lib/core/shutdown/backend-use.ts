@@ -12,6 +12,12 @@ interface BackendState {
 
 const backends = inAllCopies('backends', () => new WeakMap<LockBackend, BackendState>());
 
+/** Checks whether several services use the backend. */
+export function hasSeveralUsers(backend: LockBackend): boolean {
+  const users = backends.get(backend)?.users.size ?? 0;
+  return users > 1;
+}
+
 /**
  * Registers one service as a user of a backend. The backend is opened for its first user and closed when its last user leaves. A service
  * whose `open()` failed is unregistered, since it may never call `leave()`. It is registered again as soon as it acquires a lock.

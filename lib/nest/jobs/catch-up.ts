@@ -60,7 +60,9 @@ async function catchUp(jobs: Jobs, { self, method, locked }: JobMethod, keys: Se
   // Let a short script that boots the application exit before it takes the tick. Use at most half of the tick's remaining window.
   const last = window && !jobs.isTest ? schedule.lastTick(scheduleNow()) : undefined;
   const delay = last ? Math.min(BOOT_DELAY, (Math.min(last.next, last.time + window!) - scheduleNow()) / 2) : 0;
-  await jobs.pause(Math.max(delay, cronOptionsOf(method)?.initialDelay ?? 0));
+  const initialDelay = cronOptionsOf(method)?.initialDelay ?? 0;
+  // If the job is scheduled, its own timer keeps the process alive.
+  await jobs.pause(Math.max(delay, initialDelay), { ref: false });
   if (!isScheduled()) return;
   const key = locked.keyOf(self, []) as string;
   if (keys.size === keys.add(key).size) return;

@@ -1,19 +1,49 @@
 import { LockTimeoutError } from '../../core/errors';
 import { type JobCall, JobHistory } from '../../core/jobs/find-tick';
 import { type Jobs, jobsOf } from '../../core/jobs/jobs';
-import { isoTime, type JobBody } from '../../core/jobs/tick';
+import { isFirstCall, isOutage, isoTime, isWatched, type JobBody } from '../../core/jobs/tick';
 import { MAX_TIMER_MS, scheduleNow } from '../../core/runtime/clock';
 import type { MethodCall } from '../methods/locked-method';
 import { logSkipped } from '../methods/log-skipped';
 import { loggerOf, warnOnce } from '../container/nest-copies';
 import { RequestContext } from '../requests/request-context';
 import { type Schedule, scheduleOf } from './schedule';
+import { TEST_TICK_WINDOW } from './timers';
 
 const SCHEDULED_TWICE =
   'is scheduled more than once in this application. Import ScheduleModule.forRoot() in one module only, and give the provider no alias.';
 
-/** Runs one call of a method with `@OncePerTick`, unless its tick is done. @throws the errors of `LockService.once` */
-export async function runJob(call: MethodCall): Promise<unknown> {
+/**
+ * Runs one call of a method with `@OncePerTick`, unless its tick is done.
+ *
+ * @param promise - the promise that the method's caller receives
+ * @throws the errors of `LockService.once`
+ */
+export async function runJob(call: MethodCall, promise: Promise<unknown> | undefined): Promise<unknown> {
+  try {
+    return await runUnlessDone(call);
+  } catch (error) {
+    if (call.hasStarted || !isOutage(error)) throw error;
+
+    // Applications start jobs without `await`, and an unhandled rejection would terminate the process.
+    // A caller that awaits the promise still gets the error.
+    promise?.catch(() => undefined);
+    if (!isMissLogged(call)) loggerOf('DistributedLock').warn(`${call.method.where} did not run: ${String(error)}`);
+    throw error;
+  }
+}
+
+/** Checks whether `TickRun` or Nest's scheduler logs that an outage has prevented this call. */
+function isMissLogged({ body, method }: MethodCall): boolean {
+  const { tick } = body as JobBody;
+  if (!tick) return false;
+  if (isFirstCall(tick) && isWatched(tick)) return true;
+
+  const isFromTimer = tick.origin === 'scheduler' || tick.origin === 'duplicate';
+  return isFromTimer && method.job!.period === undefined; // with `period`, the timer may be the application's own
+}
+
+async function runUnlessDone(call: MethodCall): Promise<unknown> {
   const { self, locks, body, options } = call;
   const { where } = call.method;
   const { period, histories, ...policy } = call.method.job!;
@@ -51,13 +81,13 @@ function factsOf(call: MethodCall, jobs: Jobs | undefined): JobCall & { readonly
   const method = Reflect.get(Object.getPrototypeOf(call.self) as object, property) as object; // with all decorators applied
   const schedule = scheduleOf(method, where, job!.period);
   const timer = !jobs || job!.period ? 'unknown' : schedule.isAligned ? 'cron' : 'interval';
-  const found = jobs?.timersOf?.(method, call.self) ?? { count: 1, firedAt: 0 }; // missing in 0.3.0
-  // With `period`, the application may have its own scheduler. In a test, only a `CronJob` that has just fired counts as one.
+  const found = jobs?.timersOf?.(method, call.self, job!.period) ?? { count: 1, firedAt: 0 }; // missing in 0.3.0
+  // With `period`, the application may have its own scheduler. In a test, only the timers in a registry count.
   const timers = { ...found, count: found.count || Number(timer === 'unknown' && !jobs?.isTest) };
   const isAwaited =
     Boolean(call.request ?? RequestContext.current()?.isOpen) ||
     (timer !== 'cron' && jobs?.isBooting === true) ||
-    (timer === 'unknown' && jobs?.isTest === true && found.firedAt < now - 1_000);
+    (timer === 'unknown' && jobs?.isTest === true && found.firedAt < now - TEST_TICK_WINDOW);
   return { key, now, schedule, timer, timers, isAwaited, bootedAt: jobs?.bootedAt ?? 0, due: jobs?.due.get(key) };
 }
 

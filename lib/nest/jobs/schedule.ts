@@ -1,10 +1,7 @@
 import { createRequire } from 'node:module';
-import type { ModulesContainer } from '@nestjs/core';
 import { LockConfigError } from '../../core/errors';
-import type { Timers } from '../../core/jobs/find-tick';
 import { MAX_SKEW, type TickSchedule, type TickTimes } from '../../core/jobs/tick';
 import { metadataOf } from '../container/nest-metadata';
-import { wrappersOf } from '../container/provided-instances';
 
 /** The schedule of a method. */
 export interface Schedule extends TickSchedule {
@@ -15,16 +12,9 @@ export interface Schedule extends TickSchedule {
 }
 
 /** The arguments of `@Cron`. */
-type CronOptions = Record<'cronTime' | 'timeZone' | 'utcOffset' | 'name' | 'disabled', unknown> & {
+export type CronOptions = Record<'cronTime' | 'timeZone' | 'utcOffset' | 'name' | 'disabled', unknown> & {
   readonly initialDelay?: number;
 };
-
-/** The public API of `SchedulerRegistry`. `cron` 4 has renamed `running` to `isActive`. */
-interface Registry {
-  getCronJobs(): Map<string, CronJob>;
-}
-type CronFlags = Partial<Record<'isActive' | 'running' | 'isCallbackRunning', boolean>>;
-type CronJob = CronFlags & { cronTime: { source: unknown }; lastDate?(): Date | null };
 
 /** The public API of `CronTime` in the package `cron`, versions 3 and 4. */
 interface CronTime {
@@ -40,35 +30,23 @@ const EARLY = 50;
 /** How far back the search for a tick may start, in ms. `cron` reports a tick that daylight saving has moved only from before the change. */
 const MAX_LOOKBACK = 5 * 3_600_000;
 
+/** The fraction of an interval after which a call belongs to the next tick. */
+export const INTERVAL_TOLERANCE = 0.9;
+
 export const cronOptionsOf = (method: object) => metadataOf(method, 'cron') as CronOptions | undefined;
 
-/** Returns the timers that call a method of `self`: one per scheduler and provider token. For `@Cron`, counts only started jobs. */
-export function timersOf(modules: ModulesContainer, method: object, self: object): Timers {
-  const [wrappers, cron] = [[...wrappersOf(modules)], cronOptionsOf(method)];
-  // The scheduler gives an unnamed job a random name, so only its expression identifies it.
-  const isMatch = ([name, job]: [string, CronJob]): unknown =>
-    !cron ||
-    ((cron.name ? name === cron.name : !cron.disabled) &&
-      (job.isActive ?? job.running) &&
-      job.cronTime.source === cron.cronTime);
-  const schedulers = wrappers
-    .filter(({ name }) => name === 'SchedulerRegistry')
-    .map(({ instance }) => [...((instance as Partial<Registry> | undefined)?.getCronJobs?.() ?? [])].filter(isMatch))
-    .filter((jobs) => !cron || jobs.length > 0);
-  return {
-    count: schedulers.length * (wrappers.filter(({ instance }) => instance === self).length || 1),
-    firedAt: schedulers.flat().reduce((latest, [, job]) => Math.max(latest, Number(job.lastDate?.() ?? 0)), 0),
-    isFiring: schedulers.flat().some(([, job]) => job.isCallbackRunning),
-  };
+/** Returns the interval of a method with `@Interval`, in ms, and `NaN` for any other method. */
+export function intervalOf(method: object): number {
+  const options = metadataOf(method, 'interval') as { timeout: unknown } | undefined;
+  return Number(options?.timeout);
 }
 
 /** Reads the schedule of a method, unless `period` replaces it. @throws LockConfigError if the schedule cannot be read */
 export function scheduleOf(method: object, where: string, period?: number): Schedule {
-  const interval = metadataOf(method, 'interval') as { timeout: unknown } | undefined;
   const cron = cronOptionsOf(method);
-  const ms = period ?? Number(interval?.timeout);
+  const ms = period ?? intervalOf(method);
   if (ms >= 1) {
-    const tickAt = (time: number) => ({ time, next: time + ms, tolerance: 0.9 * ms, period: ms });
+    const tickAt = (time: number) => ({ time, next: time + ms, tolerance: INTERVAL_TOLERANCE * ms, period: ms });
     return { isAligned: false, gap: () => ms, tickAt, lastTick: tickAt };
   }
   try {

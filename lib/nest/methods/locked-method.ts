@@ -31,8 +31,8 @@ export interface LockedMethod extends LockedBy {
   readonly returns: 'promise' | 'observable';
   /** Set only by `@OncePerTick`. */
   readonly job: Job | undefined;
-  /** Replaces `LockService.run` for a method with `once` or `@OncePerTick`. */
-  readonly runOnce: ((call: MethodCall) => Promise<unknown>) | undefined;
+  /** Replaces `LockService.run` for a method with `once` or `@OncePerTick`. The method's caller receives `promise`. */
+  readonly runOnce: ((call: MethodCall, promise: Promise<unknown> | undefined) => Promise<unknown>) | undefined;
 }
 
 /** The options that only `@OncePerTick` has. Durations are in ms. */

@@ -98,7 +98,8 @@ export async function runLocked(
   if (isInSection()) joinEnclosingCalls(call, invocation.promise);
   const request = requestHandledBy(method);
   const leaveRequest = request && joinRequest(call, request, invocation);
-  const run = (): Promise<unknown> => call.runOnce?.(call) ?? call.locks.run(call.key, call.body, call.options);
+  const run = (): Promise<unknown> =>
+    call.runOnce?.(call, invocation.promise) ?? call.locks.run(call.key, call.body, call.options);
   try {
     if (call.options.reentrant || !isCalledByNest(call.self, method.property)) return await run();
     return await runOutsideSection(run);
