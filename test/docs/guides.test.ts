@@ -330,6 +330,13 @@ it('keys.md: an order locks its products', async () => {
   expect(await keysOf(() => orders.reserve({ id: '7', items }))).toEqual(['product:a', 'product:b']);
 });
 
+it('keys.md: any URL can be locked by its hash', async () => {
+  const { Crawler } = await load(example('keys', 'Crawler'));
+  const crawler = await provided(Crawler);
+  const url = `/items?page=null#${'x'.repeat(2_000)}`;
+  expect(await keysOf(() => crawler.crawl(url))).toEqual([expect.stringMatching(/^crawl:[\da-f]{64}$/)]);
+});
+
 describe('leadership.md', () => {
   it('one instance does the work, and the other one takes over when it ends', async () => {
     const sent: unknown[] = [];
