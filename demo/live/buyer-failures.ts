@@ -1,8 +1,8 @@
-/** How long a buyer waits for the lock, in ms. Must exceed the ttl of a killed instance's lock. */
-export const WAIT_TIMEOUT = 10_000;
+/** How long a buyer waits for the lock, in ms. Must outlast a killed instance's lock, and a holder that waits for the disk. */
+export const WAIT_TIMEOUT = 60_000;
 
 /** How long a buyer waits for a response, in ms. Must exceed `WAIT_TIMEOUT`, or no buyer would receive a 423. */
-export const RESPONSE_TIMEOUT = 15_000;
+export const RESPONSE_TIMEOUT = 90_000;
 
 /** The numbers of buyers who received neither a ticket nor the response "sold out". */
 export interface Failures {

@@ -14,6 +14,12 @@ const KILL_TIMEOUT = 700;
 /** How long the lock of a killed instance lasts in stores that cannot detect the exit of a process. */
 const TTL = '4s';
 
+/**
+ * The ttl with SQLite, which detects the exit of a process and so needs no short ttl. A checkpoint of the file blocks an
+ * instance until the disk has been flushed. On a busy disk, that can take longer than `TTL`.
+ */
+const SQLITE_TTL = '2m';
+
 /** The number of seats that are sold before an instance is killed. */
 const SEATS_BEFORE_CRASH = 30;
 
@@ -69,7 +75,7 @@ export class ShopComparison {
       LOCK_BACKEND: store.backend,
       LOCK_URL: store.url,
       LOCK_PREFIX: `page-${randomUUID()}:`, // a unique prefix, because other applications may use the same store
-      LOCK_TTL: TTL,
+      LOCK_TTL: store.backend === 'sqlite' ? SQLITE_TTL : TTL,
       LOCK_WAIT_TIMEOUT: `${WAIT_TIMEOUT}ms`,
     };
     await Promise.all([

@@ -21,6 +21,9 @@ export interface BackendOptions {
 /** The timeout for commands to the store. The value is high, because one machine may run the store, the shop and all buyers. */
 const commandTimeout = '10s';
 
+/** The timeout for SQLite. A file has no outages to detect, but another process can block it while waiting for a busy disk. */
+const SQLITE_COMMAND_TIMEOUT = '1m';
+
 /** The in-memory backend, which all shops in this process share. */
 const memory = memoryBackend();
 
@@ -28,7 +31,7 @@ const memory = memoryBackend();
 export const backends: Readonly<Record<string, (options: BackendOptions) => LockBackend>> = {
   memory: () => memory,
   sqlite: ({ url = join(tmpdir(), 'ticket-shop-locks.db') }) =>
-    sqliteBackend({ file: url, commandTimeout, locationWarning: false }),
+    sqliteBackend({ file: url, commandTimeout: SQLITE_COMMAND_TIMEOUT, locationWarning: false }),
   redis: ({ url = 'redis://localhost:6379' }) => redisBackend({ url, commandTimeout }),
   zookeeper: ({ url = 'localhost:2181', ttl }) =>
     zookeeperBackend({ connect: url, sessionTimeout: ttl, commandTimeout }),

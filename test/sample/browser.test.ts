@@ -1,9 +1,11 @@
 import { once } from 'node:events';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { type Browser, chromium, type Page } from 'playwright-core';
 import { EXCERPTS } from '../../demo/live/page/code-excerpts';
 import { freePort } from '../support/servers/ports';
+import { send } from '../support/servers/process-tree';
 import { program } from '../support/servers/program';
 import { until } from '../support/servers/until';
 import { LiveServer } from './live-server';
@@ -18,6 +20,9 @@ const OFFLINE_ARGS = [
 
 /** The timeout for steps that can be slow on a busy machine, in ms. */
 const timeout = 120_000;
+
+/** How long the instances are paused to imitate a disk that is slow to flush the lock file, in ms. */
+const STALL = 16_000;
 
 describe('the page of npm start, in a browser', () => {
   let server: LiveServer;
@@ -101,6 +106,22 @@ describe('the page of npm start, in a browser', () => {
   test('with the lock, one instance sends each report; without it, all of them do', async () => {
     await says(/^The job was scheduled (\d) times and ran \1 times.$/, '#with .reports');
     await says(/^The job was scheduled 8 times and ran [1-3]\d times.$/, '#without .reports');
+  });
+
+  test('no buyer fails if the instances stall during a sale, as they do on a busy disk', async () => {
+    await canUse(again);
+    await button(again).click();
+    await isSelling();
+    await page.locator('#with .sold').first().waitFor({ timeout });
+
+    const instances = server.instances();
+    send('SIGSTOP', instances);
+    await sleep(STALL);
+    send('SIGCONT', instances);
+
+    await canUse(again);
+    expect(await page.locator('.failures p').allTextContents()).toEqual([]);
+    await expectFairSale();
   });
 
   test('the code on the page is that of the shop', async () => {

@@ -166,7 +166,7 @@ describe('the view of the shops', () => {
     expect(shops.view().without.failures).toEqual([]);
     expect(shops.view().with.failures).toEqual([
       expect.stringMatching(
-        /^2 buyers timed out after waiting 10 s for the lock \(HTTP 423\)\. The sale never started/,
+        /^2 buyers timed out after waiting 60 s for the lock \(HTTP 423\)\. The sale never started/,
       ),
       expect.stringMatching(/^1 buyer received an error response/),
       expect.stringMatching(/^1 buyer received no response/),
