@@ -1,5 +1,5 @@
 import { exec } from 'node:child_process';
-import { mkdir, mkdtemp, readFile, rm, symlink, writeFile } from 'node:fs/promises';
+import { cp, mkdir, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
@@ -72,7 +72,9 @@ async function newProject(nest: string, manager: Manager): Promise<string> {
   const place = join(folder, `${manager}-${nest}`);
   const project = join(place, 'shop');
   await mkdir(project, { recursive: true });
-  await symlink(await unpack(await pack()), join(place, 'nestlock'), 'junction');
+  await cp(await unpack(await pack()), join(place, 'nestlock'), { recursive: true });
+  // The package is already built, and has no build script. npm 10 would run "prepare" despite ignore-scripts.
+  await run('npm pkg delete scripts.prepare', join(place, 'nestlock'));
   // Installs the Nest CLI directly into the project folder, because the generated project needs it too. This saves a second install.
   await run(`${manager} add @nestjs/cli@${nest}`, project);
   await Promise.all(

@@ -125,8 +125,8 @@ it('a damaged entry of one key is refused with the cure, and does no harm to oth
 
 describe('a process without the right to write', () => {
   const nobody = unprivilegedUser('nobody');
-  /** A command prefix that drops the capabilities with which root bypasses file permissions. */
-  const before = nobody ? ['setpriv', '--bounding-set=-dac_override,-dac_read_search', '--'] : [];
+  /** A command prefix that drops root's right to write to any file. Root can still read a checkout in another user's home. */
+  const before = nobody ? ['setpriv', '--bounding-set=-dac_override', '--'] : [];
   const CURE = 'All processes need write access to the file, to its "-wal" and "-shm" files, and to its folder';
 
   it.each([
