@@ -18,7 +18,7 @@ const isCheck = process.argv.includes('--check');
 const temporary = mkdtempSync(join(tmpdir(), 'nestlock-api-'));
 process.on('exit', () => rmSync(temporary, { recursive: true, force: true }));
 
-if ((await ensureInstalled()) && (await ensureBuilt('lib'))) {
+if ((await ensureInstalled('tools')) && (await ensureBuilt('lib'))) {
   const complaints = record();
   if (isCheck) console.log(JSON.stringify(complaints));
   else console.log([...complaints, `The public API is recorded in ${reports}.`].join('\n'));

@@ -6,7 +6,8 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { withCheckoutLock } from './checkout-lock.mjs';
 import { ensureInstalled } from './ensure-installed.mjs';
-import { node, root, tool } from './run.mjs';
+import { restoreLink } from './package-links.mjs';
+import { generated, node, root, tool } from './run.mjs';
 
 const targets = {
   lib: {
@@ -77,7 +78,7 @@ async function build(target) {
   const digest = digestOf(target);
   rmSync(stampOf(target), { force: true });
   if (!(await targets[target].build())) return false;
-  mkdirSync(join(root, 'node_modules/.cache/nestlock'), { recursive: true });
+  mkdirSync(generated, { recursive: true });
   writeFileSync(stampOf(target), digest);
   return true;
 }
@@ -91,7 +92,7 @@ function isBuilt(target) {
   );
 }
 
-const stampOf = (target) => join(root, 'node_modules/.cache/nestlock', `${target}.sha256`);
+const stampOf = (target) => join(generated, `${target}.sha256`);
 
 function digestOf(target) {
   const hash = createHash('sha256');
@@ -124,6 +125,7 @@ if (process.argv[1] === fileURLToPath(import.meta.url)) {
   ) {
     console.error('nestlock was not built, since its development packages are omitted.');
   } else {
+    if (option === '--prepare') await withCheckoutLock(restoreLink);
     // Skip the installation when running as the `prepare` script: the package manager has already installed the build dependencies.
     const isReady = option === '--prepare' && existsSync(tool('typescript'));
     const purpose = target === 'lib' ? 'build' : 'app';

@@ -15,7 +15,7 @@ process.on('exit', () => rmSync(folder, { recursive: true, force: true }));
 process.exitCode = (await check()) ? 0 : 1;
 
 async function check() {
-  if (!(await ensureInstalled()) || !(await ensureBuilt('lib'))) return false;
+  if (!(await ensureInstalled('tools')) || !(await ensureBuilt('lib'))) return false;
   if ((await npm('pack', '--silent', '--ignore-scripts', '--pack-destination', folder)) !== 0) return false;
   const tarball = join(folder, readdirSync(folder)[0]);
   const publint = await node(tool('publint/src/cli.js'), 'run', '--strict', tarball);

@@ -1,27 +1,25 @@
-// Installs missing npm packages. The root's package.json has only the packages for the build. `test/package.json` has all development
-// packages, of which each command installs only the subset that it needs. The root's node_modules then links to these packages, so
-// that all code loads the same copy of each.
-import { existsSync, mkdirSync, readFileSync, readdirSync, readlinkSync, rmSync, symlinkSync } from 'node:fs';
+// Installs missing npm packages. The root's package.json has the packages for the build and the unit tests.
+// `test/package.json` has all development packages, of which each command installs only the subset that it needs.
+// As a command, takes the purpose as its argument: `node scripts/ensure-installed.mjs tools`.
+import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { withCheckoutLock } from './checkout-lock.mjs';
+import { ensureCompiled, NATIVE_DRIVERS } from './native-drivers.mjs';
+import { hasTestRunner, isLinked, linkPackages, restoreLink } from './package-links.mjs';
 import { npm, root } from './run.mjs';
 
-const modules = join(root, 'node_modules');
-const all = join(root, 'test/node_modules');
-
 /**
- * The subset of packages to install for each purpose. With `workspace` (a path relative to `folder`), only the dependencies in that
- * workspace's package.json are installed.
+ * The subset of packages to install for each purpose. With `workspace` (a path relative to `folder`), only the
+ * dependencies in that workspace's package.json are installed. `drivers` lists the native drivers to compile.
  */
 const PURPOSES = {
-  build: { name: 'the build', folder: '.', ignoreScripts: true }, // the script "prepare" would start a build
+  build: { name: 'the build', folder: '.' },
+  unit: { name: 'the unit tests', folder: '.' },
   app: { name: 'the demo', folder: 'test', omitDev: true },
-  unit: { name: 'the unit tests', folder: 'test', workspace: 'support/packages/unit' },
   main: { name: 'the main tests', folder: 'test', workspace: 'support/packages/main' },
-  // Without install scripts, because compiling the ZooKeeper driver needs tools that macOS and Windows lack by default.
-  portable: { name: 'the main tests', folder: 'test', workspace: 'support/packages/main', ignoreScripts: true },
-  tests: { name: 'all tests', folder: 'test' },
+  tools: { name: 'development', folder: 'test' },
+  tests: { name: 'all tests', folder: 'test', drivers: NATIVE_DRIVERS },
 };
 
 /** Overrides the options that a parent npm passes to its children, as in `npm pack --dry-run` and `npm install --global`. */
@@ -34,27 +32,37 @@ export async function ensureInstalled(purpose = 'tests') {
     return false;
   }
   if (purpose === 'build' && isLinked()) return true;
-  return withCheckoutLock(() => install(PURPOSES[purpose]));
+  if (purpose === 'unit' && hasTestRunner()) return ensureInstalled('main');
+  return withCheckoutLock(() => provide(PURPOSES[purpose]));
+}
+
+async function provide(purpose) {
+  const { folder, drivers = [] } = purpose;
+  if (!(await install(purpose))) return false;
+  const hasDrivers = await ensureCompiled(drivers);
+  if (folder === 'test') linkPackages();
+  else restoreLink();
+  return hasDrivers;
 }
 
 async function install(purpose) {
-  const { name, folder, omitDev, workspace, ignoreScripts } = purpose;
+  const { name, folder, omitDev, workspace } = purpose;
   const missing = countMissing(purpose);
-  if (missing > 0) {
-    console.error(`Installing ${missing} packages for ${name} …`);
-    // Use `npm install` if some packages are already installed, because `npm ci` would delete them first.
-    const command = Object.keys(installedIn(folder)).length > 0 ? ['install', '--no-save'] : ['ci'];
-    const options = ['--prefix', folder, omitDev ? '--omit=dev' : '--include=dev', ...NPM_OPTIONS];
-    if (workspace) options.push('--workspace', join(root, folder, workspace));
-    if (ignoreScripts) options.push('--ignore-scripts');
-    const exitCode = await npm(...command, ...options);
-    const isSignal = exitCode >= 128;
-    if (exitCode !== 0 && !isSignal)
-      console.error('The packages could not be installed. Check the network and the npm registry.');
-    if (exitCode !== 0) return false;
+  if (missing === 0) return true;
+
+  console.error(`Installing ${missing} packages for ${name} …`);
+  // Use `npm install` if some packages are already installed, because `npm ci` would delete them first.
+  const command = Object.keys(installedIn(folder)).length > 0 ? ['install', '--no-save'] : ['ci'];
+  // Run no install scripts: the root's would start a build, and npm 10 would also run those that `allowScripts` denies.
+  const options = ['--prefix', folder, '--ignore-scripts', omitDev ? '--omit=dev' : '--include=dev', ...NPM_OPTIONS];
+  if (workspace) options.push('--workspace', join(root, folder, workspace));
+  const exitCode = await npm(...command, ...options);
+
+  const isSignal = exitCode >= 128;
+  if (exitCode !== 0 && !isSignal) {
+    console.error('The packages could not be installed. Check the network and the npm registry.');
   }
-  if (folder === 'test' && (missing > 0 || !isLinked())) link();
-  return true;
+  return exitCode === 0;
 }
 
 function isSupportedNode() {
@@ -106,27 +114,6 @@ function installedIn(folder) {
 
 const packagesOf = (path) => JSON.parse(readFileSync(join(root, path), 'utf8')).packages;
 
-/** Lists the packages in a node_modules folder, without caches and other hidden files. */
-const packagesIn = (folder) => readdirSync(folder).filter((name) => name === '.bin' || !name.startsWith('.'));
-
-function isLinked() {
-  try {
-    return packagesIn(all).every((name) => readlinkSync(join(modules, name)).includes('test'));
-  } catch {
-    return false;
-  }
+if (process.argv[1] === fileURLToPath(import.meta.url)) {
+  process.exitCode = (await ensureInstalled(process.argv[2])) ? 0 : 1;
 }
-
-function link() {
-  mkdirSync(modules, { recursive: true });
-  for (const name of [...packagesIn(modules), '.package-lock.json']) {
-    rmSync(join(modules, name), { recursive: true, force: true });
-  }
-  const linkTo = (target, name) => symlinkSync(join('../test/node_modules', target), join(modules, name), 'junction');
-  for (const name of packagesIn(all)) linkTo(name, name);
-  // If better-sqlite3 is not installed, link the compatible libsql under its name. The demo and `npm test` need an SQLite driver on Node.js
-  // 20, which has none built in, and better-sqlite3 may take minutes to compile.
-  if (!existsSync(join(all, 'better-sqlite3')) && existsSync(join(all, 'libsql'))) linkTo('libsql', 'better-sqlite3');
-}
-
-if (process.argv[1] === fileURLToPath(import.meta.url)) process.exitCode = (await ensureInstalled()) ? 0 : 1;

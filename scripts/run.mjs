@@ -5,6 +5,9 @@ import { fileURLToPath } from 'node:url';
 /** The repository's folder. All commands run there. */
 export const root = dirname(dirname(fileURLToPath(import.meta.url)));
 
+/** The folder for the scripts' own files that must outlive the root's node_modules. Git ignores it. */
+export const generated = join(root, '.generated');
+
 /** Returns the path of a file in node_modules. */
 export const tool = (path) => join(root, 'node_modules', path);
 

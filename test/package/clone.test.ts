@@ -1,5 +1,5 @@
 import { execFile } from 'node:child_process';
-import { mkdtemp, readFile, rm } from 'node:fs/promises';
+import { mkdtemp, readdir, readFile, realpath, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
@@ -35,4 +35,27 @@ it('the demo needs no more than the packages of the sample app', async () => {
   expect(stdout).toContain('ok      no seat was sold twice: 10 sold of 10');
   const installed = await readFile(join(repository, 'test/node_modules/.package-lock.json'), 'utf8');
   expect(Object.keys((JSON.parse(installed) as { packages: object }).packages).length).toBeLessThan(200);
+});
+
+/** Runs one unit test as a developer does, and checks that an editor finds Jest's types. */
+async function expectJestToWork(): Promise<void> {
+  const { stderr } = await exec('npx', ['--no', 'jest', 'test/unit/waiting.test.ts'], { cwd: repository });
+  expect(stderr).toMatch(/Tests: +\d+ passed/);
+  expect(await readdir(join(repository, 'node_modules/@types/jest'))).toContain('index.d.ts');
+}
+
+it("the demo's packages do not replace Jest", expectJestToWork);
+
+it.each(['install', 'ci'])("npm %s deletes none of the tests' packages, and keeps them linked", async (command) => {
+  const testPackages = await realpath(join(repository, 'test/node_modules'));
+  const filesBefore = await readdir(testPackages, { recursive: true });
+  await npm([command], repository);
+  expect(await readdir(testPackages, { recursive: true })).toHaveLength(filesBefore.length);
+  expect(await realpath(join(repository, 'node_modules/@nestjs/core'))).toBe(join(testPackages, '@nestjs/core'));
+});
+
+it("Jest runs with only the root's packages, as after npm ci in a new clone", async () => {
+  await rm(join(repository, 'test/node_modules'), { recursive: true });
+  await npm(['ci'], repository);
+  await expectJestToWork();
 });
