@@ -2,7 +2,7 @@ const { default: Sequencer } = require('@jest/test-sequencer');
 
 /** Matches the slowest test files, in the order in which they start. Most of them spend their time waiting. */
 const SLOW = [
-  /\/(more-seeds|simulation|nest\/schedule|nest\/types)\.test/,
+  /\/(more-seeds|simulation|nest\/schedule|nest\/types|hung-tests)\.test/,
   /\/test\/(package|sample)\/|\/packed\.test/,
   /\/(conformance|faults)(-\w+)?\.test/,
   /\/test\/(tools\/chaos|compat|cli|simulation|backends\/all)\/|\/earlier-\w+\.test/,

@@ -1,7 +1,11 @@
 import hooks, { type AsyncHook, AsyncLocalStorage } from 'node:async_hooks';
 import diagnostics from 'node:diagnostics_channel';
+import inspector from 'node:inspector';
+import { relative } from 'node:path';
 import vm, { type CompileFunctionOptions, runInContext, Script } from 'node:vm';
+import type { Circus } from '@jest/types';
 import { TestEnvironment } from 'jest-environment-node';
+import { restartWatchdog, stopWatchdog } from './watchdog';
 
 // Keeps every diagnostics channel from being garbage-collected. Each test file loads nestlock again, and so requests channels with the same
 // names. When Node.js collects an old channel, it can drop the events of a newer one with that name (nodejs/node#59910).
@@ -60,13 +64,44 @@ Object.assign(vm, {
 const CONSTANT =
   'Array, BigInt, Boolean, Buffer, Error, JSON, Map, Math, Number, Object, Promise, Reflect, RegExp, Set, String, Symbol, WeakMap, WeakSet';
 
+/** The timeout of a test in a folder `unit`, in ms. It is slightly longer than the timeout of `until`. */
+const UNIT_TEST_TIMEOUT = 125_000;
+
+/** How long the watchdog waits beyond the timeout, in ms, so that Jest reports the timeout itself if it can. */
+const WATCHDOG_DELAY = 10_000;
+
 export default class extends TestEnvironment {
+  /** The path of the test file, relative to the repository. */
+  readonly #file: string;
+
+  constructor(...args: ConstructorParameters<typeof TestEnvironment>) {
+    super(...args);
+    const [{ projectConfig }, { testPath }] = args;
+    this.#file = relative(projectConfig.rootDir, testPath).replaceAll('\\', '/');
+  }
+
+  /** Makes a hung unit test fail early. Other tests keep the long timeout, because they may install or start servers. */
+  handleTestEvent(event: Circus.Event, state: Circus.State): void {
+    const isDebugging = inspector.url() !== undefined;
+    if (!this.#file.includes('/unit/') || isDebugging) return;
+    if (event.name === 'setup') state.testTimeout = Math.min(state.testTimeout, UNIT_TEST_TIMEOUT);
+    if (event.name !== 'setup' && event.name !== 'hook_start' && event.name !== 'test_fn_start') return;
+
+    const timeout = state.testTimeout + WATCHDOG_DELAY;
+    const subject = 'test' in event ? `${this.#file}: ${event.test.name}` : this.#file;
+    restartWatchdog(
+      timeout,
+      `FAILED ${subject}\n  The test blocked the event loop, and did not end within ${timeout} ms.`,
+    );
+  }
+
   override async setup(): Promise<void> {
     await super.setup();
     runInContext(`const { ${CONSTANT} } = globalThis;`, this.getVmContext()!);
   }
 
   override async teardown(): Promise<void> {
+    stopWatchdog();
     for (const each of enabled) each.disable();
     enabled.clear();
     await super.teardown();
