@@ -1,7 +1,7 @@
 const { availableParallelism } = require('node:os');
 const { exports: entries } = require('./package.json');
 const swc = require('./scripts/swc.cjs');
-const { LINUX_TESTS, RELEASE_TESTS } = require('./scripts/test-selection.cjs');
+const { LINUX_TESTS, RELEASE_TESTS, testsThatNeed } = require('./scripts/test-selection.cjs');
 
 /** Maps each entry point, such as `nestlock/redis`, to its source in lib/ instead of the build output. */
 const moduleNameMapper = Object.fromEntries(
@@ -26,17 +26,20 @@ const omitted = ['sql/failover', 'package/git', 'nest/rabbitmq', 'package/window
   (name) => !process.argv.some((arg) => arg.includes(name)),
 );
 
+/** The programs that `npm test` could not install. */
+const leftOut = (process.env.NESTLOCK_TEST_LEFT_OUT ?? '').split(',').filter(Boolean);
+
 const cores = availableParallelism();
 
 /** @type {import('jest').Config} */
 module.exports = {
-  globalSetup: '<rootDir>/test/support/global-setup.ts',
   testEnvironment: '<rootDir>/test/support/jest-environment.ts',
   testSequencer: '<rootDir>/scripts/test-order.cjs',
   testMatch: ['<rootDir>/test/**/*.test.ts'],
   testPathIgnorePatterns: [
     '/node_modules/',
     ...omitted,
+    ...testsThatNeed(leftOut),
     ...(process.env.NESTLOCK_TEST_TIER === 'ci' ? RELEASE_TESTS : []),
     ...(process.env.NESTLOCK_TEST_TIER === 'portable' ? LINUX_TESTS : []),
   ],
@@ -57,5 +60,6 @@ module.exports = {
   maxConcurrency: Math.min(20, 10 * cores),
   maxWorkers: Math.min(7, (process.env.NESTLOCK_TEST_TIER === 'main' ? 2 : 4) * cores),
   workerGracefulExitTimeout: 10_000, // Node.js needs longer than the usual 500 ms to free the memory of many test files
-  testTimeout: 900_000, // much longer than the timeout of `until`, whose error is more specific
+  // Much longer than the timeout of `until`, whose error is more specific. The environment lowers it for unit tests.
+  testTimeout: 900_000,
 };

@@ -10,12 +10,26 @@ const MAIN_TESTS = [
   'test/tools/(test-selection|mutants/mutants)\\.test',
 ];
 
+const LOG_TEST = 'test/nest/log\\.test';
+const FAULT_TESTS = 'test/backends/.*/faults(-lease)?\\.test';
+
+const storeTests = (folder) => `test/backends/${folder}/(conformance|faults)(-lease)?\\.test`;
+
+/**
+ * The main tests that need each program. If the program is missing, `npm test` leaves out the files in `whole`. The files
+ * in `partly` still run, and skip the affected tests with `whereInstalled`.
+ */
+const PROGRAM_TESTS = {
+  Redis: { whole: [storeTests('redis'), 'test/nest/bullmq\\.test'], partly: [LOG_TEST] },
+  ZooKeeper: { whole: [storeTests('zookeeper')], partly: [LOG_TEST] },
+  PostgreSQL: { whole: [storeTests('sql/postgres')], partly: [LOG_TEST] },
+  MySQL: { whole: [storeTests('sql/mysql')], partly: [LOG_TEST] },
+  MongoDB: { whole: [storeTests('mongodb')], partly: [] },
+  libfaketime: { whole: [], partly: [FAULT_TESTS] },
+};
+
 /** Matches the main tests that start a server or pause a process. The helpers in `test/support/` can do that only on Linux. */
-const LINUX_TESTS = [
-  'test/nest/(bullmq|log)\\.test',
-  'test/backends/(?!memory/|sqlite/).*/conformance(-lease)?\\.test',
-  'test/backends/.*/faults(-lease)?\\.test',
-];
+const LINUX_TESTS = Object.values(PROGRAM_TESTS).flatMap(({ whole, partly }) => [...whole, ...partly]);
 
 /** Matches the tests that `npm run test:all` runs, but `npm run test:ci` leaves out. They run every week, and before each release. */
 const RELEASE_TESTS = [
@@ -30,6 +44,7 @@ const RELEASE_TESTS = [
   'test/backends/all/(leaders|memory-leaks|once|process-exit|replaced-promise|tickets)\\.test',
   'test/backends/zookeeper/(child-processes|load|long-queue|long-ticks|permit-queue|sockets|configuration/servers)\\.test',
   'test/backends/sql/large-table\\.test',
+  'test/tools/developer-machine/hung-tests\\.test',
   // Cases that have already passed on the same store, repeated with another driver, topology or ORM.
   'test/backends/redis/(conformance/(grace|ioredis5|node-redis)|configuration/.+-ioredis5|iovalkey)\\.test',
   'test/backends/sql/(postgres/pgbouncer-conformance|orms|transactions/(calls-.+|decorators))\\.test',
@@ -40,4 +55,17 @@ const RELEASE_TESTS = [
 /** Checks whether a path with forward slashes matches one of the patterns. */
 const matches = (patterns, path) => patterns.some((pattern) => new RegExp(pattern).test(path));
 
-module.exports = { MAIN_TESTS, LINUX_TESTS, RELEASE_TESTS, matches };
+/** Returns the programs that these files of the main tests need. */
+function programsFor(files) {
+  return Object.keys(PROGRAM_TESTS).filter((program) => {
+    const { whole, partly } = PROGRAM_TESTS[program];
+    return files.some((file) => matches([...whole, ...partly], file));
+  });
+}
+
+/** Returns the patterns of the test files that cannot run without these programs. */
+function testsThatNeed(programs) {
+  return programs.flatMap((program) => PROGRAM_TESTS[program].whole);
+}
+
+module.exports = { MAIN_TESTS, LINUX_TESTS, RELEASE_TESTS, matches, programsFor, testsThatNeed };

@@ -4,6 +4,7 @@ import { mysqlBackend } from 'nestlock/mysql';
 import { postgresBackend } from 'nestlock/postgres';
 import { redisBackend } from 'nestlock/redis';
 import { zookeeperBackend } from 'nestlock/zookeeper';
+import { whereInstalled } from '../support/servers/left-out';
 import { startMariaDb } from '../support/servers/mariadb';
 import { startPostgres } from '../support/servers/postgres';
 import { startRedis } from '../support/servers/redis';
@@ -16,7 +17,7 @@ const bootLine = async (backend: LockBackend): Promise<string[]> => {
 };
 
 describe('the boot says in one line where the locks are kept', () => {
-  it('in Redis, without the password', async () => {
+  whereInstalled('Redis', it)('in Redis, without the password', async () => {
     const server = await startRedis({ conf: ['requirepass s3cret'] });
     const place = `${server.host}:${server.port}`;
     expect(await bootLine(redisBackend(`redis://:s3cret@${place}/2`))).toEqual([
@@ -25,19 +26,21 @@ describe('the boot says in one line where the locks are kept', () => {
     await server.stop();
   });
 
-  it.each([
+  for (const [name, start, create] of [
     ['PostgreSQL', startPostgres, postgresBackend],
     ['MySQL', startMariaDb, mysqlBackend],
-  ] as const)('in %s, without the password', async (name, start, create) => {
-    const server = await start();
-    const { host, pathname } = new URL(server.url);
-    expect(await bootLine(create(server.url))).toEqual([
-      `Locks are kept in ${name} at ${host}, database "${pathname.slice(1)}", table "nestlock".`,
-    ]);
-    await server.stop();
-  });
+  ] as const) {
+    whereInstalled(name, it)(`in ${name}, without the password`, async () => {
+      const server = await start();
+      const { host, pathname } = new URL(server.url);
+      expect(await bootLine(create(server.url))).toEqual([
+        `Locks are kept in ${name} at ${host}, database "${pathname.slice(1)}", table "nestlock".`,
+      ]);
+      await server.stop();
+    });
+  }
 
-  it('in ZooKeeper', async () => {
+  whereInstalled('ZooKeeper', it)('in ZooKeeper', async () => {
     const server = await startZooKeeper();
     expect(await bootLine(zookeeperBackend(server.connectString))).toEqual([
       `Locks are kept in ZooKeeper at ${server.connectString}, below "/nestlock".`,

@@ -4,9 +4,10 @@ import { join, relative } from 'node:path';
 import { nonEmpty } from '../support/non-empty';
 import { MUTANTS } from './mutants/mutants';
 
-const { MAIN_TESTS, LINUX_TESTS, RELEASE_TESTS, matches } = jest.requireActual<
+const { MAIN_TESTS, LINUX_TESTS, RELEASE_TESTS, matches, programsFor } = jest.requireActual<
   Record<`${'MAIN' | 'LINUX' | 'RELEASE'}_TESTS`, string[]> & {
     matches(this: void, patterns: string[], path: string): boolean;
+    programsFor(this: void, files: string[]): string[];
   }
 >('../../scripts/test-selection.cjs');
 
@@ -57,4 +58,15 @@ it('on macOS and Windows, npm test leaves out exactly the tests that import a he
   const needLinux = nonEmpty(listTests('', '--findRelatedTests', ...helpers), 'a test with a server');
   const others = all.filter((file) => matches(MAIN_TESTS, file) && !needLinux.includes(file));
   expect(listTests('portable', ...MAIN_TESTS)).toEqual(nonEmpty(others, 'a test without a server'));
+});
+
+describe('npm test', () => {
+  it.each([
+    ['test/unit/waiting.test.ts', []],
+    ['test/backends/sqlite/faults.test.ts', ['libfaketime']],
+    ['test/backends/redis/conformance.test.ts', ['Redis']],
+    ['test/backends/sql/mysql/faults-lease.test.ts', ['MySQL', 'libfaketime']],
+  ])('installs only the programs that %s needs', (file, programs) => {
+    expect(programsFor([file])).toEqual(programs);
+  });
 });

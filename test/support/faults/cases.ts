@@ -225,6 +225,7 @@ export const CALLER_FAULTS: readonly Case[] = [
   },
   {
     name: 'the wall clock of a process is wrong by an hour: locks still exclude, and tokens increase',
+    shiftsClock: true,
     async play(scenario) {
       const { key } = scenario;
       const [here, ...wrong] = await Promise.all([

@@ -126,6 +126,8 @@ export interface Case {
   readonly needsServer?: boolean;
   /** Whether the case expects a lock to survive its connection, and so does not apply to transactions. */
   readonly needsLease?: boolean;
+  /** Whether the case shifts the clock of a process, which needs libfaketime. */
+  readonly shiftsClock?: boolean;
   play(scenario: Scenario): Promise<void>;
 }
 

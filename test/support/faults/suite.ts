@@ -1,3 +1,4 @@
+import { whereInstalled } from '../servers/left-out';
 import { IS_MAIN_RUN } from '../tier';
 import { CALLER_FAULTS, SERVER_FAULTS } from './cases';
 import { DISTANCE } from './distance';
@@ -22,8 +23,10 @@ export function describeFaults(name: keyof typeof STORES): void {
   );
 
   (store.isSkipped ? describe.skip : describe)(name, () => {
-    for (const fault of [...OUTAGES, ...callerFaults].filter(canHappen))
-      test.concurrent(fault.name, () => Scenario.play(store, place, fault));
+    for (const fault of [...OUTAGES, ...callerFaults].filter(canHappen)) {
+      const declare = fault.shiftsClock ? whereInstalled('libfaketime', test.concurrent) : test.concurrent;
+      declare(fault.name, () => Scenario.play(store, place, fault));
+    }
     for (const fault of [DISTANCE, ...SERVER_FAULTS].filter(canHappen))
       test(fault.name, () => Scenario.play(store, place, fault));
   });

@@ -30,7 +30,7 @@ export async function mongoProgram(): Promise<string> {
 
 async function install(): Promise<void> {
   const micromamba = findProgram('micromamba');
-  if (!micromamba) throw new Error('MongoDB was left out, because neither mongod nor micromamba is in PATH.');
+  if (!micromamba) throw new Error('Neither mongod nor micromamba is in PATH.');
   process.stderr.write(`Installing MongoDB ${VERSION} from conda-forge …\n`);
   const folder = `${PREFIX}.${process.pid}`;
   mkdirSync(dirname(PREFIX), { recursive: true });

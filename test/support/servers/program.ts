@@ -19,11 +19,20 @@ export function chosenProgram(name: string): string | undefined {
   return CHOSEN.map((folder) => join(folder, name)).find(isExecutable);
 }
 
+/**
+ * Whether apt may uninstall a conflicting package. MariaDB's packages replace MySQL's, which GitHub's runners have.
+ * Only these runners are known to be disposable: the variable `CI` is also set on machines that are reused.
+ */
+const MAY_REMOVE_PACKAGES = process.env['RUNNER_ENVIRONMENT'] === 'github-hosted';
+
+/** The apt command that installs packages, without their names. */
+export const APT_INSTALL = `apt-get install ${MAY_REMOVE_PACKAGES ? '' : '--no-remove '}--no-install-recommends`;
+
 /** A shell script that installs the Debian package `$0` unless it is installed. A file lock makes concurrent test processes take turns. */
 const INSTALL = `
   export DEBIAN_FRONTEND=noninteractive
   exec flock /var/lib/dpkg sh -c '
-    install() { apt-get install -y -q --no-install-recommends "$0"; }
+    install() { ${APT_INSTALL} -y -q "$0"; }
     is_installed() { [ "$(dpkg-query -W -f "\\\${db:Status-Status}" "$0" 2>/dev/null)" = installed ]; }
     is_installed || install || { apt-get update -q && install; }
   ' "$0"`;
@@ -31,7 +40,7 @@ const INSTALL = `
 /**
  * Returns the path of a program. If the program is missing, tries to install its Debian package.
  * @param otherwise - advice to add to the error message if the installation fails
- * @throws Error that names the package to install
+ * @throws Error that names the package to install. Its `cause` is a string that says why the installation failed
  */
 export function program(name: string, packageName: string, otherwise = ''): Promise<string> {
   return provide(name, packageName, otherwise, () => findProgram(name));
@@ -59,6 +68,7 @@ async function provide(
   throw new Error(
     `${name} is needed and missing: please install it (on Debian and Ubuntu the package "${packageName}").` +
       `${otherwise && ` ${otherwise}`} It could not be installed automatically: ${problem}`,
+    { cause: problem },
   );
 }
 
@@ -84,7 +94,7 @@ function isExecutable(path: string): boolean {
 async function install(packageName: string): Promise<void> {
   if (!findProgram('apt-get') || !findProgram('flock')) throw new Error('there is no apt-get');
   const root = process.getuid?.() === 0 ? [] : ['sudo', '-n'];
-  if (root.length > 0 && !findProgram('sudo')) throw new Error('this takes root, or sudo without a password');
+  if (root.length > 0 && !findProgram('sudo')) throw new Error('apt needs root, or sudo without a password');
   process.stderr.write(`Installing the package "${packageName}" …\n`);
   const [command = '', ...args] = [...root, 'sh', '-c', INSTALL, packageName];
   await exec(command, args);
