@@ -1,33 +1,41 @@
-// `npm run mutants -- [<part of a name> …] [--suspects | --all]`
+// `npm run mutants -- [<part of a name> …] [--suspects | --all] [--shard <index>/<count>]`
 import { mkdtempSync, realpathSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
+import { describeMissing, installPrograms } from '../../support/servers/missing-programs';
 import { WorkingCopy } from './working-copy';
 import type { Mutant } from './mutant';
-import { MUTANTS } from './mutants';
+import { MUTANTS, shardOf } from './mutants';
 import { type Depth, findDetectingTests } from './detection';
 
-const USAGE = `npm run mutants -- [<part of a name> …] [--suspects | --all]
+const USAGE = `npm run mutants -- [<part of a name> …] [--suspects | --all] [--shard <index>/<count>]
 
 Puts the faults of test/tools/mutants/list into a copy of lib/, one after the other, and runs the tests that reach the changed file until one
 fails: first the suspects that the list names. The exit code says whether all were noticed.
 
   --suspects  runs only the suspects
-  --all       runs all tests that reach the file, and lists each that fails: for finding tests that prove the same`;
+  --all       runs all tests that reach the file, and lists each that fails: for finding tests that prove the same
+  --shard     takes one of <count> equal parts of the mutants, such as 2/8`;
 
 /** How many working copies run tests concurrently. Most tests spend their time waiting. */
 const COPIES = 3;
 
 /** Parses the command line. @throws Error if an argument is invalid */
 function read(): { mutants: readonly Mutant[]; depth: Depth } | undefined {
-  const options = { suspects: { type: 'boolean' }, all: { type: 'boolean' }, help: { type: 'boolean' } } as const;
+  const options = {
+    suspects: { type: 'boolean' },
+    all: { type: 'boolean' },
+    shard: { type: 'string', default: '1/1' },
+    help: { type: 'boolean' },
+  } as const;
   const { values, positionals: parts } = parseArgs({ options, allowPositionals: true });
   if (values.help) return undefined;
   if (values.suspects && values.all) throw new Error('Expected --suspects or --all, got both.');
   const unknown = parts.find((part) => !MUTANTS.some(({ name }) => name.includes(part)));
   if (unknown !== undefined) throw new Error(`Expected a part of the name of a mutant, got "${unknown}".`);
-  const mutants = MUTANTS.filter(({ name }) => parts.length === 0 || parts.some((part) => name.includes(part)));
+  const named = MUTANTS.filter(({ name }) => parts.length === 0 || parts.some((part) => name.includes(part)));
+  const mutants = shardOf(named, values.shard);
   return { mutants, depth: values.all ? 'all' : values.suspects ? 'suspects' : 'first' };
 }
 
@@ -50,6 +58,10 @@ async function judge(mutant: Mutant, copy: WorkingCopy, depth: Depth): Promise<b
 }
 
 async function run(mutants: readonly Mutant[], depth: Depth): Promise<number> {
+  // Install the programs first. A test that timed out during an installation would seem to have detected its mutant.
+  const missing = await installPrograms();
+  if (missing.length > 0) console.error(`These programs could not be installed:\n${describeMissing(missing)}\n`);
+
   const folder = realpathSync(mkdtempSync(join(tmpdir(), 'nestlock-mutants-')));
   process.on('exit', () => rmSync(folder, { recursive: true, force: true, maxRetries: 3 }));
   for (const signal of ['SIGINT', 'SIGTERM']) process.on(signal, () => process.exit(130));

@@ -2,7 +2,7 @@ import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { nonEmpty } from '../../support/non-empty';
 import type { Failure } from './working-copy';
-import { MUTANTS, mutated } from './mutants';
+import { MUTANTS, mutated, shardOf } from './mutants';
 import { type Depth, findDetectingTests } from './detection';
 
 test('each mutant has a name of its own, fits its file, and suspects tests that exist', () => {
@@ -12,6 +12,17 @@ test('each mutant has a name of its own, fits its file, and suspects tests that 
     expect(mutated(mutant, source)).not.toBe(source);
     expect(mutant.suspects.filter((file) => !existsSync(join(__dirname, '../..', file)))).toEqual([]);
   }
+});
+
+test('the shards together contain each mutant once', () => {
+  const shards = [1, 2, 3].map((index) => shardOf(MUTANTS, `${index}/3`));
+  expect(shards.flat()).toHaveLength(MUTANTS.length);
+  expect(new Set(shards.flat())).toEqual(new Set(MUTANTS));
+  for (const shard of shards) expect(shard.length).toBeLessThanOrEqual(Math.ceil(MUTANTS.length / 3));
+});
+
+test.each(['0/3', '4/3', '2', '1/2/3', ''])('the shard "%s" is rejected', (shard) => {
+  expect(() => shardOf(MUTANTS, shard)).toThrow('Expected --shard to be <index>/<count>');
 });
 
 /**

@@ -23,6 +23,24 @@ export const MUTANTS: readonly Mutant[] = [
   ...simulated,
 ];
 
+/**
+ * Returns one of several equal parts of the mutants. Neighbours go to different parts, because they take a similar time.
+ *
+ * @param shard - the part, such as `2/8`
+ * @throws Error if `shard` is invalid
+ */
+export function shardOf(mutants: readonly Mutant[], shard: string): readonly Mutant[] {
+  const match = /^(\d+)\/(\d+)$/.exec(shard);
+  const index = Number(match?.[1]);
+  const count = Number(match?.[2]);
+  if (!match || index < 1 || index > count) {
+    throw new Error(
+      `Expected --shard to be <index>/<count> with an index from 1 to <count>, such as 2/8, got "${shard}".`,
+    );
+  }
+  return mutants.filter((_, position) => position % count === index - 1);
+}
+
 /** Returns the source with the mutation applied. @throws Error unless `from` occurs exactly once */
 export function mutated({ name, file, from, to }: Mutant, source: string): string {
   const parts = source.split(from);
