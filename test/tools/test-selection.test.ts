@@ -16,7 +16,7 @@ const root = join(__dirname, '../..');
 /** Asks Jest which test files it would run. */
 function listTests(tier: '' | 'ci' | 'portable', ...args: string[]): string[] {
   const command = [join(root, 'node_modules/jest/bin/jest.js'), '--listTests', '--json', ...args];
-  const env = { ...process.env, NESTLOCK_TEST_TIER: tier };
+  const env = { ...process.env, NESTLOCK_TEST_TIER: tier, NESTLOCK_TEST_LEFT_OUT: '' };
   const files = JSON.parse(execFileSync(process.execPath, command, { cwd: root, env, encoding: 'utf8' })) as string[];
   return files.map((file) => relative(root, file).replaceAll('\\', '/')).sort();
 }
