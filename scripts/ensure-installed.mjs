@@ -7,7 +7,7 @@ import { fileURLToPath } from 'node:url';
 import { withCheckoutLock } from './checkout-lock.mjs';
 import { ensureCompiled, NATIVE_DRIVERS } from './native-drivers.mjs';
 import { hasTestRunner, isLinked, linkPackages, restoreLink } from './package-links.mjs';
-import { npm, root } from './run.mjs';
+import { npm, root, tool } from './run.mjs';
 
 /**
  * The subset of packages to install for each purpose. With `workspace` (a path relative to `folder`), only the
@@ -33,6 +33,7 @@ export async function ensureInstalled(purpose = 'tests') {
   }
   if (purpose === 'build' && isLinked()) return true;
   if (purpose === 'unit' && hasTestRunner()) return ensureInstalled('main');
+  if (purpose === 'unit' && isLinked() && existsSync(tool('jest'))) return true; // linked beside the demo's packages
   return withCheckoutLock(() => provide(PURPOSES[purpose]));
 }
 
