@@ -1,8 +1,8 @@
 import { execFile } from 'node:child_process';
 import { createHash } from 'node:crypto';
 import { readdirSync } from 'node:fs';
-import { mkdir, readFile, symlink, writeFile } from 'node:fs/promises';
-import { join, relative } from 'node:path';
+import { mkdir, readFile, realpath, symlink, writeFile } from 'node:fs/promises';
+import { dirname, join, relative } from 'node:path';
 import { promisify } from 'node:util';
 import packageJson from '../../package.json';
 import { cachedFolder } from '../package/cached-folder';
@@ -86,5 +86,7 @@ function makeProject(name: string, install: (folder: string) => Promise<unknown>
 }
 
 /** Creates a relative symlink, which still works after the repository is moved. On Windows, only a junction needs no privileges. */
-const linkTo = (target: string, path: string): Promise<void> =>
-  symlink(relative(join(path, '..'), join(root, target)), path, 'junction');
+async function linkTo(target: string, path: string): Promise<void> {
+  const folder = await realpath(dirname(path)); // the root's node_modules is a symlink itself
+  await symlink(relative(folder, join(root, target)), path, 'junction');
+}
