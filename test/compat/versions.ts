@@ -88,5 +88,7 @@ function makeProject(name: string, install: (folder: string) => Promise<unknown>
 /** Creates a relative symlink, which still works after the repository is moved. On Windows, only a junction needs no privileges. */
 async function linkTo(target: string, path: string): Promise<void> {
   const folder = await realpath(dirname(path)); // the root's node_modules is a symlink itself
-  await symlink(relative(folder, join(root, target)), path, 'junction');
+  // The mutants' temporary copies share the packages and the cache of a checkout. Link into that checkout, which outlives them.
+  const checkout = join(await realpath(join(root, 'test/node_modules')), '../..');
+  await symlink(relative(folder, join(checkout, target)), path, 'junction');
 }
