@@ -62,7 +62,8 @@ abstract class LockHttpError extends LockError {
 
   constructor(message: string, details: ErrorDetails & { status: number }) {
     super(message, details);
-    this.status = this.statusCode = details.status;
+    this.statusCode = details.status;
+    this.status = details.status;
   }
 }
 
@@ -92,6 +93,7 @@ export class LockTimeoutError extends LockHttpError {
       ? `The lock is held by the critical section that made this call: ${why}. If that section awaits the call, pass ` +
         '{ reentrant: true } to join its lock. Otherwise raise "waitTimeout".'
       : `The lock is held by another caller: ${why}. Try again later, or raise "waitTimeout".`;
+
     super(message, { key, status });
     this.waited = waited;
     if (holder !== undefined) this.holder = holder;

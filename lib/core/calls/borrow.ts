@@ -15,19 +15,29 @@ export async function borrow(
 ): Promise<{ own: readonly Hold[]; loan: Loan }> {
   const { retains = false } = fn as LockedBody;
   const returned = (signal: AbortSignal): Promise<void> => until(retained.nextReturn(), signal);
-  while (retained.isInUse(engine, keys, options))
+  while (retained.isInUse(engine, keys, options)) {
     await engine.waitOutside(keys, options, since, returned, { isInside: true });
+  }
+
   const loan = retained.lend(engine, keys, options, retains);
   const own = [...loan.holds];
   try {
     if (loan.releases.length > 0) await Promise.all(loan.releases);
+
     const others = keys.filter((key) => !own.some((hold) => hold.key === key));
-    if (others.length === 1) own.push(await engine.hold(others[0]!, options, since));
-    else own.push(...(await engine.holdAll(others, options, since)));
+    if (others.length === 1) {
+      const hold = await engine.hold(others[0]!, options, since);
+      own.push(hold);
+    } else {
+      const holds = await engine.holdAll(others, options, since);
+      own.push(...holds);
+    }
+
     for (const hold of loan.holds) hold.assertHeld();
     return { own: byKey(own), loan };
   } catch (error) {
-    for (const hold of loan.end(own, { error })) void hold.end({ error });
+    const notKept = loan.end(own, { error });
+    for (const hold of notKept) void hold.end({ error });
     throw error;
   }
 }

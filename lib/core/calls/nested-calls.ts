@@ -33,12 +33,15 @@ export class NestedCalls {
   async run<T>({ keys, options, since }: RunCall<T>, run: (nesting: Nesting) => Promise<T>): Promise<T> {
     const joined = options.reentrant ? this.sections.join(keys, options.mode) : [];
     const missing = keys.filter((key) => !joined.some((hold) => hold.key === key));
+
     let unlock: (() => void) | undefined;
     try {
-      if (joined.length > 0 && this.reentryMutex && options.mode === 'exclusive')
-        unlock = await this.reentryMutex.take(joined, options, since);
+      const reentersExclusively = joined.length > 0 && options.mode === 'exclusive';
+      if (reentersExclusively && this.reentryMutex) unlock = await this.reentryMutex.take(joined, options, since);
+
       const around = this.around(missing, options);
       if (around) await this.checkReentry(around, options, 'again');
+
       return await run({ joined, missing, isPart: !around });
     } finally {
       unlock?.();
@@ -51,10 +54,12 @@ export class NestedCalls {
     // A call that does not wait cannot deadlock, so the enclosing critical section does not matter. An optimistic backend is the
     // exception: it blocks no caller, so the nested call would run and then conflict with the enclosing critical section.
     if (waitTimeout === 0 && this.backend.attempts === undefined) return undefined;
+
     let innermost: EnclosingSection | undefined;
     for (const key of keys) {
       const around = this.sections.around(key);
-      if (around && (!innermost || around.depth < innermost.depth)) innermost = around;
+      if (!around) continue;
+      if (!innermost || around.depth < innermost.depth) innermost = around;
     }
     return innermost;
   }
@@ -63,7 +68,9 @@ export class NestedCalls {
   async checkReentry(around: EnclosingSection, { mode }: ResolvedOptions, why: 'again' | 'handle'): Promise<void> {
     const awaiting = await findAwaiting({ otherwise: false });
     if (!awaiting.has(around)) return;
+
     const { hold } = around;
-    throw new LockReentryError(hold.key, hold.mode === 'shared' && mode === 'exclusive' ? 'upgrade' : why);
+    const isUpgrade = hold.mode === 'shared' && mode === 'exclusive';
+    throw new LockReentryError(hold.key, isUpgrade ? 'upgrade' : why);
   }
 }

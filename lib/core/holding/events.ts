@@ -116,10 +116,15 @@ export class LockEvents {
   traceCall<T>(keys: readonly string[], { name, mode, isJob }: ResolvedOptions, call: () => Promise<T>): Promise<T> {
     const trace = { name, keys, mode, ...this.origin };
     if (!isJob) return calls.tracePromise(call, trace);
+
     // Keep a busy lock out of the trace: all instances but one find it busy at each tick.
     let called!: Promise<T>;
     const hideBusy = (error: unknown) => (error instanceof LockTimeoutError ? undefined : called);
-    return calls.tracePromise(() => (called = call()).catch(hideBusy), trace).then(() => called);
+    const traced = calls.tracePromise(() => {
+      called = call();
+      return called.catch(hideBusy);
+    }, trace);
+    return traced.then(() => called);
   }
 
   tickEnded(key: string, name: string | undefined, end: TickEnd): void {
@@ -145,7 +150,10 @@ export class LockEvents {
 
   lost(lease: Lease, { reason, cause }: Loss, hold: Held): void {
     // Operators alert on `lost`, but no work runs under a marker. A running job reports the loss of its own lock.
-    if (lease.options.isMarker) return this.released(hold, lease);
+    if (lease.options.isMarker) {
+      this.released(hold, lease);
+      return;
+    }
 
     // Locks that are lost in a shutdown need no warning here, because the engine logs a single warning for all of them.
     if (reason !== 'shutdown') this.warn(`Lock "${lease.storeKey}" was lost while held (${reason})${because(cause)}`);
@@ -162,7 +170,8 @@ export class LockEvents {
       `Lock "${lease.storeKey}" could not be released, and may stay held until its ttl passes${because(error)}`,
     );
     if (releaseFailed.hasSubscribers) {
-      releaseFailed.publish(this.#event(lease, { held: 0, ...(hold && this.#held(hold)), error }));
+      const details = hold && this.#held(hold);
+      releaseFailed.publish(this.#event(lease, { held: 0, ...details, error }));
     }
   }
 
@@ -177,5 +186,7 @@ export class LockEvents {
 }
 
 function because(cause: unknown): string {
-  return cause === undefined ? '' : `: ${cause instanceof Error ? cause.message : String(cause)}`;
+  if (cause === undefined) return '';
+  const message = cause instanceof Error ? cause.message : String(cause);
+  return `: ${message}`;
 }

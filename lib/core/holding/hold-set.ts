@@ -45,10 +45,12 @@ export class HoldSet implements Lock {
 
   get signal(): AbortSignal {
     if (!this.#controller) {
-      const controller = (this.#controller = new AbortController());
+      const controller = new AbortController();
+      this.#controller = controller;
       setMaxListeners(0, controller.signal);
       this.#listeners = this.#holds.map(({ signal }) => abortWith(controller, signal));
     }
+
     void this.loss; // the getter checks the deadlines, and aborts the signal if one has passed
     return this.#controller.signal;
   }
@@ -62,11 +64,13 @@ export class HoldSet implements Lock {
   }
 
   lostError(result?: unknown): LockLostError {
-    return (this.#holds.find((hold) => hold.loss) ?? this.#holds[0]!).lostError(result);
+    const lost = this.#holds.find((hold) => hold.loss) ?? this.#holds[0]!;
+    return lost.lostError(result);
   }
 
   async release(): Promise<void> {
-    await Promise.all([...this.#holds].reverse().map((hold) => hold.release()));
+    const lastToFirst = [...this.#holds].reverse();
+    await Promise.all(lastToFirst.map((hold) => hold.release()));
   }
 
   get holds(): readonly Hold[] {
@@ -75,7 +79,8 @@ export class HoldSet implements Lock {
 
   /** The `Hold` that is released first, while all others are still held. */
   get last(): Hold {
-    return (this.#own.length > 0 ? this.#own : this.#holds).at(-1)!;
+    const holds = this.#own.length > 0 ? this.#own : this.#holds;
+    return holds.at(-1)!;
   }
 
   /** Removes this set's abort listener from each `Hold`, since a `Hold` of an enclosing critical section outlives the set. */
@@ -90,7 +95,9 @@ export class HoldSet implements Lock {
   /** Ends all holds in reverse order. @throws the error of a transaction that was not committed */
   async end(outcome: Outcome): Promise<EndAnswer> {
     if (this.#holds[0]!.isTransactional) return this.#commit(outcome);
-    const answers = await Promise.all([...this.#holds].reverse().map((hold) => hold.end(outcome)));
+
+    const lastToFirst = [...this.#holds].reverse();
+    const answers = await Promise.all(lastToFirst.map((hold) => hold.end(outcome)));
     return ANSWERS_BY_WEIGHT.find((answer) => answers.includes(answer)) ?? 'released';
   }
 
@@ -100,15 +107,21 @@ export class HoldSet implements Lock {
    */
   async #commit(outcome: Outcome): Promise<EndAnswer> {
     const lost = this.#holds.filter((hold) => hold.loss); // checks each deadline for the last time
-    let next = Promise.resolve('ok' in outcome && lost.length > 0 ? { error: this.lostError() } : outcome);
-    const ends = [...this.#holds].reverse().map((hold) => {
-      const [previous, end] = [next, hold.endAfter(next)];
+    const succeededWithoutLock = 'ok' in outcome && lost.length > 0;
+
+    // `next` is the outcome with which the next hold ends. It resolves when the hold before it has ended.
+    let next = Promise.resolve(succeededWithoutLock ? { error: this.lostError() } : outcome);
+    const lastToFirst = [...this.#holds].reverse();
+    const ends = lastToFirst.map((hold) => {
+      const previous = next;
+      const end = hold.endAfter(next);
       next = end.then(
         (answer) => (answer === 'lost' ? { error: hold.lostError() } : previous),
         (error: unknown) => ({ error }),
       );
       return end;
     });
+
     await next; // waits for the rollbacks before a failed commit is thrown
     const answers = await Promise.all(ends);
     return this.loss ? 'lost' : answers.at(-1)!;
@@ -135,6 +148,7 @@ export function handleOf(lock: Lock, caller: string): readonly Hold[] {
   const holds = lock instanceof HoldSet ? lock.holds : [lock];
   const areHolds = holds.every((hold): hold is Hold => hold instanceof Hold);
   if (areHolds && !holds.some(({ isEntered }) => isEntered)) return holds;
+
   const got = areHolds ? 'the lock of a critical section, which nestlock releases itself' : show(lock);
   throw new LockConfigError(`Expected the argument of ${caller} to be a lock that acquire() has returned, got ${got}.`);
 }
@@ -154,6 +168,7 @@ export function grantOf(lock: Lock, caller: string): Grant {
       `Expected the argument of ${caller} to be the lock that run() passes to its function, got ${show(lock)}.`,
     );
   }
+
   lock.assertHeld();
   const { grant } = hold;
   if (hold.isEntered) return grant;

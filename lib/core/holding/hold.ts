@@ -85,9 +85,11 @@ export class Hold implements Lock, Indexed {
     this.keys = [key];
     this.#fence = lease.fence;
     this.#until = since + options.maxHold;
+
     context.holds.add(this);
     lease.holder = this;
     lease.options = options;
+
     if (lease.loss) this.onLoss(lease.loss);
     if (options.maxHold !== Infinity) this.#after(options.maxHold, () => this.#onMaxHold());
   }
@@ -150,20 +152,25 @@ export class Hold implements Lock, Indexed {
   }
 
   leave(): void {
-    if (--this.#sections === 0) this.#onEmpty?.();
+    this.#sections--;
+    if (this.#sections === 0) this.#onEmpty?.();
   }
 
   /** Resolves when all critical sections under this hold have ended. */
   empty(): Promise<void> {
-    return new Promise((resolve) => (this.#onEmpty = resolve));
+    return new Promise((resolve) => {
+      this.#onEmpty = resolve;
+    });
   }
 
   /** Whether a shutdown can proceed: the lock is held only for `minHold`, or it is unused and is lost or has `onShutdown: 'release'`. */
   get isSettled(): boolean {
     if (this.#isLingering) return true;
     if (this.#sections > 0) return false;
+
     const now = this.#context.clock.now();
-    return !this.#isAwaited || this.#loss !== undefined || now >= this.#until || !this.#lease.isValid(now);
+    if (!this.#isAwaited || this.#loss !== undefined) return true;
+    return now >= this.#until || !this.#lease.isValid(now);
   }
 
   /** Whether a shutdown waits for this hold to end. */
@@ -181,6 +188,7 @@ export class Hold implements Lock, Indexed {
    */
   get loss(): Loss | undefined {
     if (this.#loss || this.#end) return this.#loss;
+
     const now = this.#context.clock.now();
     if (now >= this.#until) this.onLoss({ reason: 'maxHold' });
     else if (!this.#lease.isValid(now)) this.onLoss(this.#lease.loss ?? this.#lease.expiry);
@@ -232,18 +240,20 @@ export class Hold implements Lock, Indexed {
 
   /** Ends this caller's use of the lock. Idempotent. @throws the error of a transaction that was not committed */
   end(outcome: Outcome): Promise<EndAnswer> {
-    return (this.#end ??= this.#endWith(outcome));
+    this.#end ??= this.#endWith(outcome);
+    return this.#end;
   }
 
   /** Like `end`, but waits for the outcome. From now on, only the store's answer can report the lock as lost. */
   endAfter(outcome: Promise<Outcome>): Promise<EndAnswer> {
     this.#alarm?.stop();
     this.#lease.holder = undefined;
-    return (this.#end ??= outcome.then((known) => this.#endWith(known)));
+    this.#end ??= outcome.then((known) => this.#endWith(known));
+    return this.#end;
   }
 
   cancel(error: unknown): void {
-    void (this.#end ??= this.#endWith({ error }, 0)); // without `minHold`, since no critical section has run
+    this.#end ??= this.#endWith({ error }, 0); // without `minHold`, since no critical section has run
   }
 
   leaveInStore(): void {
@@ -276,6 +286,7 @@ export class Hold implements Lock, Indexed {
       void this.end({ ok: true });
       abort?.(this.lostError());
     }
+
     if (!this.#isLingering) return;
     const settle = (): void => this.#settle();
     this.#lease.owner.keep(this.#lease, this.minHoldLeft).then(settle, settle);
@@ -298,19 +309,28 @@ export class Hold implements Lock, Indexed {
   #endWith(outcome: Outcome, minHold = this.#options.minHold): Promise<EndAnswer> {
     const { loss } = this;
     this.#alarm?.stop();
+
     if (loss) {
       // The store may still count the lock as held, so release it. The caller waits for the release only if the loss is due to
       // `maxHold`, because then this process itself has given up the lock.
       const released = this.#release({ error: this.lostError() });
       return loss.reason === 'maxHold' ? released.then(() => LOST) : LOST;
     }
+
     const kept = this.#keptUntil === undefined ? 0 : this.#keptUntil - this.#context.clock.now();
-    if (kept > 0) return this.leaveFor(kept, () => void this.#lease.grant.release(outcome).catch(() => undefined));
+    if (kept > 0) {
+      const releaseInstead = (): void => {
+        this.#lease.grant.release(outcome).catch(() => undefined);
+      };
+      return this.leaveFor(kept, releaseInstead);
+    }
+
     const left = minHold === 0 ? 0 : this.minHoldLeft;
     if (left <= 0) {
       const released = this.#release(outcome);
       return this.#options.confirmRelease ? released : RELEASED;
     }
+
     this.#abort = undefined; // the bound function would keep the critical section's async context in memory
     return this.linger(left, outcome);
   }
@@ -328,11 +348,14 @@ export class Hold implements Lock, Indexed {
     const { lease, context } = this;
     const { key, options, holder } = lease.claim;
     lease.holder = undefined;
+
     try {
       lease.owner.leave(lease);
       const claim = new OwnClaim(key, { ...options, ttl: Math.max(1, Math.ceil(ms)) }, { from: holder });
       const expiry = context.clock.now() + ms;
-      if (await context.backend.resume!(claim)) return this.onAnswer('released');
+      const grant = await context.backend.resume!(claim);
+      if (grant) return this.onAnswer('released');
+
       // If the first reply was lost, a retry can find that the shortened lease has expired.
       return this.onAnswer(context.clock.now() < expiry ? 'lost' : 'unknown');
     } catch (error) {
@@ -344,13 +367,18 @@ export class Hold implements Lock, Indexed {
 
   #release(outcome: Outcome): Promise<EndAnswer> {
     if (!this.#context.holds.has(this)) return this.#releaseAbandoned();
-    const [lease, context] = [this.#lease, this.#context];
+
+    const lease = this.#lease;
+    const context = this.#context;
     lease.holder = undefined;
-    if (!this.#loss && lease.owner.handOff(lease)) {
+
+    const isHandedOff = !this.#loss && lease.owner.handOff(lease);
+    if (isHandedOff) {
       context.events.released(this, lease);
       this.#settle();
       return RELEASED;
     }
+
     return lease.owner.release(lease, outcome).then(
       (answer) => this.onAnswer(answer),
       (error: unknown) => {
@@ -374,8 +402,10 @@ export class Hold implements Lock, Indexed {
   /** Records the store's reply to the release. */
   protected onAnswer(answer: EndAnswer): EndAnswer {
     if (this.#end) this.#settle(); // without `#end`, this is the release after `maxHold`, and the critical section still runs
-    if (answer === 'lost' && !this.#loss) this.onLoss({ reason: 'stolen' });
-    else if (answer !== 'unknown' && !this.#loss) this.#context.events.released(this, this.#lease);
+    if (this.#loss) return answer;
+
+    if (answer === 'lost') this.onLoss({ reason: 'stolen' });
+    else if (answer !== 'unknown') this.#context.events.released(this, this.#lease);
     return answer;
   }
 
@@ -404,7 +434,8 @@ export class Hold implements Lock, Indexed {
   }
 
   #after(ms: number, callback: () => void): void {
-    (this.#alarm ??= new Alarm(this.#context.clock).unref()).set(ms, callback);
+    this.#alarm ??= new Alarm(this.#context.clock).unref();
+    this.#alarm.set(ms, callback);
   }
 }
 sameInAllCopies('Hold', Hold);

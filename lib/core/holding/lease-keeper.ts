@@ -59,14 +59,19 @@ export class LeaseKeeper {
     const due: Lease[] = [];
     let next = Infinity;
     for (const lease of this.#leases) {
-      if (!lease.expire(now)) continue;
-      if (now >= lease.dueAt && !lease.isInFlight && !lease.isGivenUp) due.push(lease);
+      const isValid = lease.expire(now);
+      if (!isValid) continue;
+
+      const isDue = now >= lease.dueAt && !lease.isInFlight && !lease.isGivenUp;
+      if (isDue) due.push(lease);
       else next = Math.min(next, wakeTime(lease));
     }
+
     if (due.length > 0) {
       const renewal = this.#renew(due);
       for (const lease of due) lease.renewal = renewal;
     }
+
     this.#wake(next, now);
   });
 
@@ -76,12 +81,14 @@ export class LeaseKeeper {
       lease.isInFlight = true;
       this.#wake(lease.validUntil, sentAt);
     }
+
     let answers: readonly (number | null | undefined)[] = [];
     try {
       answers = await this.backend.renew(due.map(({ grant }) => grant));
     } catch (error) {
       for (const lease of due) lease.renewalError = error; // becomes the `cause` if the lease expires
     }
+
     const now = this.clock.now();
     due.forEach((lease, i) => {
       if (!this.#leases.has(lease) || !lease.expire(now)) return;
@@ -111,7 +118,8 @@ export class LeaseKeeper {
 
   #wake(at: number, now: number): void {
     // After a system suspend, the pending timer may be overdue by the clock without having fired. In that case, fire it now, once.
-    this.#alarm.setBy(this.#alarm.time <= now ? -Infinity : at, this.#tick);
+    const isOverdue = this.#alarm.time <= now;
+    this.#alarm.setBy(isOverdue ? -Infinity : at, this.#tick);
   }
 }
 

@@ -68,6 +68,8 @@ export class Lease implements Indexed {
     this.receivedAt = clock.now();
     this.handoffUntil = this.receivedAt + Math.min(HANDOFF_MS, claim.ttl / 10);
     this.#clock = clock;
+
+    // If the loss is already known, the backend calls the listener at once, before the owner tracks the lease.
     let isConstructed = false;
     grant.whenLost?.((loss) => {
       if (!isConstructed) this.loss = loss;

@@ -40,6 +40,7 @@ export class OnceCall {
     const sentAt = this.clock.now();
     this.#calledAt ??= sentAt;
     const { now, began } = await this.memory.recall(holding);
+
     // Estimate the store's time at the start of `once()`. Keep the earliest estimate, since a delayed request yields too late a time.
     this.madeAt = Math.min(this.madeAt, now - (sentAt - this.#calledAt));
     return began !== undefined && this.madeAt - began < this.ms;
@@ -57,16 +58,25 @@ export class OnceCall {
    * @throws LockUnavailableError if all retries fail
    */
   async rememberUnder(lock: Hold, holding: Holding, clock: Clock, signal?: AbortSignal): Promise<void> {
-    for (const until = clock.now() + lock.ttl; lock.held; await sleep(clock, RETRY_AFTER)) {
+    const until = clock.now() + lock.ttl;
+    while (lock.held) {
       try {
         return await this.remember(holding);
       } catch (error) {
-        if (error instanceof LockLostError) return lock.onLoss({ reason: error.reason, cause: error.cause });
+        if (error instanceof LockLostError) {
+          lock.onLoss({ reason: error.reason, cause: error.cause });
+          return;
+        }
         if (error instanceof LockShutdownError) return; // `shutdownTimeout` has passed, so `run` reports the lock as lost
         if (this.memory.isTransactional || !(error instanceof LockUnavailableError)) throw error;
-        if (clock.now() < until && !signal?.aborted) continue;
-        throw new LockUnavailableError(`${this.failure}: ${error.message}`, { key: error.key, cause: error });
+
+        const canRetry = clock.now() < until && !signal?.aborted;
+        if (!canRetry) {
+          throw new LockUnavailableError(`${this.failure}: ${error.message}`, { key: error.key, cause: error });
+        }
       }
+
+      await sleep(clock, RETRY_AFTER);
     }
   }
 }

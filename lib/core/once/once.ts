@@ -51,7 +51,8 @@ export class Once {
   async run<T>(args: OnceArguments<T>, remember: unknown): Promise<OnceResult<T>> {
     const records = this.recordsOf(args.keys, 'once()', args.optionsOf);
     const call = new OnceCall(records, oncePeriod('remember', remember), this.backend.clock);
-    return (await call.isDone()) ? { ran: false } : this.runLocked(args, call);
+    if (await call.isDone()) return { ran: false };
+    return this.runLocked(args, call);
   }
 
   /** Acquires the lock, and runs the work unless it is done by then. `onStart` is called just before the work. */
@@ -67,15 +68,20 @@ export class Once {
       const holding = transactions ? { transaction: transactions.tx } : { grant: hold.grant };
       if (await call.isDone(holding, hold)) return undefined;
       if (!lock.held) throw new LockUnavailableError(LOST_BEFORE_WORK, { key, cause: hold.lostError() });
+
       ran = true;
       onStart?.();
       const result = await work(lock);
+
       const record = (): Promise<void> => call.rememberUnder(hold, holding, this.engine.clock, options.signal);
       const { deferRecord } = work as LockedBody;
-      await (deferRecord && this.service.canRetain ? deferRecord(record) : record());
+      const recording = deferRecord && this.service.canRetain ? deferRecord(record) : record();
+      await recording;
+
       this.#warnOfRelease(hold);
       return result; // if the lock was lost, `run` rejects
     };
+
     const annotated = Object.assign(section, { method, isTaken: () => true }, work); // copies its `LockedBody` properties
     const result = await this.service.run<T | undefined>(key, annotated, options);
     return ran ? { ran, result: result as T } : { ran: false };
@@ -90,6 +96,7 @@ export class Once {
     checkCapability(this.backend, 'once', what);
     const [key, ...others] = keys as [string];
     if (others.length > 0) throw new LockConfigError(`${what} needs a single key, got ${keys.length}.`);
+
     return {
       isTransactional: this.backend.transactional === true,
       recall: (holding) => {

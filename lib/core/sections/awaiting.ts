@@ -34,6 +34,7 @@ export function callers(): readonly Frame[] {
         position: `${call.getFileName()}:${call.getLineNumber()}:${call.getColumnNumber()}`,
         isPromiseAll: call.isPromiseAll(),
       }));
+
     Error.captureStackTrace(trace, callers);
     const calls = trace.stack; // formatted on first access
     return Array.isArray(calls) ? (calls as Frame[]) : [];

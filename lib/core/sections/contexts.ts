@@ -28,7 +28,10 @@ export class CapturedContext {
   /** Runs the function in the captured context. */
   run<T>(work: () => T | PromiseLike<T>): Promise<T> {
     return new Promise((resolve, reject) => {
-      this.#calls.push(() => void (async () => work())().then(resolve, reject));
+      this.#calls.push(() => {
+        const result = (async () => work())(); // turns a synchronous error into a rejection
+        void result.then(resolve, reject);
+      });
       this.#wake();
     });
   }
@@ -45,7 +48,11 @@ export class CapturedContext {
   }
 
   #listen(): void {
-    void new Promise<void>((resolve) => (this.#wake = resolve)).then(() => {
+    const woken = new Promise<void>((resolve) => {
+      this.#wake = resolve;
+    });
+
+    void woken.then(() => {
       const calls = this.#calls;
       this.#calls = [];
       this.#listen();

@@ -29,16 +29,19 @@ export async function findAwaiting({ otherwise }: { otherwise: boolean }): Promi
   const all = await awaiting();
   const start = all.findIndex(({ name }) => name === FIND_AWAITING) + 1;
   if (start === 0) return { ...UNKNOWN, has: () => otherwise, hasAwaiter: otherwise };
+
   const callers = applicationFrames(all.slice(start));
   const names = callers.map(({ name }) => name);
-  const sections = names.filter((name) => name === SECTION).length;
-  const last = callers.slice(names.lastIndexOf(SECTION) + 1);
+  const sectionCount = names.filter((name) => name === SECTION).length;
+  const outerFrames = callers.slice(names.lastIndexOf(SECTION) + 1);
+
   return {
     has({ depth, section }) {
-      if (depth <= sections) return true;
+      if (depth <= sectionCount) return true;
+
       // A wrapper such as `@Transactional()` may hide the critical section's frame. So look for the locked method, whose frame is visible.
       const { method } = (section.body ?? {}) as { method?: LockedBy };
-      return depth === sections + 1 && last.some(({ where }) => where === method?.where);
+      return depth === sectionCount + 1 && outerFrames.some(({ where }) => where === method?.where);
     },
     hasAwaiter: callers.length > 0,
     isCombined: callers.some(({ isPromiseAll }) => isPromiseAll),
@@ -55,7 +58,11 @@ function applicationFrames(all: readonly Frame[]): readonly Frame[] {
   for (const caller of all) {
     if (caller.name === OUTERMOST) between = [];
     else between.push(caller);
-    if (caller.name === SECTION) callers.push(...between.splice(0));
+
+    if (caller.name === SECTION) {
+      callers.push(...between);
+      between = [];
+    }
   }
   return [...callers, ...between];
 }

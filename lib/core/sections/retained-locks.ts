@@ -43,9 +43,10 @@ export class RetainedLocks {
 
   /** Checks whether a call must wait because another call of this request is using one of its keys. Readers do not wait for each other. */
   isInUse(owner: object, keys: readonly string[], { permits }: ResolvedOptions): boolean {
-    return this.#slotsOf(owner, keys).some(
-      ({ isInUse, mode }) => isInUse && (mode !== 'shared' || permits !== Infinity),
-    );
+    return this.#slotsOf(owner, keys).some(({ isInUse, mode }) => {
+      const areBothReaders = mode === 'shared' && permits === Infinity;
+      return isInUse && !areBothReaders;
+    });
   }
 
   /** Resolves the next time that a call stops using the request's locks. */
@@ -57,23 +58,36 @@ export class RetainedLocks {
   lend(owner: object, keys: readonly string[], { mode, minHold }: ResolvedOptions, retains: boolean): Loan {
     this.isRequested ||= retains;
     if (retains) this.key ??= keys[0];
+
     const lent: Slot[] = [];
     const releases: Promise<unknown>[] = [];
     for (const slot of this.#slotsOf(owner, keys)) {
       if (slot.isInUse || lent.some(({ key }) => key === slot.key)) continue;
-      if (slot.hold!.hasEnded)
+
+      const coversMode = slot.mode === 'exclusive' || mode === 'shared';
+      const canReuse = coversMode && (retains || minHold === 0);
+      if (slot.hold!.hasEnded) {
         this.#remove([slot]); // the application has called release()
-      else if ((slot.mode === 'exclusive' || mode === 'shared') && (retains || minHold === 0)) lent.push(slot);
-      else releases.push(this.giveUp(owner, [slot.key])!);
+      } else if (canReuse) {
+        lent.push(slot);
+      } else {
+        releases.push(this.giveUp(owner, [slot.key])!);
+      }
     }
+
     const holds = lent.map(({ hold }) => hold!);
     for (const slot of lent) slot.isInUse = true;
-    for (const key of retains && !this.hasEnded ? keys : []) {
-      if (holds.some((hold) => hold.key === key)) continue;
-      const slot = { owner, key, mode, hold: undefined, outcome: undefined, isInUse: true };
-      this.#slots = [...this.#slots, slot];
-      lent.push(slot);
+
+    // Reserve a slot for each key that the call acquires itself, so that the request keeps that lock too.
+    if (retains && !this.hasEnded) {
+      for (const key of keys) {
+        if (holds.some((hold) => hold.key === key)) continue;
+        const slot = { owner, key, mode, hold: undefined, outcome: undefined, isInUse: true };
+        this.#slots = [...this.#slots, slot];
+        lent.push(slot);
+      }
     }
+
     return { holds, releases, end: (all, outcome) => this.#takeBack(lent, all, outcome) };
   }
 
@@ -81,6 +95,7 @@ export class RetainedLocks {
   giveUp(owner: object, keys: readonly string[]): Promise<unknown> | undefined {
     const slots = this.#slotsOf(owner, keys);
     if (slots.length === 0) return undefined;
+
     this.onEarlyRelease();
     return this.#release(slots);
   }
@@ -115,8 +130,11 @@ export class RetainedLocks {
         slot.outcome = outcome;
         slot.isInUse = false;
         retained.push(hold);
-      } else this.#remove([slot]);
+      } else {
+        this.#remove([slot]);
+      }
     }
+
     for (const wake of this.#onReturn.splice(0)) wake();
     return holds.filter((hold) => !retained.includes(hold));
   }

@@ -35,7 +35,11 @@ export class Caller implements Linked<Caller> {
 
   listen(signal: AbortSignal, onAbort: (reason: unknown) => void): void {
     const listener = (): void => onAbort(signal.reason);
-    if (signal.aborted) return listener();
+    if (signal.aborted) {
+      listener();
+      return;
+    }
+
     signal.addEventListener('abort', listener, { once: true });
     this.#stopListening = () => signal.removeEventListener('abort', listener);
   }
@@ -43,8 +47,13 @@ export class Caller implements Linked<Caller> {
   startTimeout(clock: Clock, onTimeout: () => void): void {
     const { waitTimeout } = this.options;
     if (waitTimeout === Infinity) return;
+
     const left = Math.ceil(this.since + waitTimeout - clock.now());
-    if (left <= 0) return onTimeout();
+    if (left <= 0) {
+      onTimeout();
+      return;
+    }
+
     const timer = clock.setTimeout(onTimeout, left);
     this.#stopTimer = () => clock.clearTimeout(timer);
   }

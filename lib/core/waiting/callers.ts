@@ -21,8 +21,10 @@ export class Callers extends LinkedList<Caller> {
 
   override delete(caller: Caller): void {
     if (!this.has(caller)) return;
+
     if (this.#lastAlike && caller.arrival <= this.#lastAlike.arrival) this.#alike--;
     if (caller === this.#lastAlike) this.#lastAlike = caller.previous;
+
     this.#undecided.delete(caller);
     super.delete(caller);
   }
@@ -30,9 +32,10 @@ export class Callers extends LinkedList<Caller> {
   /** Counts the callers at the head of the queue that have the same mode, permits and ttl. Takes amortised constant time. */
   countCompatible(): number {
     let next = this.#lastAlike ? this.#lastAlike.next : this.first;
-    for (; next && canShareGrant(next.options, this.first!.options); next = next.next) {
+    while (next && canShareGrant(next.options, this.first!.options)) {
       this.#lastAlike = next;
       this.#alike++;
+      next = next.next;
     }
     return this.#alike;
   }
@@ -50,12 +53,15 @@ export class Callers extends LinkedList<Caller> {
   /** Empties `#undecided` and returns its callers. Returns none if `holders` is below every caller's `permits`: the lock is not busy. */
   takeUndecided(holders: number): readonly Caller[] {
     if (this.#undecided.size === 0 || holders < this.#fewestPermits) return [];
+
     const callers = [...this.#undecided];
     this.#undecided.clear();
     this.#fewestPermits = Infinity;
     return callers;
   }
 
-  readonly longestMinHold = (): number =>
-    this.#hasMinHold ? this.toArray().reduce((longest, { options }) => Math.max(longest, options.minHold), 0) : 0;
+  readonly longestMinHold = (): number => {
+    if (!this.#hasMinHold) return 0;
+    return this.toArray().reduce((longest, { options }) => Math.max(longest, options.minHold), 0);
+  };
 }

@@ -13,13 +13,19 @@ export class HeldLeases {
   }
 
   add(lease: Lease): void {
-    if (lease.claim.mode === 'exclusive') return void (this.exclusive = [...this.exclusive, lease]);
-    (this.#shared ??= new Set()).add(lease);
+    if (lease.claim.mode === 'exclusive') {
+      this.exclusive = [...this.exclusive, lease];
+      return;
+    }
+
+    this.#shared ??= new Set();
+    this.#shared.add(lease);
     this.#sharedUntil = Math.min(this.#sharedUntil, lease.loss ? -Infinity : lease.validUntil);
   }
 
   delete(lease: Lease): void {
-    if (!this.#shared?.delete(lease)) this.exclusive = this.exclusive.filter((each) => each !== lease);
+    const wasShared = this.#shared?.delete(lease);
+    if (!wasShared) this.exclusive = this.exclusive.filter((each) => each !== lease);
   }
 
   /** Counts the permits that valid leases occupy. An exclusive lease occupies all permits. */
@@ -27,9 +33,11 @@ export class HeldLeases {
     if (this.exclusive.some((lease) => lease.isValid(now))) return Infinity;
     if (!this.#shared) return 0;
     if (now < this.#sharedUntil) return this.#shared.size;
+
     const valid = [...this.#shared].filter((lease) => lease.isValid(now));
-    if (valid.length === this.#shared.size)
+    if (valid.length === this.#shared.size) {
       this.#sharedUntil = valid.reduce((first, { validUntil }) => Math.min(first, validUntil), Infinity);
+    }
     return valid.length;
   }
 }

@@ -7,6 +7,7 @@ export class KeyedMutex {
   async take(keys: readonly string[], signal: AbortSignal): Promise<() => void> {
     const ends: (() => void)[] = [];
     const end = (): void => ends.forEach((each) => each());
+
     try {
       for (const key of keys) {
         const before = this.#last.get(key);
@@ -15,6 +16,7 @@ export class KeyedMutex {
           if (this.#last.get(key) === last) this.#last.delete(key);
         });
         this.#last.set(key, last);
+
         if (before) await until(before, signal);
       }
       return end;
@@ -31,6 +33,7 @@ export function until(settled: Promise<unknown>, signal: AbortSignal): Promise<v
     const abort = (): void => reject(signal.reason as Error);
     if (signal.aborted) abort();
     signal.addEventListener('abort', abort, { once: true });
+
     void settled.then(() => {
       signal.removeEventListener('abort', abort);
       resolve();
