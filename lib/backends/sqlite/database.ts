@@ -38,10 +38,13 @@ export function openDatabase(path: string): Database {
       'The SQLite backend does not support Bun or Deno, whose processes share no monotonic clock. Use Node.js, or another backend.',
     );
   }
+
   // Check access first: otherwise SQLite would leave files behind that other users cannot write.
   if (existsSync(path)) accessSync(path, constants.R_OK | constants.W_OK);
   checkLocation(path);
-  const database = new (loadSqlite())(path);
+
+  const Sqlite = loadSqlite();
+  const database = new Sqlite(path);
   try {
     prepare(database, path);
     return database;
@@ -54,17 +57,21 @@ export function openDatabase(path: string): Database {
 function prepare(database: Database, file: string): void {
   const read = (sql: string): unknown => Object.values(database.prepare(sql).get() as object)[0];
   const isNew = (): boolean => read('SELECT count(*) FROM sqlite_schema') === 0;
+
   database.exec('PRAGMA busy_timeout = 0');
   if (isNew()) database.exec('PRAGMA page_size = 2048; PRAGMA journal_mode = WAL');
+
   database.exec('BEGIN IMMEDIATE');
   if (isNew()) database.exec(TABLES); // checked again, since another process may have created the tables meanwhile
   if (read('PRAGMA application_id') !== APPLICATION)
     throw new LockConfigError(`The file ${file} is another database. Give the locks a file of their own.`);
   if ((read('PRAGMA user_version') as number) > VERSION)
     throw new LockConfigError(`A newer release of nestlock uses the file ${file}. Update this one.`);
+
   // A reboot resets the monotonic clock, so entries with a time in the future predate it. Delete them.
   const times = ['holders[0].since', 'open'].map((name) => `coalesce(entry ->> '$.${name}', 0)`);
   database.prepare(`DELETE FROM lock WHERE key <> '' AND max(${times.join()}) > ?`).run(machineNow());
+
   // Locks need not survive a power failure, so commits do not wait for the disk. The file itself stays consistent.
   database.exec('COMMIT; PRAGMA synchronous = NORMAL; PRAGMA wal_autocheckpoint = 2000');
 }
@@ -75,6 +82,7 @@ export function loadSqlite(): Driver {
   // Avoid `require`: some bundlers and versions of Jest do not know this module.
   const builtIn = process.getBuiltinModule('node:sqlite') as { readonly DatabaseSync: Driver } | undefined;
   if (builtIn) return builtIn.DatabaseSync;
+
   try {
     // Check the version first: loading better-sqlite3 13 or newer before Node.js 22 crashes the process with a segmentation fault.
     if (parseInt(process.versions.node) < 22 && driverVersion() > 12) throw new Error('this version needs Node.js 22');

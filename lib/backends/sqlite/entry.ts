@@ -56,14 +56,19 @@ export class Entry {
     readonly text: string | undefined,
   ) {
     if (text === undefined) return;
+
     const { holders, queue, open, ...others } = JSON.parse(text) as Stored;
     const { now } = this;
     const gone = exitedProcessesOf(holders);
     this.#unknownFields = others;
+
     for (const holder of holders) {
       const { since, until, atLeast, process } = holder;
-      if (since <= now && now < until && (now < atLeast || !gone.has(process))) this.#add(holder);
+      const isUnexpired = since <= now && now < until;
+      const isStillOwned = now < atLeast || !gone.has(process);
+      if (isUnexpired && isStillOwned) this.#add(holder);
     }
+
     for (const waiter of queue) this.queue.set(waiter.id, waiter);
     if (open !== undefined && open <= now) this.open = open;
     for (const { id, process } of this.queue.values()) {
@@ -82,8 +87,11 @@ export class Entry {
   /** Serialises the entry as JSON. Returns `undefined` if there are no holders or waiters. */
   toText(): string | undefined {
     if (this.holders.size + this.queue.size === 0) return undefined;
-    const [holders, queue] = [[...this.holders.values()], [...this.queue.values()]];
-    return JSON.stringify({ ...this.#unknownFields, holders, queue, open: this.next && (this.open ?? this.now) });
+
+    const holders = [...this.holders.values()];
+    const queue = [...this.queue.values()];
+    const open = this.next ? (this.open ?? this.now) : undefined;
+    return JSON.stringify({ ...this.#unknownFields, holders, queue, open });
   }
 
   get first(): Waiter | undefined {
@@ -93,23 +101,34 @@ export class Entry {
   /** The first waiter, if it can have the lock now. */
   get next(): Waiter | undefined {
     const { first } = this;
-    return first && this.holders.size < Math.min(capacityOf(first), ...this.#capacities.keys()) ? first : undefined;
+    if (!first) return undefined;
+
+    const capacity = Math.min(capacityOf(first), ...this.#capacities.keys());
+    return this.holders.size < capacity ? first : undefined;
   }
 
   get state(): LockState {
     const holders = [...this.holders.values()].map(({ label, mode, token, until }) => ({
-      ...{ label, mode, fencingToken: BigInt(token) },
+      label,
+      mode,
+      fencingToken: BigInt(token),
       remainingTime: until - this.now,
     }));
-    const gone = exitedProcessesOf([...this.queue.values()]);
-    return { holders, waiters: [...this.queue.values()].filter(({ process }) => !gone.has(process)).length };
+
+    const queue = [...this.queue.values()];
+    const gone = exitedProcessesOf(queue);
+    const waiters = queue.filter(({ process }) => !gone.has(process)).length;
+    return { holders, waiters };
   }
 
   /** Adds a holder. If `process` is given, the lock is released when that process exits, but not before `minHold` ms have passed. */
   hold(claim: Claim, token: number, minHold: number, process?: string): void {
     const { holder: id, mode, label, ttl } = claim;
     this.leave(id);
-    const [since, atLeast, until] = [this.now, this.now + minHold, this.now + ttl];
+
+    const since = this.now;
+    const atLeast = since + minHold;
+    const until = since + ttl;
     // The properties are listed one by one, since object spread is slow.
     this.#add({ id, mode, permits: limitOf(claim), process, label, token, atLeast, since, until });
   }
@@ -121,7 +140,8 @@ export class Entry {
 
   /** Removes a holder or waiter. Returns whether it held the lock. */
   leave(id: string): boolean {
-    if (this.holders.has(id)) this.#count(capacityOf(this.holders.get(id)!), -1);
+    const holder = this.holders.get(id);
+    if (holder) this.#count(capacityOf(holder), -1);
     if (this.first?.id === id) this.open = undefined;
     this.queue.delete(id);
     return this.holders.delete(id);
@@ -173,22 +193,26 @@ function pidNamespaceOf(platform: string): string | undefined {
 
 /** Checks whether both processes are in the same PID namespace (container), and this process is in a different one. */
 function shareForeignNamespace(a = '', b = ''): boolean {
-  const [ids, others] = [a, b].map((owner) => owner.slice(0, owner.lastIndexOf('/')));
-  return ids === others && ids !== PID_NAMESPACE;
+  const namespaceOfA = a.slice(0, a.lastIndexOf('/'));
+  const namespaceOfB = b.slice(0, b.lastIndexOf('/'));
+  return namespaceOfA === namespaceOfB && namespaceOfA !== PID_NAMESPACE;
 }
 
 /** Returns the processes of these holders or waiters that have exited. */
 function exitedProcessesOf(all: readonly Waiter[]): ReadonlySet<string | undefined> {
-  return new Set([...new Set(all.map(({ process }) => process))].filter(hasExited));
+  const processes = new Set(all.map(({ process }) => process));
+  return new Set([...processes].filter(hasExited));
 }
 
 /** Checks whether the process has certainly exited. Returns `false` for a process in another PID namespace. */
 function hasExited(owner: string | undefined): boolean {
   if (owner === undefined || owner === THIS_PROCESS || !owner.startsWith(`${PID_NAMESPACE}/`)) return false;
+
   const pid = owner.slice(owner.lastIndexOf('/') + 1);
   try {
     process.kill(Number(pid), 0);
-    return process.platform === 'linux' && /\) [ZX] \d/.test(readFileSync(`/proc/${pid}/stat`, 'latin1')); // a zombie process
+    const isZombie = process.platform === 'linux' && /\) [ZX] \d/.test(readFileSync(`/proc/${pid}/stat`, 'latin1'));
+    return isZombie;
   } catch (error) {
     return (error as NodeJS.ErrnoException).code === 'ESRCH';
   }

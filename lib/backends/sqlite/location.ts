@@ -24,7 +24,9 @@ export function realPathOf(path: string): string {
   try {
     return realpathSync.native(path);
   } catch (error) {
-    if ((error as NodeJS.ErrnoException).code !== 'ENOENT' || dirname(path) === path) return path; // opening the file reports the error
+    const isMissing = (error as NodeJS.ErrnoException).code === 'ENOENT';
+    if (!isMissing || dirname(path) === path) return path; // opening the file reports the error
+
     const folder = realPathOf(dirname(path));
     const isLink = lstatSync(path, { throwIfNoEntry: false })?.isSymbolicLink();
     return isLink ? realPathOf(resolve(folder, readlinkSync(path))) : join(folder, basename(path));
@@ -35,16 +37,21 @@ export function realPathOf(path: string): string {
 export function checkLocation(file: string): void {
   if (!existsSync(dirname(file)))
     throw new LockConfigError(`There is no folder ${dirname(file)} for the file of the locks.`);
+
   const stat = statSync(file, { throwIfNoEntry: false });
   if (stat?.isDirectory())
     throw new LockConfigError(`${file} is a folder. Name a file in it, such as ${join(file, 'locks.db')}.`);
+
   if (isOn(NETWORKED, file)) {
     throw new LockConfigError(
       `The file ${file} cannot keep locks, since several machines may share its file system. Use a local disk, or a volume ` +
         'for containers. In WSL, use a path outside /mnt, such as ~/locks.db. For several machines, use another backend.',
     );
   }
-  if (fileSystemOf(file) !== fileSystemOf(dirname(file)) || (stat?.nlink ?? 1) > 1) {
+
+  const isMountedAlone = fileSystemOf(file) !== fileSystemOf(dirname(file));
+  const hasHardLinks = (stat?.nlink ?? 1) > 1;
+  if (isMountedAlone || hasHardLinks) {
     throw new LockConfigError(
       `The file ${file} cannot keep locks under two names, since SQLite finds its "-wal" and "-shm" files by name. ` +
         'Use one name and, in containers, mount the folder, not only the file.',
@@ -62,14 +69,19 @@ export function locationWarning(path: string, file: string): string | undefined 
   const type = fileSystemOf(file);
   const optOut = adviceText({ inCode: ' If the location is intended, set "locationWarning" to false.', inCommand: '' });
   const warning = (problem: string, advice: string): string => `The lock file ${file} ${problem}. ${advice}.${optOut}`;
+
   if (isOn(CONTAINER, file) || isInEmptyDir(file)) {
     const advice = 'On one machine, put the file on a shared volume. For several machines or pods, use another backend';
     return warning('is private to this container or pod, so its locks do not exclude other replicas', advice);
   }
-  if (type === undefined ? file.startsWith('\\\\') : !isOn(LOCAL, file)) {
+
+  const mayBeRemote = type === undefined ? file.startsWith('\\\\') : !isOn(LOCAL, file);
+  if (mayBeRemote) {
     const advice = 'Use a local disk or, with Docker Desktop, a named volume instead of a bind mount';
-    return warning(`is not on a known local file system${type ? ` (0x${type})` : ''}, so locking may fail`, advice);
+    const shownType = type ? ` (0x${type})` : '';
+    return warning(`is not on a known local file system${shownType}, so locking may fail`, advice);
   }
+
   const advice = 'Use an absolute path outside the directories that a deployment replaces';
   if (!isAbsolute(path) && process.env['NODE_ENV'] === 'production')
     return warning('has a relative path, so processes in other working directories use other files', advice);
@@ -87,5 +99,6 @@ export function locationWarning(path: string, file: string): string | undefined 
 /** Checks whether the file is in a Kubernetes `emptyDir` volume, which belongs to one pod. */
 function isInEmptyDir(file: string): boolean {
   const mounts = existsSync('/proc/self/mountinfo') ? readFileSync('/proc/self/mountinfo', 'utf8') : '';
-  return [...mounts.matchAll(/kubernetes\.io~empty-dir\S* (\/\S+)/g)].some(([, point]) => file.startsWith(`${point}/`));
+  const volumes = [...mounts.matchAll(/kubernetes\.io~empty-dir\S* (\/\S+)/g)];
+  return volumes.some(([, mountPoint]) => file.startsWith(`${mountPoint}/`));
 }

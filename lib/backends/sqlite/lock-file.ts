@@ -94,10 +94,12 @@ export class LockFile {
           const result = step();
           this.afterCommit(() => resolve(result));
         } catch (error) {
-          if (!(error instanceof LockLostError || (error as Error).name === 'SyntaxError')) throw error;
+          const concernsOnlyThisStep = error instanceof LockLostError || (error as Error).name === 'SyntaxError';
+          if (!concernsOnlyThisStep) throw error;
           reject(this.#faultOf(error)); // fails only this step, not the rest of the batch
         }
       };
+
       this.#steps.push({ run, reject, since: systemClock.now(), ms });
       this.#writing ??= this.#write();
     });
@@ -131,8 +133,15 @@ export class LockFile {
       await log.datasync().finally(() => log.close());
     };
     // The fallback if the flush fails: it needs no new file descriptor, but blocks the event loop.
-    const checkpoint = (): void => void tryTo(() => this.sql('PRAGMA wal_checkpoint').get());
-    return (this.#nextSync ??= this.#lastSync = this.#lastSync.then(flush).catch(checkpoint));
+    const checkpoint = (): void => {
+      tryTo(() => this.sql('PRAGMA wal_checkpoint').get());
+    };
+
+    if (this.#nextSync === undefined) {
+      this.#lastSync = this.#lastSync.then(flush).catch(checkpoint);
+      this.#nextSync = this.#lastSync;
+    }
+    return this.#nextSync;
   }
 
   /** Returns a cached prepared statement, for use in a step. */
@@ -176,17 +185,23 @@ export class LockFile {
     this.#reuses = 0;
     this.#entries = new Map();
     this.#commitCallbacks = [];
+
     try {
       this.#check();
       if (!this.#database) this.#open();
+
       this.sql('BEGIN IMMEDIATE').run();
-      while (count < this.#steps.length && count - this.#reuses < BATCH) this.#steps[count++]!.run();
+      while (count < this.#steps.length && count - this.#reuses < BATCH) {
+        this.#steps[count]!.run();
+        count++;
+      }
       for (const entry of this.#entries.values()) this.#writeBack(entry);
       this.sql('COMMIT').run();
     } catch (error) {
       if (!isBusy(error)) this.#close(); // rolls back
       return error;
     }
+
     this.#steps.splice(0, count);
     this.#committedAt = systemClock.now();
     for (const callback of this.#commitCallbacks) callback();
@@ -215,6 +230,7 @@ export class LockFile {
   #check(at = this.#checkAt): void {
     const now = machineNow();
     if (!this.#database || now < at) return;
+
     this.#checkAt = now + CHECK_EVERY;
     if (this.#id === idOf(this.file)) return;
     this.#close();
@@ -232,6 +248,7 @@ export class LockFile {
     if (error instanceof LockConfigError || error instanceof LockLostError) return error;
     const adviceOf = (faults: typeof PERMANENT_ERRORS) =>
       faults.find(([pattern]) => pattern.test(messageOf(error)))?.[1];
+
     const what = `The file ${this.file} cannot keep locks`;
     const advice = adviceOf(PERMANENT_ERRORS);
     if (advice) return new LockConfigError(`${what}: ${messageOf(error)}. ${advice}.`, { cause: error });

@@ -38,8 +38,11 @@ export interface SqliteBackendOptions {
 export const fileOf: Check<string> = (name, value) => {
   const text = typeof value === 'string' || value instanceof URL ? unwrapped(String(value)) : '';
   if (/^file:\/(?:\/\/)?(?!\/)/i.test(text)) return fileURLToPath(text);
+
   const plain = text.replace(/^(?:jdbc:)?(?:sqlite3?|file):(?:\/\/)?/i, '').replace(/^~(?=\/)/, homedir); // shells do not expand ~ in a URL
-  if (!/^$|^(undefined|null)$|^:memory:|^\w+:\/\/|[?&]mode=/i.test(plain)) return plain;
+  const namesNoFile = /^$|^(undefined|null)$|^:memory:|^\w+:\/\/|[?&]mode=/i.test(plain);
+  if (!namesNoFile) return plain;
+
   const orMemory = plain.startsWith(':memory') ? ', or use memoryBackend()' : '';
   throw expected(name, `the path of a file such as "locks.db"${orMemory}`, value);
 };
@@ -59,10 +62,12 @@ const OPTIONS = {
  */
 export function sqliteBackend(target: string | URL | OrUndefined<SqliteBackendOptions>): LockBackend {
   warnOfSecondArgument('sqliteBackend', arguments, 'file');
+
   const isFile = typeof target !== 'object' || target instanceof URL;
   const given = resolveOptions('sqliteBackend', isFile ? { file: target } : target, OPTIONS);
   const path = given.file ?? fileOf('file', undefined);
   const absolute = resolve(path); // the working directory may change before the first use
+
   const connect = (): SqliteStore => {
     const file = realPathOf(absolute);
     const warning = given.locationWarning ? () => locationWarning(path, file) : undefined;

@@ -43,7 +43,9 @@ export class SqliteStore implements LockStore {
   readonly #alarm = new Alarm(systemClock);
   /** The keys for which `#poll` has a write pending. */
   readonly #polling = new Set<string>();
-  readonly #onSignal = (): void => void (this.#waiting.size > MAX_KEYS_FOR_WAKEUPS || this.#poll());
+  readonly #onSignal = (): void => {
+    if (this.#waiting.size <= MAX_KEYS_FOR_WAKEUPS) this.#poll();
+  };
 
   /**
    * @param file - the path of the file, with symbolic links resolved
@@ -84,17 +86,23 @@ export class SqliteStore implements LockStore {
     const { key, holder, wait } = claim;
     const pending = new PendingClaim(claim, () => void this.#leave(claim));
     const attempt = { claim, pending };
+
     const step = (): void => {
       if (pending.isSettled) return;
+
       const entry = this.#file.entry(key);
-      const isHeld = entry.holders.has(holder);
-      if (!isHeld) entry.join(claim, this.#wakeFile.id);
-      if (isHeld || entry.next?.id === holder) return this.#grantTo(attempt, entry);
-      if (!wait) return void entry.leave(holder);
-      if (this.#waiting.size === 0) this.#alarm.stop(); // the scheduled poll belongs to an earlier wait
-      this.#schedulePoll(entry.first?.id === holder);
-      this.#waiting.set(key, (this.#waiting.get(key) ?? new Map<string, Attempt>()).set(holder, attempt));
+      const isHolder = entry.holders.has(holder);
+      if (!isHolder) entry.join(claim, this.#wakeFile.id);
+
+      if (isHolder || entry.next?.id === holder) {
+        this.#grantTo(attempt, entry);
+      } else if (wait) {
+        this.#startWaiting(attempt, entry);
+      } else {
+        entry.leave(holder);
+      }
     };
+
     this.#file.write(step).then(
       () => {
         if (!wait) pending.resolve(null);
@@ -110,8 +118,11 @@ export class SqliteStore implements LockStore {
       this.#file.write(() => {
         const entry = this.#file.entry(key);
         const held = entry.holders.get(holder);
-        if (held) Object.assign(held, { since: entry.now, until: Math.max(held.until, entry.now + ttl) });
-        return held ? provableUntil(entry.readAt, ttl) : null;
+        if (!held) return null;
+
+        held.since = entry.now;
+        held.until = Math.max(held.until, entry.now + ttl);
+        return provableUntil(entry.readAt, ttl);
       }),
     );
     return renewalAnswers(renewals);
@@ -121,20 +132,30 @@ export class SqliteStore implements LockStore {
     const { key, holder, from, fence } = claim;
     const isPrevious = (id: string): boolean =>
       from === undefined ? holderPrefixOf(id) === holderPrefixOf(holder) : id === from;
+
     return this.#file.write(() => {
       const entry = this.#file.entry(key);
       const previous = [...entry.holders.values()].find(({ id }) => isPrevious(id));
-      const isSame = previous?.id === holder;
-      if (!previous || (!isSame && fence !== undefined && fence <= previous.token)) return null;
+      if (!previous) return null;
+
+      const isSame = previous.id === holder;
+      const isOutdated = !isSame && fence !== undefined && fence <= previous.token;
+      if (isOutdated) return null;
+
       entry.leave(previous.id);
       const next = this.#reserveTokens(1, fence === undefined ? undefined : Number(fence)); // keeps later tokens above `fence`
-      return this.#hold(claim, entry, isSame ? previous.token : Number(fence ?? next));
+      const token = isSame ? previous.token : Number(fence ?? next);
+      return this.#hold(claim, entry, token);
     });
   }
 
   free(key: string): Promise<boolean> {
-    const evict = (entry: Entry): string[] => [...entry.holders.keys()].filter((id) => entry.leave(id));
-    return this.#file.write(() => evict(this.#file.entry(key)).length > 0);
+    return this.#file.write(() => {
+      const entry = this.#file.entry(key);
+      const holders = [...entry.holders.keys()];
+      for (const id of holders) entry.leave(id);
+      return holders.length > 0;
+    });
   }
 
   inspect(key: string): Promise<LockState> {
@@ -145,13 +166,16 @@ export class SqliteStore implements LockStore {
   async *list(prefix: string): ReturnType<NonNullable<LockBackend['list']>> {
     const sql = `SELECT key FROM lock WHERE key >= ? AND key <> ? ORDER BY key LIMIT ${PAGE}`;
     const start = nameOf(prefix);
-    for (let last = ''; ;) {
+
+    let last = '';
+    for (;;) {
       const page = await this.#file.write(() => {
         const rows = this.#file.sql(sql).all(last || start, last) as { key: string }[];
         const keys = rows.filter(({ key }) => key.startsWith(start)).map(({ key }) => keyOf(key));
         return keys.map((key) => ({ key, ...this.#file.entry(key).state }));
       });
       yield* page.filter(({ holders, waiters }) => holders.length + waiters > 0);
+
       if (page.length < PAGE) return;
       last = nameOf(page.at(-1)!.key);
     }
@@ -168,9 +192,11 @@ export class SqliteStore implements LockStore {
   async remember(key: string, { began, ms }: { began: number; ms: number }, holding: Holding): Promise<void> {
     // If another backend wraps this one, the grant is not a `SqliteGrant` and has no `claim`, so the check for a lost lock is skipped.
     const { claim } = ('grant' in holding ? holding.grant : {}) as Partial<SqliteGrant>;
+
     await this.#file.write(() => {
-      if (claim && !this.#file.entry(claim.key).holders.has(claim.holder))
-        throw new LockLostError(key, { reason: 'stolen' });
+      const isLost = claim && !this.#file.entry(claim.key).holders.has(claim.holder);
+      if (isLost) throw new LockLostError(key, { reason: 'stolen' });
+
       const now = epochMicros() / 1_000;
       const expired = `SELECT key FROM done WHERE until < ? LIMIT ${PURGE}`;
       this.#file.sql(`DELETE FROM done WHERE key IN (${expired})`).run(now);
@@ -196,24 +222,42 @@ export class SqliteStore implements LockStore {
     this.#wakeFile.close();
   }
 
+  /** Records that this process waits for the lock, and schedules a poll. */
+  #startWaiting(attempt: Attempt, entry: Entry): void {
+    const { key, holder } = attempt.claim;
+    if (this.#waiting.size === 0) this.#alarm.stop(); // the scheduled poll belongs to an earlier wait
+    this.#schedulePoll(entry.first?.id === holder);
+
+    const attempts = this.#waiting.get(key) ?? new Map<string, Attempt>();
+    attempts.set(holder, attempt);
+    this.#waiting.set(key, attempts);
+  }
+
   /** Grants a free lock to the next waiters if they are in this process. Otherwise wakes the next waiter's process. */
   #advance(entry: Entry): void {
     const waiting = this.#waiting.get(entry.key);
     // Requeue this process's waiters if they were dropped from the queue for not acquiring a free lock in time.
-    waiting?.forEach(({ claim }, id) => entry.holders.has(id) || entry.join(claim, this.#wakeFile.id));
-    for (let { next } = entry; next; next = entry.next) {
+    waiting?.forEach(({ claim }, id) => {
+      if (!entry.holders.has(id)) entry.join(claim, this.#wakeFile.id);
+    });
+
+    for (let next = entry.next; next; next = entry.next) {
       const attempt = waiting?.get(next.id);
-      if (!attempt && entry.open === undefined) this.#file.afterCommit(() => this.#wakeFile.wake(next.wake));
-      if (!attempt) break;
+      if (!attempt) {
+        if (entry.open === undefined) this.#file.afterCommit(() => this.#wakeFile.wake(next.wake));
+        break;
+      }
       this.#grantTo(attempt, entry);
     }
   }
 
   #grantTo({ claim, pending }: Attempt, entry: Entry): void {
-    const grant = this.#hold(claim, entry, this.#reserveTokens(claim.fences), this.owner);
+    const token = this.#reserveTokens(claim.fences);
+    const grant = this.#hold(claim, entry, token, this.owner);
     this.#file.afterCommit(() => {
       this.#forget(claim);
-      if (!pending.resolve(grant)) void this.#leave(claim);
+      const isAccepted = pending.resolve(grant);
+      if (!isAccepted) void this.#leave(claim);
     });
   }
 
@@ -224,23 +268,30 @@ export class SqliteStore implements LockStore {
    */
   #hold(claim: Claim, entry: Entry, token: number, owner?: string): SqliteGrant {
     const { holder, ttl, fences, minHold = 0 } = claim;
-    let released: ReturnType<Grant['release']> | undefined;
     entry.hold(claim, token, minHold, owner);
     this.#listeners.delete(holder);
+
+    let released: ReturnType<Grant['release']> | undefined;
     return {
       claim,
       fences,
       fence: BigInt(token - fences + 1),
       validUntil: provableUntil(entry.readAt, ttl),
       keptUntil: entry.readAt + minHold,
-      whenLost: (listener) => void this.#listeners.set(holder, listener),
-      release: () => (released ??= this.#release(claim)),
+      whenLost: (listener) => {
+        this.#listeners.set(holder, listener);
+      },
+      release: () => {
+        released ??= this.#release(claim);
+        return released;
+      },
     };
   }
 
   async #release({ key, holder, ttl }: Claim): Promise<ReleaseAnswer> {
     this.#listeners.delete(holder);
-    return (await this.#file.write(() => this.#file.entry(key).leave(holder), ttl)) ? 'released' : 'lost';
+    const wasHeld = await this.#file.write(() => this.#file.entry(key).leave(holder), ttl);
+    return wasHeld ? 'released' : 'lost';
   }
 
   /**
@@ -276,7 +327,11 @@ export class SqliteStore implements LockStore {
   }
 
   readonly #onAlarm = (): void => {
-    if (this.#waiting.size === 0) return this.#wakeFile.close();
+    if (this.#waiting.size === 0) {
+      this.#wakeFile.close();
+      return;
+    }
+
     this.#schedulePoll(false);
     this.#poll();
   };
@@ -285,10 +340,13 @@ export class SqliteStore implements LockStore {
   #poll(): void {
     for (const [key, attempts] of this.#waiting) {
       if (this.#polling.has(key) || this.#mustWait(key, attempts)) continue;
+
       this.#polling.add(key);
       void this.#file
         .write(() => this.#file.entry(key))
-        .catch((error: unknown) => [...attempts.values()].forEach((attempt) => this.#refuse(attempt, error)))
+        .catch((error: unknown) => {
+          for (const attempt of [...attempts.values()]) this.#refuse(attempt, error);
+        })
         .then(() => this.#polling.delete(key));
     }
   }

@@ -18,7 +18,11 @@ export class Sweeper {
 
   /** Tracks whether writing the entry adds or deletes a row, and starts a sweep if one is due. */
   count({ text, holders, queue }: Entry): void {
-    this.#allowance -= Number(holders.size + queue.size > 0) - Number(text !== undefined);
+    const hadRow = text !== undefined;
+    const needsRow = holders.size + queue.size > 0;
+    if (needsRow && !hadRow) this.#allowance--;
+    if (hadRow && !needsRow) this.#allowance++;
+
     if (this.#allowance < 0) this.sweep();
   }
 
@@ -39,6 +43,7 @@ export class Sweeper {
     } catch {
       // Ignored: the next lock operation reports the error.
     }
+
     this.#allowance = Math.max(MIN_GROWTH, rows);
     this.#sweeping = undefined;
   }

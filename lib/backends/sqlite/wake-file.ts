@@ -14,9 +14,13 @@ export class WakeFile {
 
   open(onWake: () => void): void {
     if (this.#watcher) return;
+
     const path = `${this.file}-wake-${this.id}`;
     tryTo(() => writeFileSync(path, '', { flag: 'wx' }));
-    this.#watcher = watchFile(path, (event) => (event === 'rename' ? this.close() : onWake()));
+    this.#watcher = watchFile(path, (event) => {
+      if (event === 'rename') this.close();
+      else onWake();
+    });
     if (!this.#watcher) this.close();
   }
 
@@ -25,12 +29,14 @@ export class WakeFile {
    * Older versions of nestlock create no wake file.
    */
   wake(id: number | undefined): void {
-    if (!touch(`${this.file}-wake-${Number(id)}`)) touch(this.file);
+    const isWoken = touch(`${this.file}-wake-${Number(id)}`);
+    if (!isWoken) touch(this.file);
   }
 
   /** Deletes all wake files, because killed processes leave theirs behind. Live waiters create theirs again. */
   sweep(): void {
-    for (const name of tryTo(() => readdirSync(dirname(this.file))) ?? []) {
+    const names = tryTo(() => readdirSync(dirname(this.file))) ?? [];
+    for (const name of names) {
       const [, file, suffix] = /^(.*)(-wake-\d+)$/.exec(name) ?? [];
       if (file === basename(this.file)) tryTo(() => unlinkSync(this.file + suffix));
     }
@@ -52,7 +58,12 @@ export function watchFile(path: string, listener: (event: string) => void): FSWa
 
 /** Notifies the watchers of a file. Returns whether that succeeded. */
 export function touch(path: string): boolean {
-  return tryTo(() => utimesSync(path, epochMicros() / 1e6, epochMicros() / 1e6) ?? true) ?? false;
+  try {
+    utimesSync(path, epochMicros() / 1e6, epochMicros() / 1e6);
+    return true;
+  } catch {
+    return false;
+  }
 }
 
 /** Runs the action, and returns `undefined` if it throws. */

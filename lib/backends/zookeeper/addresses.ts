@@ -42,7 +42,8 @@ export class Addresses {
   }
 
   next(): string | undefined {
-    return (this.#current = this.#untried.shift());
+    this.#current = this.#untried.shift();
+    return this.#current;
   }
 
   /** Resets the backoff after a successful connection, so that the next reconnect can try all addresses again. */
@@ -53,7 +54,10 @@ export class Addresses {
 
   /** Starts a new pass through all addresses. Repeats the DNS lookup only if the previous pass failed or no address is known. */
   async nextRound(): Promise<void> {
-    if (this.#rounds++ > 0 || this.count === 0) await this.#refresh();
+    const hasPreviousRoundFailed = this.#rounds > 0;
+    this.#rounds++;
+    if (hasPreviousRoundFailed || this.count === 0) await this.#refresh();
+
     const { host_order_deterministic: isOrdered } = this.settings.options as { host_order_deterministic?: unknown };
     this.#untried = isOrdered ? this.#known : shuffled(this.#known);
   }
@@ -62,23 +66,34 @@ export class Addresses {
   async selectResponsive(ms: number): Promise<void> {
     const others = (): string[] => this.#known.filter((address) => address !== this.#current || this.count === 1);
     const probeAll = (addresses: string[]) => Promise.any(addresses.map((address) => probe(address, ms)));
+
     const known = others(); // probed at once, because the name server may have failed together with the silent server
     const probeNew = () => probeAll(others().filter((address) => !known.includes(address)));
-    this.#untried = [await Promise.any([probeAll(known), this.#refresh().then(probeNew)])];
+    const responsive = await Promise.any([probeAll(known), this.#refresh().then(probeNew)]);
+    this.#untried = [responsive];
   }
 
   async #refresh(): Promise<void> {
-    this.#lookup ??= this.#lookUp().finally(() => (this.#lookup = undefined));
-    do await Promise.race([this.#lookup, sleepUnref(this.clock, LOOKUP_TIMEOUT)]);
-    while (this.count === 0 && this.#lookup !== undefined);
+    this.#lookup ??= this.#lookUp().finally(() => {
+      this.#lookup = undefined;
+    });
+
+    do {
+      await Promise.race([this.#lookup, sleepUnref(this.clock, LOOKUP_TIMEOUT)]);
+    } while (this.count === 0 && this.#lookup !== undefined);
   }
 
   /** Resolves the host names, and applies each answer as it arrives. The client's own DNS lookup would block the event loop. */
   async #lookUp(): Promise<void> {
     const lookups = this.settings.servers.map(async ({ host, port }, i) => {
-      return (this.#found[i] = (await lookup(host, { all: true })).map(({ address }) => `${address}:${port}`));
+      const answers = await lookup(host, { all: true });
+      const addresses = answers.map(({ address }) => `${address}:${port}`);
+      this.#found[i] = addresses;
+      return addresses;
     });
-    const found = (await Promise.allSettled(lookups)).map((each) => (each.status === 'fulfilled' ? each.value : []));
+
+    const results = await Promise.allSettled(lookups);
+    const found = results.map((result) => (result.status === 'fulfilled' ? result.value : []));
     if (found.flat().length > 0) this.#found = found; // forget the names that no longer resolve, unless the name server has failed
   }
 }
@@ -86,7 +101,10 @@ export class Addresses {
 /** Resolves with the address when its server replies to `srvr`, a command that needs no session. Any reply counts, even a refusal. */
 async function probe(address: string, ms: number): Promise<string> {
   const colon = address.lastIndexOf(':');
-  const socket = connect(Number(address.slice(colon + 1)), address.slice(0, colon)).unref();
+  const host = address.slice(0, colon);
+  const port = Number(address.slice(colon + 1));
+
+  const socket = connect(port, host).unref();
   socket.write('srvr');
   await once(socket, 'data', { signal: AbortSignal.timeout(Math.ceil(ms)) }).finally(() => socket.destroy());
   return address;

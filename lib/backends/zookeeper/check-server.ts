@@ -9,13 +9,16 @@ import type { Sessions } from './sessions';
 export async function checkServer(sessions: Sessions, settings: ZooKeeperSettings): Promise<string | undefined> {
   const session = await waitForSession(sessions, settings.commandTimeout);
   const { problem, timeout } = session;
+
   if (adviceFor(problem)) {
     throw new LockConfigError(unavailable('ZooKeeper cannot be used', problem).message, { cause: problem });
   }
+
   if (!session.isUsable) {
     const why = problem?.message ?? `no answer from ${settings.connect} within ${settings.commandTimeout} ms`;
     return notAvailableYet('ZooKeeper', why);
   }
+
   if (timeout === settings.sessionTimeout) return undefined;
   return (
     `ZooKeeper granted a session timeout of ${timeout} ms instead of ${settings.sessionTimeout}. Locks stay held for that ` +
@@ -35,6 +38,7 @@ export async function waitForSession(sessions: Sessions, timeout: number): Promi
       sessions.offChange(check);
       resolve(sessions.current);
     };
+
     const timer = setTimeout(done, timeout);
     sessions.onChange(check);
     check();

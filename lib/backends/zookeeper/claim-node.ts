@@ -45,18 +45,24 @@ export class ClaimNode {
   async create(tag: string, label: string | undefined, throwIfSettled: () => void): Promise<Listing> {
     const { lockPath, store } = this;
     const { requests } = this.session;
+
     const found = this.isUnconfirmed ? await this.find() : undefined;
     if (found) return this.#cancelOthers(found);
+
     for (;;) {
       throwIfSettled();
+
       // A session's requests run in order, so a new key costs no further round trip. With `auth`, the node must first be restricted.
-      if (store.settings.auth === undefined && store.isNew(lockPath))
+      if (store.settings.auth === undefined && store.isNew(lockPath)) {
         requests.create(lockPath, '', Flags.container).catch(() => undefined); // the next request fails too if the node is needed
+      }
+
       this.isUnconfirmed = true;
       const path = join(lockPath, prefixOf(this.id) + tag);
       const creating = requests.create(path, label ?? '', Flags.ephemeralSequential);
       const listing = requests.sharedChildren(lockPath);
       listing.catch(() => undefined); // awaited below, unless the creation fails too
+
       try {
         const created = await creating;
         this.name = created.slice(created.lastIndexOf('/') + 1);
@@ -67,6 +73,7 @@ export class ClaimNode {
         await requests.makeContainers(lockPath, store.settings);
         continue;
       }
+
       return this.#cancelOthers(await listing);
     }
   }
@@ -82,6 +89,7 @@ export class ClaimNode {
     } catch (error) {
       if (!hasCode(error, Code.noNode)) throw error;
     }
+
     this.isUnconfirmed = false;
     return undefined;
   }
@@ -90,8 +98,11 @@ export class ClaimNode {
   async #cancelOthers(listing: Listing): Promise<Listing> {
     const names = this.#namesIn(listing);
     if (names.length > 1) await this.#useFirst(names);
+
     for (const name of names) {
-      if (name !== this.name) this.store.cancel(new ClaimNode(this.store, this.session, this.lockPath, this.id, name));
+      if (name === this.name) continue;
+      const duplicate = new ClaimNode(this.store, this.session, this.lockPath, this.id, name);
+      this.store.cancel(duplicate);
     }
     return listing;
   }
@@ -100,14 +111,17 @@ export class ClaimNode {
   async #useFirst(names: readonly string[]): Promise<void> {
     const { requests } = this.session;
     this.name = undefined;
+
     for (const name of names) {
       const owner = await requests.ownerOf(join(this.lockPath, name)).catch((error: unknown) => {
         if (!hasCode(error, Code.noNode)) throw error;
       });
-      if (owner !== this.session.id) continue;
-      this.name = name;
-      break;
+      if (owner === this.session.id) {
+        this.name = name;
+        break;
+      }
     }
+
     this.isUnconfirmed = false;
   }
 

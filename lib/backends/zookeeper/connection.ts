@@ -40,13 +40,17 @@ export class Connection {
     config: object,
     private readonly handlers: ConnectionHandlers,
   ) {
-    const client = (this.#client = new Driver(config));
+    const client = new Driver(config);
+    this.#client = client;
     this.requests = new Requests(client, () => {
       if (this.#isConnected && client.state !== CONNECTED) this.#lose(); // the request found the connection broken
     });
+
     client.on('connect', () => {
       this.#isConnected = true;
-      defer(() => this.#isOver || handlers.onConnected());
+      defer(() => {
+        if (!this.#isOver) handlers.onConnected();
+      });
     });
     client.on('connecting', () => this.#lose());
     client.on('close', (_: unknown, code: number) => {
@@ -56,8 +60,14 @@ export class Connection {
       this.requests.end();
       defer(() => handlers.onDisconnected(code));
     });
-    for (const event of ['deleted', 'changed', 'child'])
-      client.on(event, (_: unknown, path: string) => defer(() => this.#isOver || handlers.onNodeEvent(path)));
+    for (const event of ['deleted', 'changed', 'child']) {
+      client.on(event, (_: unknown, path: string) => {
+        defer(() => {
+          if (!this.#isOver) handlers.onNodeEvent(path);
+        });
+      });
+    }
+
     reserveStaleDescriptors();
     client.init();
   }

@@ -47,7 +47,9 @@ export function tagOf(recipe: Recipe, { mode, permits }: Pick<Contender, 'mode' 
       `Locks with { curator: '${recipe.name}' } are exclusive. For shared locks and permits, use { curator: 'readWrite' }.`,
     );
   }
-  return mode === 'shared' && Number.isSafeInteger(permits) ? `p${permits}-${tag}` : tag;
+
+  const hasLimit = mode === 'shared' && Number.isSafeInteger(permits);
+  return hasLimit ? `p${permits}-${tag}` : tag;
 }
 
 /** Returns a claim's position among the children of the lock's node. @throws LockConfigError if a child belongs to another recipe */
@@ -62,14 +64,19 @@ export function positionOf(own: string | undefined, names: readonly string[], re
  * until its node is deleted.
  */
 function positionsIn(names: readonly string[], recipe: Recipe): ReadonlyMap<string, Position> {
-  const queue = names.map((name) => ({ name, ...parse(name, recipe) })).sort((a, b) => a.number - b.number);
+  const queue = names.map((name) => ({ name, ...parse(name, recipe) }));
+  queue.sort((a, b) => a.number - b.number);
+
   const positions = new Map<string, Position>();
   let lastWriter: string | undefined;
   let limit = Infinity;
   for (const [i, { name, mode, permits }] of queue.entries()) {
     const behind = mode === 'exclusive' ? queue[i - 1]?.name : lastWriter;
     limit = Math.min(limit, permits);
-    positions.set(name, behind === undefined ? (i < limit ? 'held' : 'noPermit') : { behind });
+
+    if (behind === undefined) positions.set(name, i < limit ? 'held' : 'noPermit');
+    else positions.set(name, { behind });
+
     if (mode === 'exclusive') lastWriter = name;
   }
   return positions;
@@ -93,6 +100,7 @@ export function contendersIn(names: readonly string[]): Contenders {
     const positions = positionsIn(own, recipe);
     return own.map((name) => ({ name, mode: parse(name, recipe).mode, isHolder: positions.get(name) === 'held' }));
   });
+
   const holders = all.filter(({ isHolder }) => isHolder);
   return { holders, waiters: all.length - holders.length };
 }
@@ -108,7 +116,9 @@ function groupByPrefix(names: readonly string[], recipe: Recipe): ReadonlyMap<st
   const groups = new Map<string, string[]>();
   for (const name of names) {
     const prefix = read(name, recipe)?.prefix ?? '';
-    if (!groups.get(prefix)?.push(name)) groups.set(prefix, [name]);
+    const group = groups.get(prefix);
+    if (group) group.push(name);
+    else groups.set(prefix, [name]);
   }
   return groups;
 }
@@ -117,10 +127,14 @@ function groupByPrefix(names: readonly string[], recipe: Recipe): ReadonlyMap<st
 function read(name: string, { tags }: Recipe): Contender | undefined {
   for (const mode of ['exclusive', 'shared'] as const) {
     const tag = tags[mode];
-    const [, prefix = '', digits] = (tag && NUMBERS[tag]!.exec(name)) || [];
-    if (digits === undefined) continue;
+    if (!tag) continue;
+    const match = NUMBERS[tag]!.exec(name);
+    if (!match) continue;
+
+    const [, prefix = '', digits] = match;
     const limit = mode === 'shared' ? PERMITS.exec(name)?.[1] : undefined;
-    return { prefix, mode, number: Number(digits) >>> 0, permits: limit === undefined ? Infinity : Number(limit) };
+    const permits = limit === undefined ? Infinity : Number(limit);
+    return { prefix, mode, number: Number(digits) >>> 0, permits };
   }
   return undefined;
 }
@@ -128,12 +142,11 @@ function read(name: string, { tags }: Recipe): Contender | undefined {
 function parse(name: string, recipe: Recipe): Contender {
   const contender = read(name, recipe);
   if (contender) return contender;
+
   const known = Object.values(recipe.tags).map((tag) => `"…${tag}0000000001"`);
+  const setting = adviceText({ inCode: `{ curator: '${recipe.name}' }`, inCommand: `"curator=${recipe.name}"` });
   throw new LockConfigError(
-    `The node of this lock has a child "${name}", but ${adviceText({
-      inCode: `{ curator: '${recipe.name}' }`,
-      inCommand: `"curator=${recipe.name}"`,
-    })} only supports ${known.join(' and ')}. The ` +
+    `The node of this lock has a child "${name}", but ${setting} only supports ${known.join(' and ')}. The ` +
       'client that created it would ignore this lock. Use the same recipe everywhere, or another "root".',
   );
 }

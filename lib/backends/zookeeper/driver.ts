@@ -12,6 +12,7 @@ export function loadZooKeeper(): Driver {
         'Use child processes instead. In Jest, omit "workerThreads"; in Vitest, set pool: "forks".',
     );
   }
+
   return loadDriver<Driver>({
     caller: 'zookeeperBackend',
     name: 'zookeeper',

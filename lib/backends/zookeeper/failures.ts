@@ -53,6 +53,11 @@ export function hasCode(error: unknown, code: number): boolean {
   return error instanceof ZooKeeperError && error.code === code;
 }
 
+/** Checks whether a request failed because the connection or session was lost. */
+export function isConnectionLoss(error: unknown): boolean {
+  return error instanceof ZooKeeperError && error.isConnectionLoss;
+}
+
 export function unavailable(what: string, cause?: unknown): LockUnavailableError {
   return describe(what, cause, adviceFor(cause));
 }

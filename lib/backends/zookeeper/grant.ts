@@ -32,9 +32,12 @@ export class ZooKeeperGrant implements Grant, SessionGrant {
   ) {
     this.session = session;
     this.path = path;
-    const offset = listing.grants++ % TOKENS_PER_CHANGE; // readers that share a listing get different tokens
+
+    const offset = listing.grants % TOKENS_PER_CHANGE; // readers that share a listing get different tokens
+    listing.grants++;
     this.fence = BigInt(listing.zxid) * BigInt(TOKENS_PER_CHANGE) + BigInt(offset);
     this.fences = Math.min(claim.fences, TOKENS_PER_CHANGE - offset);
+
     this.validUntil = session.validUntil;
     if (session.isOver) this.lose({ reason: 'session', cause: new Error('The session with ZooKeeper has ended') });
     else session.grants.add(this);
@@ -58,9 +61,11 @@ export class ZooKeeperGrant implements Grant, SessionGrant {
   #watch(): void {
     this.#unwatch ??= this.session.watches.watch(this.path, (error) => {
       this.#unwatch = undefined;
-      if (hasCode(error, Code.noNode))
+      if (hasCode(error, Code.noNode)) {
         this.lose({ reason: 'stolen', cause: new Error(`Another client has deleted the node "${this.path}"`) });
-      else if (error === undefined && !this.isOver) this.#watch(); // fails with `noNode` if the event was a deletion, not a change
+      } else if (error === undefined && !this.isOver) {
+        this.#watch(); // fails with `noNode` if the event was a deletion, not a change
+      }
     });
   }
 
@@ -78,6 +83,7 @@ export class ZooKeeperGrant implements Grant, SessionGrant {
   }
 
   release(): Promise<ReleaseAnswer> {
-    return (this.#answer ??= this.store.release(this));
+    this.#answer ??= this.store.release(this);
+    return this.#answer;
   }
 }

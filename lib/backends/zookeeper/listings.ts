@@ -28,10 +28,28 @@ export function sharedInBursts(list: (path: string) => Promise<Listing>): (path:
   return (path) => {
     const pending = paths.get(path) ?? { callers: 0 };
     paths.set(path, pending);
-    const send = () => (pending.last = list(path));
-    const sendNext = () => ((pending.next = undefined), send());
-    const listing =
-      ++pending.callers <= MAX_UNSHARED ? send() : (pending.next ??= pending.last!.then(sendNext, sendNext));
-    return listing.finally(() => --pending.callers === 0 && paths.delete(path));
+
+    const send = (): Promise<Listing> => {
+      pending.last = list(path);
+      return pending.last;
+    };
+    const sendNext = (): Promise<Listing> => {
+      pending.next = undefined;
+      return send();
+    };
+
+    pending.callers++;
+    let listing: Promise<Listing>;
+    if (pending.callers <= MAX_UNSHARED) {
+      listing = send();
+    } else {
+      pending.next ??= pending.last!.then(sendNext, sendNext);
+      listing = pending.next;
+    }
+
+    return listing.finally(() => {
+      pending.callers--;
+      if (pending.callers === 0) paths.delete(path);
+    });
   };
 }

@@ -4,7 +4,7 @@ import type { Timeouts } from '../kit/timeouts';
 import { waitForSession } from './check-server';
 import { Code } from './client';
 import { type Contenders, contendersIn } from './contenders';
-import { hasCode, notConnected, unavailable, ZooKeeperError } from './failures';
+import { hasCode, isConnectionLoss, notConnected, unavailable } from './failures';
 import type { ZooKeeperSettings } from './options';
 import { join, keyOf, nodeNameOf } from './paths';
 import type { Requests } from './requests';
@@ -31,12 +31,17 @@ export class OperatorCalls {
   async *list(prefix: string): ReturnType<NonNullable<LockBackend['list']>> {
     const { root } = this.settings;
     const nodes = await this.#run((requests) => requests.children(root).catch(ignoreNoNode));
-    const keys = (nodes?.names ?? []).map(keyOf).filter((key): key is string => key?.startsWith(prefix) === true);
+    const names = nodes?.names ?? [];
+    const keys = names.map(keyOf).filter((key): key is string => key?.startsWith(prefix) === true);
+
     for (let i = 0; i < keys.length; i += LIST_BATCH) {
       const batch = keys.slice(i, i + LIST_BATCH);
       const inspect = (key: string) => this.#run((requests) => this.#inspect(requests, key).catch(ignoreNoAuth));
-      for (const [at, state] of (await Promise.all(batch.map(inspect))).entries())
-        if (state && state.holders.length + state.waiters > 0) yield { key: batch[at]!, ...state };
+      const states = await Promise.all(batch.map(inspect));
+      for (const [at, state] of states.entries()) {
+        const isInUse = state !== undefined && state.holders.length + state.waiters > 0;
+        if (isInUse) yield { key: batch[at]!, ...state };
+      }
     }
   }
 
@@ -53,11 +58,13 @@ export class OperatorCalls {
   async #inspect(requests: Requests, key: string): Promise<LockState> {
     const path = this.#pathOf(key);
     const { holders, waiters } = await contendersAt(path, requests);
+
     const reading = holders.map(async ({ name, mode }): Promise<readonly LockHolder[]> => {
       const node = await dataAt(join(path, name), requests).catch(ignoreNoNode);
       return node ? [{ label: node.data || undefined, mode, fencingToken: undefined, remainingTime: undefined }] : [];
     });
-    return { holders: (await Promise.all(reading)).flat(), waiters };
+    const found = await Promise.all(reading);
+    return { holders: found.flat(), waiters };
   }
 
   #pathOf(key: string): string {
@@ -72,11 +79,9 @@ export class OperatorCalls {
       if (!isUsable) return this.#notConnected(problem);
       return unavailable(`ZooKeeper did not answer within ${commandTimeout} ms`, problem);
     };
-    return this.timeouts.limit(
-      commandTimeout,
-      this.#runWithRetries(operation, this.clock.now() + commandTimeout),
-      late,
-    );
+
+    const deadline = this.clock.now() + commandTimeout;
+    return this.timeouts.limit(commandTimeout, this.#runWithRetries(operation, deadline), late);
   }
 
   #notConnected(problem: unknown): Error {
@@ -87,10 +92,11 @@ export class OperatorCalls {
     for (;;) {
       const session = await waitForSession(this.sessions, this.settings.commandTimeout);
       if (!session.isUsable) throw this.#notConnected(session.problem);
+
       try {
         return await operation(session.requests);
       } catch (error) {
-        const isTemporary = error instanceof ZooKeeperError && error.isConnectionLoss && this.clock.now() < deadline;
+        const isTemporary = isConnectionLoss(error) && this.clock.now() < deadline;
         if (!isTemporary) throw unavailable('ZooKeeper refused the request', error);
         await sleep(this.clock, RETRY_DELAY);
       }
@@ -99,7 +105,8 @@ export class OperatorCalls {
 }
 
 async function contendersAt(path: string, requests: Requests): Promise<Contenders> {
-  return contendersIn((await requests.children(path).catch(ignoreNoNode))?.names ?? []);
+  const listing = await requests.children(path).catch(ignoreNoNode);
+  return contendersIn(listing?.names ?? []);
 }
 
 /** Reads a node's data. `data` is `undefined` if the node's ACL denies access. */

@@ -59,10 +59,12 @@ const ensemble: Check<Ensemble & { readonly connect: string }> = (name, given) =
     withoutPassword(given),
   );
   if (typeof given !== 'string') throw wrong;
+
   const connect = given.trim().replace(/^(?:zookeeper|zk):\/\//i, '');
   const slash = connect.indexOf('/');
   const chroot = slash < 0 ? '' : connect.slice(slash);
   if (chroot.includes(',')) throw new LockConfigError(`${wrong.message} Write the path once, at the end.`);
+
   const servers = connect
     .slice(0, slash < 0 ? undefined : slash)
     .split(',')
@@ -72,6 +74,7 @@ const ensemble: Check<Ensemble & { readonly connect: string }> = (name, given) =
         throw wrong;
       return { host: host.replace(/^\[(.*)\]$/, '$1'), port: Number(port) };
     });
+
   const fault = chroot === '' ? undefined : faultOf(chroot);
   if (fault !== undefined)
     throw new LockConfigError(`Expected "connect" to end with a path, got ${show(chroot)}, ${fault}.`);
@@ -80,8 +83,10 @@ const ensemble: Check<Ensemble & { readonly connect: string }> = (name, given) =
 
 const root: Check<string> = (name, value) => {
   const fault = typeof value === 'string' ? faultOf(value) : 'which is not a string';
-  if (fault === undefined) warnIfWrapped(name, value as string);
-  if (fault === undefined) return value as string;
+  if (fault === undefined) {
+    warnIfWrapped(name, value as string);
+    return value as string;
+  }
   throw new LockConfigError(`Expected "${name}" to be a path such as "/nestlock", got ${show(value)}, ${fault}.`);
 };
 
@@ -126,11 +131,14 @@ export function resolveZooKeeperOptions(target: string | OrUndefined<ZooKeeperBa
       `Expected the argument of zookeeperBackend() to be addresses such as "localhost:2181", or options, ${butGot(target)}`,
     );
   }
+
   const { url, taken } = takeParameters(typeof target.connect === 'string' ? target.connect : '');
   // Validate the addresses first: if a password contains a question mark, the error about unknown parameters would show the rest of it.
   if (url !== '') ensemble('connect', url);
   checkNames('the URL of ZooKeeper', taken, IN_URL);
-  const given = { ...taken, ...target, ...(url !== '' && { connect: url }) };
+
+  const given = { ...taken, ...target };
+  if (url !== '') given.connect = url;
   const { connect, curator, sessionTimeout, ...others } = resolveOptions('zookeeperBackend', given, OPTIONS);
   return {
     ...others,

@@ -12,9 +12,12 @@ const HEARTBEATS = '%sessions';
 /** Encodes a key as a node name, by percent-encoding slashes, percent signs and characters that ZooKeeper does not allow. */
 export function nodeNameOf(key: string): string {
   if (key === '.' || key === '..') return key.replaceAll('.', '%2E');
-  return key.replace(INVALID_IN_KEY, (character) =>
-    [...Buffer.from(character)].map((byte) => `%${byte.toString(16).toUpperCase().padStart(2, '0')}`).join(''),
-  );
+  return key.replace(INVALID_IN_KEY, percentEncode);
+}
+
+function percentEncode(character: string): string {
+  const bytes = [...Buffer.from(character)];
+  return bytes.map((byte) => '%' + byte.toString(16).toUpperCase().padStart(2, '0')).join('');
 }
 
 /** Decodes a node name to its key. Returns `undefined` if no key encodes to this name, such as another client's `50%-off`. */
@@ -31,6 +34,7 @@ export function keyOf(name: string): string | undefined {
 export function faultOf(path: string): string | undefined {
   if (!path.startsWith('/')) return 'which does not begin with a slash';
   if (path === '/') return undefined;
+
   const names = path.split('/').slice(1);
   if (names.includes('')) return 'which has an extra slash';
   if (names.includes('.') || names.includes('..')) return 'and ZooKeeper does not allow "." and ".."';

@@ -54,6 +54,7 @@ export class Requests {
       } catch (error) {
         if (!hasCode(error, Code.noNode)) throw error;
       }
+
       await this.makeContainers(parentOf(path), settings);
       await this.create(path, '', Flags.ephemeral).catch((error: unknown) => {
         // An earlier request created the node, or the server deleted the empty container again.
@@ -135,10 +136,17 @@ export class Requests {
   ): Promise<T> {
     return new Promise((resolve, reject) => {
       const fail = (code: number, message?: string): void => reject(new ZooKeeperError(code, operation, path, message));
-      if (this.#isOver) return fail(Code.invalidState);
+      if (this.#isOver) {
+        fail(Code.invalidState);
+        return;
+      }
+
       const code = start((answer, message, ...values) => {
         this.replies++;
-        defer(() => (answer === Code.ok ? resolve(read(...values)) : fail(answer, message)));
+        defer(() => {
+          if (answer === Code.ok) resolve(read(...values));
+          else fail(answer, message);
+        });
       });
       if (code !== Code.ok) fail(code);
       this.onSent();

@@ -51,9 +51,12 @@ export class SessionLease {
   written(sentAt: number, answeredAt: number): void {
     if (this.#resumedAt !== undefined) this.#extend(this.#resumedAt);
     this.#resumedAt = undefined;
+
     this.#writes.push({ sentAt, answeredAt });
-    while (sentAt - this.#writes[0]!.answeredAt >= this.#timeout * REPORT_INTERVAL)
-      this.#extend(this.#writes.shift()!.sentAt);
+    while (sentAt - this.#writes[0]!.answeredAt >= this.#timeout * REPORT_INTERVAL) {
+      const reported = this.#writes.shift()!;
+      this.#extend(reported.sentAt);
+    }
   }
 
   #extend(activeAt: number): void {

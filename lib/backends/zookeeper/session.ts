@@ -5,7 +5,7 @@ import { Addresses } from './addresses';
 import { Code } from './client';
 import { Connection, type Credentials } from './connection';
 import type { Driver } from './driver';
-import { ZooKeeperError } from './failures';
+import { isConnectionLoss, ZooKeeperError } from './failures';
 import type { ZooKeeperSettings } from './options';
 import { heartbeatPath } from './paths';
 import type { Requests } from './requests';
@@ -107,27 +107,36 @@ export class Session {
     const addresses = this.#addresses;
     if (addresses.isRoundOver) await addresses.nextRound();
     if (this.isOver) return;
+
     const address = addresses.next();
     if (address === undefined) {
       this.#setUsable(false, new Error(`No address was found for "${this.settings.connect}"`));
-      return this.#alarm.set(MAX_DELAY, () => void this.#connect());
+      this.#alarm.set(MAX_DELAY, () => void this.#connect());
+      return;
     }
+
     const { chroot, auth, options } = this.settings;
     const config = { ...DEFAULTS, ...options, connect: address + chroot, timeout: this.timeout, ...this.#credentials };
     this.#connectingSince = this.clock.now();
-    const connection = (this.#connection = new Connection(this.Driver, config, {
+    const connection: Connection = new Connection(this.Driver, config, {
       onConnected: () => this.#connected(connection),
       onDisconnected: (code) => this.#disconnected(code),
       onNodeEvent: (path) => this.watches.notify(path),
-    }));
+    });
+    this.#connection = connection;
     if (auth !== undefined) void connection.requests.authenticate(auth).catch(() => undefined); // a failure closes the client
     const share = Math.min(MAX_DELAY, this.timeout / 2 / addresses.count);
     const deadline = this.#connectingSince + Math.min(this.timeout / 2, share * addresses.backoff);
     const check = (): void => {
       const isLate = this.clock.now() >= deadline;
-      if (!isLate && !connection.hasFailed) return this.#alarm.set(TICK, check);
+      if (!isLate && !connection.hasFailed) {
+        this.#alarm.set(TICK, check);
+        return;
+      }
+
       connection.close();
-      this.#alarm.set(isLate ? 0 : Math.min(MAX_DELAY, TICK * addresses.backoff), () => void this.#connect());
+      const delay = isLate ? 0 : Math.min(MAX_DELAY, TICK * addresses.backoff);
+      this.#alarm.set(delay, () => void this.#connect());
     };
     this.#alarm.set(TICK, check);
   }
@@ -140,11 +149,14 @@ export class Session {
       this.#end(new Error(isOther ? 'The package "zookeeper" did not continue the session. Update nestlock' : shorter));
       return connection.close();
     }
+
     this.#isConnected = true;
     this.#addresses.reset();
     this.timeout = connection.timeout;
+
     if (this.#credentials) this.#lease.resumed(this.#connectingSince, this.timeout);
     else this.#lease.created(this.#connectingSince, this.timeout);
+
     this.#credentials = connection.credentials;
     this.id = this.#credentials.client_id;
     this.#sendHeartbeat().catch(() => undefined);
@@ -155,6 +167,7 @@ export class Session {
     this.#isConnected = false;
     this.#heartbeat = undefined;
     this.#alarm.stop();
+
     if (code === undefined) {
       this.#setUsable(false, undefined);
       void this.#connect();
@@ -164,12 +177,14 @@ export class Session {
       this.problem = new ZooKeeperError(Code.authFailed, 'authenticate', 'digest');
       this.#end(new Error('ZooKeeper refused the authentication', { cause: this.problem }));
     }
+
     this.watches.notifyAll(new ZooKeeperError(Code.connectionLoss, 'watch', '*'));
   }
 
   #end(cause: Error): void {
     this.isOver = true;
-    this.#isConnected = this.isUsable = false;
+    this.isUsable = false;
+    this.#isConnected = false;
     this.#alarm.stop();
     for (const grant of [...this.grants]) grant.lose({ reason: 'session', cause });
     this.onChange();
@@ -185,11 +200,13 @@ export class Session {
   /** Sends a heartbeat unless one is in flight. */
   #sendHeartbeat(): Promise<void> {
     if (this.#heartbeat) return this.#heartbeat;
+
     this.#scheduleHeartbeat(this.clock.now());
     const heartbeat = this.#renewLease().finally(() => {
       if (this.#heartbeat === heartbeat) this.#heartbeat = undefined;
     });
-    return (this.#heartbeat = heartbeat);
+    this.#heartbeat = heartbeat;
+    return heartbeat;
   }
 
   /**
@@ -205,11 +222,16 @@ export class Session {
       this.#tolerance = this.timeout / 2; // the next server may be just as slow
       connection.abandon();
     };
+
     this.#alarm.set(this.timeout / HEARTBEATS, () => {
-      if (!this.#heartbeat) return void this.#sendHeartbeat().catch(() => undefined);
+      if (!this.#heartbeat) {
+        this.#sendHeartbeat().catch(() => undefined);
+        return;
+      }
+
       this.#scheduleHeartbeat(lastSentAt);
-      if (isSilent() && this.clock.now() - lastSentAt > this.#tolerance)
-        this.#addresses.selectResponsive(this.timeout / HEARTBEATS).then(move, () => undefined);
+      const isOverdue = isSilent() && this.clock.now() - lastSentAt > this.#tolerance;
+      if (isOverdue) this.#addresses.selectResponsive(this.timeout / HEARTBEATS).then(move, () => undefined);
     });
   }
 
@@ -217,16 +239,17 @@ export class Session {
     const connection = this.#connection;
     const path = heartbeatPath(this.settings.root, this.id);
     const sentAt = this.clock.now();
+
     try {
       await this.requests.writeEphemeral(path, this.settings);
       if (connection !== this.#connection) throw new ZooKeeperError(Code.connectionLoss, 'set', path);
+
       this.#lease.written(sentAt, this.clock.now());
       this.#tolerance = Math.max(2 * (this.clock.now() - sentAt), 0.8 * this.#tolerance);
       this.#setUsable(true, undefined);
       for (const grant of this.grants) grant.onRenewed();
     } catch (error) {
-      const isConnectionLoss = error instanceof ZooKeeperError && error.isConnectionLoss;
-      if (!isConnectionLoss && !this.isOver) this.#setUsable(false, error as Error);
+      if (!isConnectionLoss(error) && !this.isOver) this.#setUsable(false, error as Error);
       throw error;
     }
   }

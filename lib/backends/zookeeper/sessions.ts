@@ -34,9 +34,14 @@ export class Sessions {
   close(): void {
     this.isClosed = true;
     const session = this.current;
-    if (session.grants.size === 0) return session.end();
+    if (session.grants.size === 0) {
+      session.end();
+      return;
+    }
+
     session.stopRenewing();
-    this.clock.setTimeout(() => session.end(), Math.max(0, session.validUntil - this.clock.now()) + 1);
+    const remaining = Math.max(0, session.validUntil - this.clock.now());
+    this.clock.setTimeout(() => session.end(), remaining + 1);
   }
 
   #start(): Session {
@@ -47,7 +52,8 @@ export class Sessions {
   #changed(session: Session): void {
     if (session !== this.current) return;
     if (session.isOver && !this.isClosed) {
-      this.clock.setTimeout(() => this.#replace(), session.problem ? RETRY_DELAY : 0).unref?.();
+      const delay = session.problem ? RETRY_DELAY : 0;
+      this.clock.setTimeout(() => this.#replace(), delay).unref?.();
     }
     this.#notify();
   }

@@ -19,10 +19,13 @@ export class Watches {
   /** Adds a callback for a node that is already watched on the server. Returns a function that removes the callback. */
   listen(path: string, callback: WatchCallback): () => void {
     const callbacks = this.#callbacks.get(path) ?? new Set();
-    this.#callbacks.set(path, callbacks.add(callback));
+    callbacks.add(callback);
+    this.#callbacks.set(path, callbacks);
+
     return () => {
-      if (callbacks.delete(callback) && callbacks.size === 0 && this.#callbacks.get(path) === callbacks)
-        this.#callbacks.delete(path);
+      const wasListening = callbacks.delete(callback);
+      const wasLast = wasListening && callbacks.size === 0;
+      if (wasLast && this.#callbacks.get(path) === callbacks) this.#callbacks.delete(path);
     };
   }
 
