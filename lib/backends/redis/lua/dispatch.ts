@@ -1,0 +1,72 @@
+/*
+ * Running the operations of one call. Each operation tries the fast path first, and then the slow path.
+ *
+ * KEYS and ARGV contain the keys and arguments of all operations, one operation after another. An operation's error
+ * becomes its reply, and does not stop the others, unless it shows that the server accepts no writes.
+ *
+ * The operations for the records of `once` are implemented here. ARGV: `recall - -`, `remember began ms id`, `forget
+ * -`. They use the key `:done`, the start time of the last successful `once` call in µs. `remember` also gets the
+ * holder key.
+ */
+
+/** Ends `createSlowPath`: returns the function that selects the keys of an operation, and runs it. */
+export const DISPATCH = `
+  return function(operation, arg, key)
+    local id, ttl = ARGV[arg + 1], tonumber(ARGV[arg + 2])
+    if operation == 'renewShared' then
+      shared = KEYS[key]
+      return renewShared(id, ttl)
+    elseif operation == 'renewLimit' then
+      extend(KEYS[key], ttl)
+      return 1
+    elseif operation == 'recall' then
+      return { us, redis.call('GET', KEYS[key]) }
+    elseif operation == 'remember' then
+      local holder = ARGV[arg + 3]
+      if holder ~= '-' and redis.call('GET', KEYS[key + 1]) ~= holder then return 0 end
+      local began = math.max(tonumber(id), tonumber(redis.call('GET', KEYS[key])) or 0)
+      redis.call('SET', KEYS[key], int(began), 'PX', int(ttl))
+      return 1
+    elseif operation == 'forget' then
+      local began = redis.pcall('GET', KEYS[key])
+      return type(began) == 'string' and began:match('^%d+$') and redis.call('DEL', KEYS[key]) or 0
+    end
+    lock, shared, queue, claims, fence, limited = unpack(KEYS, key, key + 5)
+    -- Consecutive releases of one lock share the last one's grant step.
+    if operation == 'release' or operation == 'drop' then
+      return release(id, operation == 'release' and not (ARGV[arg + 2] == 'release' and KEYS[key + 6] == lock))
+    end
+    if operation == 'reclaim' then return reclaim(id, ttl, tonumber(ARGV[arg + 3]), tonumber(ARGV[arg + 4])) end
+    if operation == 'inspect' then return inspect() end
+    if operation == 'free' then return free(id) end
+    if operation == 'resume' then return resume(id, ttl, tonumber(ARGV[arg + 3]), ARGV[arg + 4]) end
+    if operation == 'outdate' then return outdate(id, ttl) end
+    return acquire(id, operation == 'acquire' and 'x' or 's', ttl, ARGV[arg + 3], ARGV[arg + 4])
+  end`;
+
+/** Ends the script: collects one reply for each operation. */
+export const RUN_OPERATIONS = `
+-- How many keys and arguments an operation has, unless it acquires a lock.
+local SIZES = {
+  renew = { 1, 3 }, renewShared = { 1, 3 }, renewLimit = { 1, 3 }, recall = { 1, 3 }, remember = { 2, 4 }, forget = { 1, 2 },
+  release = { 6, 2 }, drop = { 6, 2 }, inspect = { 6, 2 }, free = { 6, 2 }, outdate = { 6, 3 }
+}
+local replies, key, arg, slowPath = {}, 1, 1, nil
+while true do
+  local operation, ok = ARGV[arg], true
+  if not reply then
+    slowPath = slowPath or createSlowPath()
+    ok, reply = pcall(slowPath, operation, arg, key)
+    if not ok and type(reply) ~= 'table' then reply = redis.error_reply(reply) end
+  end
+  -- The server is now a replica, or has too few replicas, so nothing was written. Failing the whole call makes the
+  -- client find the primary.
+  if type(reply) == 'table' and reply.err and (reply.err:find('READONLY', 1, true) or reply.err:find('NOREPLICAS', 1, true)) then
+    return reply
+  end
+  replies[#replies + 1] = reply
+  local keys, args = unpack(SIZES[operation] or { 6, 5 })
+  key, arg = key + keys, arg + args
+  if not KEYS[key] then return replies end
+  reply = fastPath(key, arg)
+end`;
