@@ -48,7 +48,8 @@ export const DISPATCH = `
 export const RUN_OPERATIONS = `
 -- How many keys and arguments an operation has, unless it acquires a lock.
 local SIZES = {
-  renew = { 1, 3 }, renewShared = { 1, 3 }, renewLimit = { 1, 3 }, recall = { 1, 3 }, remember = { 2, 4 }, forget = { 1, 2 },
+  renew = { 1, 3 }, renewShared = { 1, 3 }, renewLimit = { 1, 3 },
+  recall = { 1, 3 }, remember = { 2, 4 }, forget = { 1, 2 },
   release = { 6, 2 }, drop = { 6, 2 }, inspect = { 6, 2 }, free = { 6, 2 }, outdate = { 6, 3 }
 }
 local replies, key, arg, slowPath = {}, 1, 1, nil
@@ -61,7 +62,8 @@ while true do
   end
   -- The server is now a replica, or has too few replicas, so nothing was written. Failing the whole call makes the
   -- client find the primary.
-  if type(reply) == 'table' and reply.err and (reply.err:find('READONLY', 1, true) or reply.err:find('NOREPLICAS', 1, true)) then
+  if type(reply) == 'table' and reply.err
+    and (reply.err:find('READONLY', 1, true) or reply.err:find('NOREPLICAS', 1, true)) then
     return reply
   end
   replies[#replies + 1] = reply

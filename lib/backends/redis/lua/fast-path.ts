@@ -30,7 +30,8 @@ local function fastPath(key, arg)
   if operation == 'renew' then
     if redis.pcall('GET', lock) ~= id then return 0 end
     return redis.call('PTTL', lock) > tonumber(ARGV[arg + 2]) and 1 or redis.call('PEXPIRE', lock, ARGV[arg + 2])
-  elseif (operation ~= 'acquire' and operation ~= 'release') or redis.call('EXISTS', KEYS[key + 1], KEYS[key + 2]) > 0 then
+  elseif (operation ~= 'acquire' and operation ~= 'release')
+    or redis.call('EXISTS', KEYS[key + 1], KEYS[key + 2]) > 0 then
     return nil
   elseif operation == 'release' then
     local holder = redis.pcall('GET', lock)

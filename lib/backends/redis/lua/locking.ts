@@ -67,7 +67,9 @@ export const RELEASE = `
     removeWaiter(id)
     -- If the last waiter holds a trial grant, all waiters have had their turn. One that has missed it retries when the
     -- trial ends.
-    if grants and not (expiry and tonumber(redis.call('ZSCORE', shared, lastWaiter()) or 0) > now) then grantStep(nil) end
+    if grants and not (expiry and tonumber(redis.call('ZSCORE', shared, lastWaiter()) or 0) > now) then
+      grantStep(nil)
+    end
     return held and 1 or 0
   end`;
 

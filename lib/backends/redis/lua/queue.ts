@@ -52,7 +52,8 @@ export const GRANT_STEP = `
   -- Notifies a waiter. Returns whether the message was published.
   local function notify(id, claim, kind, token, expiry)
     if claim.channel == '-' then return false end
-    local reply = redis.pcall('PUBLISH', claim.channel, table.concat({ id, kind, int(token), int(us), int(expiry) }, ' '))
+    local reply = redis.pcall('PUBLISH', claim.channel,
+      table.concat({ id, kind, int(token), int(us), int(expiry) }, ' '))
     return type(reply) == 'number'
   end
 
