@@ -39,7 +39,11 @@ export class MysqlConnection extends Connection<MysqlConnectionOfPool> {
 
   execute(sql: string, values?: StatementDetails['values']): Promise<readonly MysqlResult[]> {
     return new Promise((resolve, reject) => {
-      if (this.failure) return reject(this.failure);
+      if (this.failure) {
+        reject(this.failure);
+        return;
+      }
+
       this.#running.add(reject);
       send(this.client, sql, values, (error, results) => {
         this.#running.delete(reject);

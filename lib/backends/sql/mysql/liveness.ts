@@ -30,6 +30,7 @@ export class Liveness {
       const { status } = result!;
       return status === undefined ? undefined : (status & Status.inTransaction) !== 0;
     }
+
     const [ours, theirs] = await Promise.all([this.#fenceOf(connection, row), this.#fenceOf(database, row)]);
     return ours === stamp && theirs !== stamp;
   }
@@ -38,22 +39,24 @@ export class Liveness {
     const [result] = await database.query(
       `SELECT COMMAND AS command FROM information_schema.PROCESSLIST WHERE ${isThread(session)}`,
     );
+
     const [thread] = result!.rows;
     if (!thread || thread['command'] === 'Killed') return false;
     // An idle session is inconclusive: its last response may have been lost, and the server closes it once it has idled for the ttl.
     if (!['Query', 'Execute'].includes(textOf(thread['command']))) return undefined;
     if (stamp === NOT_LOCKED) return true;
     if (stamp === SHARED) return this.#isLocked(database, row);
+
     // Check that our fencing token is written but uncommitted. A locked row is no proof, since another transaction may hold it by now.
-    return (
-      (await this.#fenceOf(database, row, UNCOMMITTED)) === stamp && (await this.#fenceOf(database, row)) !== stamp
-    );
+    const written = await this.#fenceOf(database, row, UNCOMMITTED);
+    if (written !== stamp) return false;
+    const committed = await this.#fenceOf(database, row);
+    return committed !== stamp;
   }
 
   async #fenceOf(database: Pick<Database, 'query'>, row: string, before?: string): Promise<string | undefined> {
-    const [result] = await database.query(`SELECT fence FROM ${this.names.table} WHERE \`key\` = ${literal(row)}`, {
-      before,
-    });
+    const select = `SELECT fence FROM ${this.names.table} WHERE \`key\` = ${literal(row)}`;
+    const [result] = await database.query(select, { before });
     const [found] = result!.rows;
     return found && textOf(found['fence']);
   }

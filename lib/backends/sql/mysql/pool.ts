@@ -45,17 +45,15 @@ export class MysqlPools implements PoolDriver<MysqlPool> {
     // Ignore `resetOnRelease`: a reset would restore the server's default for "autocommit".
     const { resetOnRelease: _, ...options } = this.settings.options as { resetOnRelease?: unknown };
     const { createPool } = loadMysql2();
-    return withSessionDefaults(
-      coreOf(
-        createPool({
-          connectTimeout: commandTimeout,
-          ...(strategy !== 'lease' && { connectionLimit: poolSizeFor(this.settings) }),
-          ...this.#address,
-          ...options,
-          ...(this.#address && { uri: this.#address.uri }),
-        }),
-      ),
-    );
+
+    const pool = createPool({
+      connectTimeout: commandTimeout,
+      ...(strategy !== 'lease' && { connectionLimit: poolSizeFor(this.settings) }),
+      ...this.#address,
+      ...options,
+      ...(this.#address && { uri: this.#address.uri }),
+    });
+    return withSessionDefaults(coreOf(pool));
   }
 
   createPoolLike(application: () => MysqlPool): CorePool {
@@ -63,17 +61,25 @@ export class MysqlPools implements PoolDriver<MysqlPool> {
     const connectionLimit = poolSizeFor(this.settings, this.sizeOf(core));
     const Pool = driverClassOf(core, 'getConnection') as new (options: object) => CorePool;
     const configOf = (): ConnectionConfig => this.#connectionConfig(coreOf(application()).config.connectionConfig);
+
     const pool = new Pool({
       config: {
-        ...{ connectionLimit, maxIdle: connectionLimit, idleTimeout: 60_000, waitForConnections: true, queueLimit: 0 },
+        connectionLimit,
+        maxIdle: connectionLimit,
+        idleTimeout: 60_000,
+        waitForConnections: true,
+        queueLimit: 0,
         /** Returns a new copy for each connection, because a connection may modify its config. */
         get connectionConfig() {
           return configOf();
         },
       },
     });
+
     // Forward the event: the application may use it to initialise connections, for example with SET ROLE.
-    pool.on('connection', (connection) => void coreOf(application()).emit('connection', connection));
+    pool.on('connection', (connection) => {
+      coreOf(application()).emit('connection', connection);
+    });
     return withSessionDefaults(pool);
   }
 
@@ -112,6 +118,7 @@ export class MysqlPools implements PoolDriver<MysqlPool> {
   async prepareBorrowed(connection: MysqlConnection): Promise<void> {
     const [result] = await connection.query('SELECT @@autocommit AS autocommit');
     if (Number(result!.rows[0]!['autocommit']) === 1) return;
+
     connection.release();
     throw new Error(
       "the server accepts no further connection, and the pool's connections have autocommit = 0. Allow the user more connections",
@@ -126,6 +133,7 @@ export class MysqlPools implements PoolDriver<MysqlPool> {
     const { before, values } = details;
     if (before !== undefined) await connection.query(before);
     if (!values) return connection.query(sql);
+
     if (this.#canPrepare) {
       try {
         return await connection.execute(sql, values);
@@ -154,7 +162,11 @@ export class MysqlPools implements PoolDriver<MysqlPool> {
       "SELECT ID AS id, INFO REGEXP '.(lease|transaction|optimistic|done):' AS ours FROM information_schema.PROCESSLIST " +
         `WHERE COMMAND <> 'Sleep' AND ID <> CONNECTION_ID() AND (${threads.join(' OR ')})`,
     )) as [Result];
-    for (const { id, ours } of rows) if (ours === '1') await query(`KILL ${Number(id)}`).catch(() => undefined); // the thread may be gone
+
+    for (const { id, ours } of rows) {
+      if (ours === '1') await query(`KILL ${Number(id)}`).catch(() => undefined); // the thread may be gone
+    }
+
     const ids = rows.map(({ id }) => Number(id));
     return abandoned.map(({ connection }) => connection).filter(({ client }) => ids.includes(client.threadId!));
   }

@@ -34,8 +34,10 @@ export class MysqlSession {
       lockTimeout: 'innodb_lock_wait_timeout',
       statementTime,
     };
+
     const columns = Object.entries(names).map(([name, variable]) => `@@SESSION.${variable} AS ${name}`);
     const [result] = await connection.query(`SELECT ${columns.join(', ')}`);
+
     const values = Object.fromEntries(Object.entries(result!.rows[0]!).map(([name, value]) => [name, textOf(value)]));
     return new MysqlSession(connection, names, {
       ...(values as unknown as Settings),
@@ -45,13 +47,12 @@ export class MysqlSession {
 
   async set(changed: Partial<Settings>): Promise<void> {
     const settings = { ...this.#current, ...changed };
-    const changes = (Object.keys(this.names) as (keyof Settings)[]).filter(
-      (name) => settings[name] !== this.#current[name],
-    );
+    const names = Object.keys(this.names) as (keyof Settings)[];
+    const changes = names.filter((name) => settings[name] !== this.#current[name]);
     if (changes.length === 0) return;
-    await this.connection.query(
-      `SET ${changes.map((name) => `@@SESSION.${this.names[name]} = ${settings[name]}`).join(', ')}`,
-    );
+
+    const assignments = changes.map((name) => `@@SESSION.${this.names[name]} = ${settings[name]}`);
+    await this.connection.query(`SET ${assignments.join(', ')}`);
     this.#current = settings;
   }
 }

@@ -28,15 +28,20 @@ export class MysqlShared {
       const values = [limitOf(claim), literal(claim.holder), literal(truncateLabel(claim.label))];
       return `JSON_ARRAY(${NOW} + ${micros(claim.ttl)}, ${values.join(', ')})`;
     });
-    const isOther = `GREATEST(ends, COALESCE(mark, 0)) > ${NOW} AND id NOT IN (${entryIdsOf(claims).map(literal).join(', ')})`;
+
+    const ownIds = entryIdsOf(claims).map(literal).join(', ');
+    const isOther = `GREATEST(ends, COALESCE(mark, 0)) > ${NOW} AND id NOT IN (${ownIds})`;
     // A mark that is not ignored counts as a negative limit.
     const admits =
       `(holder IS NULL OR expires_at <= ${NOW}) AND (SELECT COUNT(*) + ${needed} <= LEAST(${limit}, COALESCE(MIN(permits), ${limit})) ` +
       `FROM ${entriesIn('shared')} WHERE ${isOther}${yields ? '' : ' AND permits > 0'})`;
+
     const all = `JSON_MERGE_PRESERVE(JSON_ARRAY(${entries.join(', ')}), COALESCE(JSON_EXTRACT(shared, '$.*'), '[]'))`;
     const shared = `(SELECT ${objectOf('ends')} FROM ${entriesIn(all, '$[*]')} WHERE n <= ${claims.length} OR ${isOther})`;
+
     const own = claims.map(({ holder }, i) => `${literal(holder)}, ${entries[i]}`);
-    const end = `${NOW} + ${micros(claims.reduce((longest, { ttl }) => Math.max(longest, ttl), 0))}`;
+    const longestTtl = claims.reduce((longest, { ttl }) => Math.max(longest, ttl), 0);
+    const end = `${NOW} + ${micros(longestTtl)}`;
     const label = literal(truncateLabel(claims[0]!.label));
     const [result] = await database.query(
       `${UNLIMITED} INSERT INTO ${this.names.table} (\`key\`, shared, label, fence, expires_at, used_at) ` +
@@ -51,7 +56,9 @@ export class MysqlShared {
   async amend(database: Database, row: string, ids: readonly string[], ttl?: number): Promise<boolean> {
     const isListed = `id IN (${ids.map(literal).join(', ')})`;
     const ends = ttl === undefined ? 'ends' : `IF(${isListed}, GREATEST(ends, ${NOW} + ${micros(ttl)}), ends)`;
-    const kept = `${entriesIn('shared')} WHERE ${ttl === undefined ? `NOT (${isListed})` : 'TRUE'}`;
+    const isKept = ttl === undefined ? `NOT (${isListed})` : 'TRUE';
+    const kept = `${entriesIn('shared')} WHERE ${isKept}`;
+
     const [result] = await database.query(
       `${UNLIMITED} UPDATE ${this.names.table} SET used_at = ${NOW}, ` +
         `expires_at = IF(holder IS NULL, (SELECT COALESCE(MAX(${ends}), 0) FROM ${kept} AND permits > 0), expires_at), ` +

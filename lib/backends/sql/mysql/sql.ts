@@ -12,7 +12,8 @@ export function inHex(text: string): string {
 
 /** Combines statements into one compound statement, which stops at the first failure. MariaDB only. */
 export function block(...statements: readonly string[]): string {
-  return `BEGIN NOT ATOMIC ${statements.map((statement) => `${statement}; `).join('')}END`;
+  const body = statements.map((statement) => `${statement}; `).join('');
+  return `BEGIN NOT ATOMIC ${body}END`;
 }
 
 export interface MysqlServer {
@@ -30,9 +31,10 @@ export function serverOf(version: string): MysqlServer {
   const isMariaDb = /mariadb/i.test(version);
   const isAtLeast = (...least: readonly number[]): boolean => {
     const numbers = version.split('.', 3).map((part) => Number.parseInt(part, 10) || 0);
-    const at = numbers.findIndex((number, i) => number !== (least[i] ?? 0));
-    return at < 0 || numbers[at]! > (least[at] ?? 0);
+    const firstDifference = numbers.findIndex((number, i) => number !== (least[i] ?? 0));
+    return firstDifference < 0 || numbers[firstDifference]! > (least[firstDifference] ?? 0);
   };
+
   return {
     isMariaDb,
     version,

@@ -47,7 +47,8 @@ export function send(
 
 /** Converts the driver's reply to results. A compound statement (`BEGIN … END`) returns several results, and the first one has rows. */
 function resultsOf(answer: unknown): readonly MysqlResult[] {
-  return Array.isArray(answer) && Array.isArray(answer[0]) ? answer.map(resultOf) : [resultOf(answer)];
+  const isCompound = Array.isArray(answer) && Array.isArray(answer[0]);
+  return isCompound ? answer.map(resultOf) : [resultOf(answer)];
 }
 
 function resultOf(answer: unknown): MysqlResult {

@@ -33,7 +33,8 @@ export class MysqlNames {
   readonly name: string;
 
   constructor(parts: readonly string[]) {
-    [this.name, this.schema] = [...parts].reverse() as [string, string?];
+    this.name = parts.at(-1)!;
+    this.schema = parts.at(-2);
     this.locate(this.schema);
   }
 
@@ -83,9 +84,11 @@ export class MysqlTables implements TableStatements {
       if (name === null) throw new LockConfigError(NO_DATABASE + adviceText(TABLE_EXAMPLE));
       this.names.locate(textOf(name));
     }
+
     const columns = Object.keys(COLUMNS).map((column) => `\`${column}\``);
     await database.query(`SELECT ${columns.join(', ')} FROM ${this.names.table} LIMIT 0`);
     await this.#checkShape(database);
+
     // Changes nothing, but fails on a read-only server.
     await database.query(`UPDATE ${this.names.table} SET used_at = used_at WHERE \`key\` = ''`);
   }
@@ -105,6 +108,7 @@ export class MysqlTables implements TableStatements {
     // SELECT first, because an INSERT would wait if the row exists and is locked.
     const [known] = await database.query(find);
     if (known!.rows.length > 0) return textOf(known!.rows[0]!['version']);
+
     try {
       const [inserted] = await database.query(
         `INSERT INTO ${this.names.table} ${NEW_COLUMNS} VALUES (${newValues(row)})`,
@@ -113,6 +117,7 @@ export class MysqlTables implements TableStatements {
     } catch (error) {
       if (!hasCode(error, Code.duplicateKey) && diagnoseMysql(error) !== 'locked') throw error;
     }
+
     const [added] = await database.query(find);
     return textOf(added!.rows[0]?.['version'] ?? 0);
   }
@@ -128,11 +133,13 @@ export class MysqlTables implements TableStatements {
     const before = `${NOW} - ${idle * 1_000}`;
     // Check `expires_at` too, because acquiring an exclusive lease on an existing row does not update `used_at`.
     const isIdle = `used_at < ${before} AND expires_at < ${before}`;
+
     // SELECT first, which locks nothing: a DELETE with this condition would lock every row in the range.
     const [idleRows] = await database.query(
       `SELECT \`key\` FROM ${this.names.table} WHERE ${within(range)} AND ${isIdle}`,
     );
     if (idleRows!.rows.length === 0) return;
+
     const connection = await database.connect(({ query }) =>
       this.#delete(query, `\`key\` IN (${keysOf(idleRows!)}) AND ${isIdle}`),
     );
@@ -146,6 +153,7 @@ export class MysqlTables implements TableStatements {
       `UPDATE ${this.names.table} SET used_at = ${NOW} + ${ms * 1_000} ${row} AND used_at <= ${NOW}`,
     );
     if (begun!.count === 0) return undefined;
+
     const [found] = await database.query(`SELECT COALESCE(label, '') AS label FROM ${this.names.table} ${row}`);
     return textOf(found!.rows[0]?.['label'] ?? '');
   }
@@ -161,6 +169,7 @@ export class MysqlTables implements TableStatements {
     const [result] = await database.query('SELECT VERSION() AS version, @@innodb_read_only AS read_only');
     const { version, read_only } = result!.rows[0]!;
     const { isMariaDb, isRecent } = serverOf(textOf(version));
+
     if (!isRecent) {
       const needed = isMariaDb ? 'MariaDB 10.6' : 'MySQL 8.0.19';
       return `nestlock needs ${needed} or newer, got ${textOf(version)}`;
@@ -174,10 +183,12 @@ export class MysqlTables implements TableStatements {
     const [locked] = await query(
       `SELECT \`key\` FROM ${this.names.table} FORCE INDEX (PRIMARY) WHERE ${condition} FOR UPDATE SKIP LOCKED`,
     );
+
     const count = locked!.rows.length;
     // ORDER BY makes the server use the index. Otherwise the DELETE may also lock other rows.
     const idle = `WHERE \`key\` IN (${keysOf(locked!)}) ORDER BY \`key\` LIMIT ${count}`;
     if (count > 0) await query(`DELETE FROM ${this.names.table} ${idle}`);
+
     await query('COMMIT');
   }
 
@@ -189,6 +200,7 @@ export class MysqlTables implements TableStatements {
         'ON t.TABLE_SCHEMA = c.TABLE_SCHEMA AND t.TABLE_NAME = c.TABLE_NAME ' +
         `WHERE c.TABLE_SCHEMA = '${schema!.replaceAll("'", "''")}' AND c.TABLE_NAME = ${literal(name)}`,
     );
+
     const mismatch = findMismatch(result!.rows);
     if (mismatch !== undefined) throw new OtherShapeError(mismatch);
   }
@@ -214,11 +226,15 @@ const NO_DATABASE = 'The connection to MySQL selects no database for the lock ta
 function findMismatch(columns: Result['rows']): string | undefined {
   for (const { name, type, part, collation_name, engine } of columns) {
     if (textOf(engine).toLowerCase() !== 'innodb') return `its engine is ${textOf(engine)}, not InnoDB`;
+
     const allowed = COLUMNS[textOf(name)];
     const kind = textOf(type).replace(/\(.*\)/, '');
     if (allowed && !allowed.includes(kind)) return `its column "${textOf(name)}" is ${textOf(type)}, not ${allowed[0]}`;
-    if ((name === 'key') !== (part === 'PRI')) return 'its primary key is not "key"';
-    if (name === 'key' && !textOf(collation_name).endsWith('_bin')) return 'its column "key" is not case-sensitive';
+
+    const isKey = name === 'key';
+    const isInPrimaryKey = part === 'PRI';
+    if (isKey !== isInPrimaryKey) return 'its primary key is not "key"';
+    if (isKey && !textOf(collation_name).endsWith('_bin')) return 'its column "key" is not case-sensitive';
   }
   return undefined;
 }

@@ -78,10 +78,15 @@ export class MysqlTransaction implements TransactionStatements {
     await this.#prepareSession(connection, claim);
     const answer = await this.#lockInBlock(connection, claim, start);
     if (answer) return answer;
+
     if (start === 'insert') await this.addRow(connection, claim);
     const [locked] = await connection.query(`${this.#select(claim)} SKIP LOCKED`);
     const [row] = locked!.rows;
-    if (!row) return notLocked((await connection.query(this.#countRow(claim.row)))[0]!);
+    if (!row) {
+      const [counted] = await connection.query(this.#countRow(claim.row));
+      return notLocked(counted!);
+    }
+
     checkBegun(await connection.query(`SAVEPOINT ${SAVEPOINT}`));
     return this.#locked(connection, claim, row);
   }
@@ -89,12 +94,15 @@ export class MysqlTransaction implements TransactionStatements {
   async wait(connection: Connection, claim: RowClaim): Promise<Locked | undefined> {
     const answer = await this.#lockInBlock(connection, claim, 'wait');
     if (answer) return answer.status === 'locked' ? answer : undefined;
+
     const session = this.#sessions.get(connection)!;
     checkBegun(await connection.query(`SAVEPOINT ${SAVEPOINT}`)); // set before locking the row, so that the row is locked for less time
     await session.set({ lockTimeout: String(MAX_WAIT / 1_000), statementTime: '0' });
+
     const [locked] = await connection.query(this.#select(claim));
     const [row] = locked!.rows;
     if (!row) return undefined;
+
     const { lockTimeout, statementTime } = session.original;
     await session.set({ lockTimeout, statementTime });
     return this.#locked(connection, claim, row);
@@ -109,9 +117,15 @@ export class MysqlTransaction implements TransactionStatements {
     const [result] = await connection.query(
       `SELECT MAX(version) AS version, ${SESSION} AS thread FROM ${this.names.table} WHERE \`key\` = ${literal(claim.row)}`,
     );
+
     const { version: found, thread } = result!.rows[0]!;
-    const version = found ?? (await this.#insert(connection, `VALUES (${newValues(claim.row)})`))?.insertId;
+    let version = found;
+    if (version === null || version === undefined) {
+      const inserted = await this.#insert(connection, `VALUES (${newValues(claim.row)})`);
+      version = inserted?.insertId;
+    }
     if (version === undefined) return undefined;
+
     checkBegun(await connection.query(`SAVEPOINT ${SAVEPOINT}`));
     return { id: { session: textOf(thread), stamp: NOT_LOCKED }, version: textOf(version) };
   }
@@ -134,7 +148,11 @@ export class MysqlTransaction implements TransactionStatements {
   }
 
   async commit(connection: Connection): Promise<CommitAnswer> {
-    if (this.#acceptsBlocks) return (await this.#isSame(connection, 'COMMIT')) ? 'committed' : 'ended';
+    if (this.#acceptsBlocks) {
+      const hasCommitted = await this.#isSame(connection, 'COMMIT');
+      return hasCommitted ? 'committed' : 'ended';
+    }
+
     if (!(await this.#isSame(connection))) return 'ended';
     await connection.query('COMMIT');
     return 'committed';
@@ -142,6 +160,7 @@ export class MysqlTransaction implements TransactionStatements {
 
   async commitVersioned(connection: Connection, _: TransactionId, row: string, version: string): Promise<CommitAnswer> {
     if (!(await this.#isSame(connection))) return 'ended';
+
     try {
       const [result] = await connection.query(
         `UPDATE ${this.names.table} SET version = version + 1, used_at = ${NOW} ` +
@@ -204,6 +223,7 @@ export class MysqlTransaction implements TransactionStatements {
     start: Start | 'wait',
   ): Promise<Locked | NotLocked | undefined> {
     if (!this.#acceptsBlocks || mode !== 'exclusive') return undefined;
+
     const select = `SELECT fence INTO ${FENCE} FROM ${this.names.table} WHERE \`key\` = ${literal(row)}`;
     const insert = `INSERT IGNORE INTO ${this.names.table} ${NEW_COLUMNS} VALUES (${newValues(row)})`;
     const steps = block(
@@ -218,6 +238,7 @@ export class MysqlTransaction implements TransactionStatements {
       `SELECT LAST_INSERT_ID() AS fence, ${SESSION} AS thread`,
       'END IF',
     );
+
     let results: readonly Result[];
     try {
       results = await query((LIMITS[start] ?? '') + steps);
@@ -226,6 +247,7 @@ export class MysqlTransaction implements TransactionStatements {
       this.#acceptsBlocks = false;
       return undefined;
     }
+
     checkBegun(results);
     const [result] = results as [Result];
     const { fence, thread } = result.rows[0]!;
@@ -248,9 +270,9 @@ export class MysqlTransaction implements TransactionStatements {
    * Exclusive tokens increase by at least 2 to leave that number free.
    */
   async #locked(connection: Connection, claim: RowClaim, row: Readonly<Record<string, unknown>>): Promise<Locked> {
-    const fence =
-      claim.mode === 'shared' ? BigInt(textOf(row['fence'])) + 1n : await this.#nextFence(connection, claim.row);
-    const stamp = claim.mode === 'shared' ? SHARED : String(fence);
+    const isShared = claim.mode === 'shared';
+    const fence = isShared ? BigInt(textOf(row['fence'])) + 1n : await this.#nextFence(connection, claim.row);
+    const stamp = isShared ? SHARED : String(fence);
     return { status: 'locked', id: { session: textOf(row['thread']), stamp }, fence };
   }
 
@@ -283,8 +305,8 @@ export class MysqlTransaction implements TransactionStatements {
 /** @throws if an earlier critical section has turned "autocommit" on, so that the row was locked for one statement only */
 function checkBegun(results: readonly Result[]): void {
   const { status = Status.inTransaction } = results.at(-1) as MysqlResult;
-  if ((status & Status.inTransaction) === 0)
-    throw new Error('A critical section has changed "autocommit" on this connection');
+  const isInTransaction = (status & Status.inTransaction) !== 0;
+  if (!isInTransaction) throw new Error('A critical section has changed "autocommit" on this connection');
 }
 
 function notLocked({ rows }: Result): NotLocked {

@@ -21,7 +21,9 @@ const NOTATION: Notation = { quote: '`', parameter: () => '?' };
 export async function updateVersioned(client: unknown, update: VersionedUpdate): Promise<void> {
   warnOfExtraArguments('updateVersioned()', arguments, 2);
   const { sql, values } = versionedUpdate(update, NOTATION);
-  checkUpdated(await changesIn(client, 'updateVersioned()')(sql, values.map(asParameter)), update);
+  const run = changesIn(client, 'updateVersioned()');
+  const count = await run(sql, values.map(asParameter));
+  checkUpdated(count, update);
 }
 
 /** Converts objects and arrays to JSON. mysql2 would expand an object to `key = value` pairs, and an array to a list of values. */

@@ -16,14 +16,15 @@ export function resolveTls(text: string): { readonly uri: string; readonly ssl?:
   const { url, mode } = takeTls(text);
   for (const [name, value] of new URL(url).searchParams) {
     if (!/ssl|tls/i.test(name) || name === 'ssl') continue; // mysql2 parses "ssl" itself, as JSON or a profile name
-    throw new LockConfigError(
-      `The URL asks for TLS with ${show(`${name}=${value}`)}, which ${adviceText({
-        inCode: "mysqlBackend() does not know. Pass mysql2's option: mysqlBackend({ url, options: { ssl: { … } } }).",
-        inCommand:
-          'nestlock does not know. Write "sslmode=require", or "sslmode=verify-full" to check the certificate.',
-      })}`,
-    );
+
+    const parameter = show(`${name}=${value}`);
+    const advice = adviceText({
+      inCode: "mysqlBackend() does not know. Pass mysql2's option: mysqlBackend({ url, options: { ssl: { … } } }).",
+      inCommand: 'nestlock does not know. Write "sslmode=require", or "sslmode=verify-full" to check the certificate.',
+    });
+    throw new LockConfigError(`The URL asks for TLS with ${parameter}, which ${advice}`);
   }
+
   const ssl = mode && SSL[mode];
   return { uri: url, ...(ssl && { ssl }) };
 }

@@ -34,12 +34,16 @@ export class MysqlWithin implements WithinStatements {
     try {
       const answer = await this.#lockRows(run, rows, options);
       if (hasSavepoint) return (await hasEnded(run)) ? 'outside' : answer;
-      return typeof answer === 'bigint' && (await this.#isCommitted(runOutside, rows[0]!, answer)) ? 'outside' : answer;
+
+      const isCommitted = typeof answer === 'bigint' && (await this.#isCommitted(runOutside, rows[0]!, answer));
+      return isCommitted ? 'outside' : answer;
     } catch (error) {
       const fault = diagnoseMysql(error);
       if (fault === 'conflict') return fault;
       if (fault !== 'locked' && fault !== 'cancelled') throw error;
-      return (await (hasSavepoint ? hasEnded(run) : hasRolledBack(run, error))) ? 'conflict' : 'held';
+
+      const isRolledBack = await (hasSavepoint ? hasEnded(run) : hasRolledBack(run, error));
+      return isRolledBack ? 'conflict' : 'held';
     }
   }
 
@@ -51,13 +55,16 @@ export class MysqlWithin implements WithinStatements {
   }
 
   async #setSavepoint(run: Statements): Promise<boolean> {
+    if (!this.#canUseSavepoints) return false;
+
     try {
-      if (this.#canUseSavepoints) return Boolean(await run(`SAVEPOINT ${SAVEPOINT}`));
+      await run(`SAVEPOINT ${SAVEPOINT}`);
+      return true;
     } catch (error) {
       if (diagnoseMysql(error) !== 'unprepared') throw error;
       this.#canUseSavepoints = false;
+      return false;
     }
-    return false;
   }
 
   /** Checks whether another connection sees the fencing token. If so, the update was committed, and no transaction holds the lock. */
@@ -77,18 +84,23 @@ export class MysqlWithin implements WithinStatements {
       if (!row || textOf(row['version']) !== version) return 'missing';
       locked.push(row);
     }
+
     // Without the index hint, the UPDATE could scan and lock other rows too.
     const indexed = `${table} FORCE INDEX (PRIMARY)`;
-    const where = `WHERE \`key\` IN (${rows.map(({ name }) => inHex(name)).join(', ')})`;
+    const keys = rows.map(({ name }) => inHex(name));
+    const where = `WHERE \`key\` IN (${keys.join(', ')})`;
+
     // Detect a stale snapshot by comparing fencing tokens. FOR UPDATE has read the latest rows, but in REPEATABLE READ this plain SELECT
     // reads the transaction's snapshot. If the snapshot lacks a row, compare with the row's initial token, which equals its `version`.
     const answer = await run(`SELECT \`key\` AS name, fence FROM ${indexed} ${where} UNION ALL SELECT '', ${NOW}`);
     const seen = new Map(answer.map((row) => [row['name'], textOf(row['fence'])]));
-    if (locked.some(({ name, fence, version }) => (seen.get(name) ?? textOf(version)) !== textOf(fence)))
-      return 'conflict';
+    const isStale = locked.some(({ name, fence, version }) => (seen.get(name) ?? textOf(version)) !== textOf(fence));
+    if (isStale) return 'conflict';
+
     // Fencing tokens are timestamps. The time was read under the lock, so it exceeds all earlier tokens, even those that were rolled back.
-    const least = [BigInt(seen.get('')!), ...locked.map(({ fence }) => BigInt(textOf(fence)) + 2n)];
-    const fence = least.reduce((a, b) => (a > b ? a : b));
+    const now = BigInt(seen.get('')!);
+    const nextTokens = locked.map(({ fence }) => BigInt(textOf(fence)) + 2n);
+    const fence = nextTokens.reduce((greatest, token) => (greatest > token ? greatest : token), now);
     await run(`UPDATE ${indexed} SET fence = ${fence}, used_at = ${NOW} ${where}`);
     return fence;
   }
@@ -96,10 +108,9 @@ export class MysqlWithin implements WithinStatements {
 
 /** Checks, without a savepoint, whether a lock wait timeout has rolled back the whole transaction. */
 async function hasRolledBack(run: Statements, error: unknown): Promise<boolean> {
-  return (
-    hasCode(error, Code.lockWaitTimeout) &&
-    (await run('SELECT 1 FROM DUAL WHERE @@innodb_rollback_on_timeout')).length > 0
-  );
+  if (!hasCode(error, Code.lockWaitTimeout)) return false;
+  const rows = await run('SELECT 1 FROM DUAL WHERE @@innodb_rollback_on_timeout');
+  return rows.length > 0;
 }
 
 /** Releases the savepoint. Resolves with `true` if no transaction is open, as after a timeout with `innodb_rollback_on_timeout`. */

@@ -34,7 +34,8 @@ export class PostgresConnection extends Connection<PostgresPoolClient> {
   }
 
   announce(event: 'acquire' | 'release', application: PostgresPool): void {
-    application.emit?.(event, ...(event === 'acquire' ? [this.client] : [undefined, this.client]));
+    if (event === 'acquire') application.emit?.(event, this.client);
+    else application.emit?.(event, undefined, this.client); // pg passes an error, if any, before the client
   }
 
   get isBusy(): boolean | undefined {
@@ -47,9 +48,11 @@ export class PostgresConnection extends Connection<PostgresPoolClient> {
   /** @param prepared - the name and the values of a prepared statement */
   async execute(sql: string, prepared?: { name: string; values: unknown[] }): Promise<readonly Result[]> {
     if (!this.hasEnded) this.statement = sql;
+
     const { connectionParameters } = this.client as { connectionParameters?: { query_timeout?: unknown } };
     const limit = connectionParameters?.query_timeout ? { query_timeout: NO_TIMEOUT } : {};
     const answer: unknown = await this.client.query({ text: sql, types: TEXT, ...limit, ...prepared } as never);
+
     if (this.#isUnconfirmed) throw new Error('the synchronous standby has not confirmed the commit');
     return resultsOf(answer);
   }

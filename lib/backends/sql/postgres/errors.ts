@@ -63,9 +63,6 @@ const FATAL = /^(08|53|57P0|58|XX|25P0[34])/;
 /** Returns whether the server rejected only the statement, not the connection. Decides by `code`, because `severity` is localised. */
 export function isRefusal(error: unknown): boolean {
   const { code, severity } = (error ?? {}) as { code?: unknown; severity?: unknown };
-  return (
-    typeof severity === 'string' &&
-    typeof code === 'string' &&
-    (!FATAL.test(code) || diagnosePostgres(error) === 'refused')
-  );
+  if (typeof severity !== 'string' || typeof code !== 'string') return false;
+  return !FATAL.test(code) || diagnosePostgres(error) === 'refused';
 }

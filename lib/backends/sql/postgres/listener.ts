@@ -30,7 +30,7 @@ export class PostgresListener implements Wakeups {
     private readonly timeouts: Timeouts,
     private readonly timeout: number,
   ) {
-    const line: NotificationTransport = {
+    const transport: NotificationTransport = {
       store: 'PostgreSQL',
       times: { timeout, afterSuccess: 10_000, afterFailure: 5_000 },
       hasWaiters: () => this.#wakes.size > 0,
@@ -39,7 +39,7 @@ export class PostgresListener implements Wakeups {
       onFailure: (error, isRepeated) => this.#onFailure(error, isRepeated),
       onChange: () => [...this.#wakes.keys()].forEach((row) => this.#wake(row)),
     };
-    this.#notifications = new Notifications(line, clock, timeouts);
+    this.#notifications = new Notifications(transport, clock, timeouts);
     this.#lingerTimer = new Alarm(clock).unref();
   }
 
@@ -53,13 +53,17 @@ export class PostgresListener implements Wakeups {
 
   listen(row: string, wake: Wake): () => void {
     const wakes = this.#wakes.get(row) ?? new Set();
-    this.#wakes.set(row, wakes.add(wake));
+    wakes.add(wake);
+    this.#wakes.set(row, wakes);
+
     this.#lingerTimer.stop();
     this.#notifications.start();
+
     return () => {
       wakes.delete(wake);
       if (wakes.size === 0 && this.#wakes.get(row) === wakes) this.#wakes.delete(row);
       if (this.#wakes.size > 0) return;
+
       this.#lingerTimer.set(LINGER, () => {
         this.#notifications.stop();
         this.#disconnect();
@@ -76,12 +80,15 @@ export class PostgresListener implements Wakeups {
 
   async #listen(): Promise<boolean> {
     if (this.#connection) return true;
-    const connecting = (this.#connecting = this.database.connect());
+
+    const connecting = this.database.connect();
+    this.#connecting = connecting;
     const connection = await connecting;
     if (this.#connecting !== connecting) {
       connection.release(); // this connection attempt was abandoned meanwhile
       return false;
     }
+
     this.#connection = connection;
     (connection.client as PostgresClient).on('notification', this.#onNotification);
     connection.whenLost(() => {
@@ -89,31 +96,44 @@ export class PostgresListener implements Wakeups {
       this.#disconnect();
       this.#notifications.onDisconnect();
     });
+
     await connection.query(`LISTEN ${CHANNEL}`);
     return true;
   }
 
   #onFailure(error: unknown, isRepeated: boolean): string | undefined {
     this.#disconnect();
+
     // A new connection fixes other failures, and a single failure after notifications have worked.
-    if (!(error instanceof NoEchoError) || (this.#hasReceived && !isRepeated)) return undefined;
-    return `Behind a pooler in transaction mode, this is expected${adviceText({ inCode: ': set "notifications" to false', inCommand: '' })}`;
+    if (!(error instanceof NoEchoError)) return undefined;
+    if (this.#hasReceived && !isRepeated) return undefined;
+
+    const advice = adviceText({ inCode: ': set "notifications" to false', inCommand: '' });
+    return `Behind a pooler in transaction mode, this is expected${advice}`;
   }
 
   #disconnect(): void {
     const connection = this.#connection;
-    this.#connection = this.#connecting = undefined;
+    this.#connecting = undefined;
+    this.#connection = undefined;
     if (!connection) return;
+
     (connection.client as PostgresClient).removeListener('notification', this.#onNotification);
-    if (connection.failure) return connection.discard();
+    if (connection.failure) {
+      connection.discard();
+      return;
+    }
+
     const timeoutError = (): Error => new Error('UNLISTEN was not answered');
     const unlistening = this.timeouts.limit(this.timeout, connection.query(`UNLISTEN ${CHANNEL}`), timeoutError);
-    void this.#unlistening.add(unlistening.then(() => connection.release()).catch(() => connection.discard()));
+    const returned = unlistening.then(() => connection.release()).catch(() => connection.discard());
+    void this.#unlistening.add(returned);
   }
 
   readonly #onNotification = ({ channel, payload }: { channel: string; payload?: string }): void => {
     this.#hasReceived = true;
     if (channel !== CHANNEL || payload === undefined || this.#notifications.isEcho(payload)) return;
+
     const [, next, row] = /^next (\S+) (.*)/.exec(payload) ?? [];
     if (payload !== this.#lastNextRow) this.#wake(row ?? payload, next?.split(','));
     this.#lastNextRow = row;

@@ -57,12 +57,14 @@ export class PostgresPools implements PoolDriver<Pool> {
     const { options } = application();
     if (!options) return undefined;
     const { commandTimeout: connectionTimeoutMillis, strategy } = this.settings;
+
     /** Copies the application's options. Keeps options such as `types` for transactions, which also run the user's queries. */
     const currentOptions = (): object => {
       const { password, ...others } = application().options ?? {};
       const kept = Object.entries(others).filter(([name]) => strategy !== 'lease' || !APPLICATION_ONLY.test(name));
       return { ...Object.fromEntries(kept), password, application_name: 'nestlock', connectionTimeoutMillis };
     };
+
     const Pool = driverClassOf(application(), 'connect') as new (options: object) => Pool;
     function Client(): object {
       return new (application().Client)(currentOptions());
@@ -74,8 +76,11 @@ export class PostgresPools implements PoolDriver<Pool> {
       allowExitOnIdle: hasUnref(application().Client),
       onConnect: options.onConnect, // the application's hook that initialises connections
     });
+
     // Forward the event: the application may use it to initialise connections, for example with SET ROLE.
-    pool.on('connect', (client: PostgresPoolClient) => void application().emit?.('connect', client));
+    pool.on('connect', (client: PostgresPoolClient) => {
+      application().emit?.('connect', client);
+    });
     return ignoreIdleErrors(pool);
   }
 
@@ -114,8 +119,10 @@ export class PostgresPools implements PoolDriver<Pool> {
   run(connection: PostgresConnection, sql: string, ms: number, details?: StatementDetails): Promise<readonly Result[]> {
     const limit = Math.ceil(ms * SERVER_TIMEOUT_RATIO);
     if (!details?.values) return this.#runUnprepared(connection, sql, limit);
+
     const values = [String(limit), ...details.values];
     if (this.#isPooled) return this.#runUnprepared(connection, withValues(sql, values), limit);
+
     return connection.execute(sql, { name: nameOf(sql), values }).catch((error: unknown) => {
       const isForgotten = diagnosePostgres(error) === 'unprepared';
       if (!isForgotten && !hasState(error, State.insufficientPrivilege)) throw error;
@@ -152,6 +159,7 @@ export class PostgresPools implements PoolDriver<Pool> {
       const isSame = `pid::text = ${literal(session)} OR left(query, ${STATEMENT_PREFIX_LENGTH}) = ${text}`;
       return `count(*) FILTER (WHERE (${isSame}) AND query_start <= now() - interval '${Math.floor(age)} ms') AS "${i}"`;
     });
+
     const [, result] = await query(
       `SET LOCAL ROLE NONE; SELECT ${counts.join(', ')} FROM pg_stat_activity WHERE state = 'active'`,
     );
@@ -162,7 +170,11 @@ export class PostgresPools implements PoolDriver<Pool> {
 /** Names a prepared statement by the hash of its SQL, because a pooler may share the session with another version of nestlock. */
 function nameOf(sql: string): string {
   let name = names.get(sql);
-  if (!name) names.set(sql, (name = `nestlock ${createHash('sha1').update(sql).digest('hex')}`));
+  if (!name) {
+    const hash = createHash('sha1').update(sql).digest('hex');
+    name = `nestlock ${hash}`;
+    names.set(sql, name);
+  }
   return name;
 }
 

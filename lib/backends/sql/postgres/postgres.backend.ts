@@ -42,6 +42,7 @@ const FAMILY: SqlFamily<PostgresPool | TypeOrmDataSource> = {
       if (value.options.type === 'cockroachdb') throw new LockConfigError(NO_COCKROACH);
       return ['postgres', 'aurora-postgres'].includes(value.options.type);
     }
+
     const { connect, query, on, options, totalCount } = (value ?? {}) as Partial<PostgresPool> & { query?: unknown };
     const isPool = typeof options === 'object' || typeof totalCount === 'number';
     return isPool && [connect, query, on].every((method) => typeof method === 'function');
@@ -60,9 +61,13 @@ export function postgresBackend(
   warnOfSecondArgument('postgresBackend', arguments, 'url');
   const settings = resolveSqlOptions(target, FAMILY, { notifications: option(flag) });
   const { strategy, notifications } = settings;
-  if (notifications !== undefined && strategy !== 'lease')
+  if (notifications !== undefined && strategy !== 'lease') {
     throw new LockConfigError(`"notifications" can only be used with the strategy "lease", got "${strategy}".`);
+  }
+
   const hasOneConnection = (settings.options as { max?: unknown }).max === 1;
+  const canListen = notifications !== false && !hasOneConnection;
+
   const names = new PostgresNames(settings.table);
   const { pool } = settings;
   const hasListeners = (): boolean => Number((pool as Partial<NodeJS.EventEmitter>)?.listenerCount?.('connect')) > 0;
@@ -74,6 +79,7 @@ export function postgresBackend(
     isRefusal,
     tables,
   };
+
   return new SqlBackend('postgres', settings, {
     dialect,
     lease: new PostgresLease(names),
@@ -82,8 +88,6 @@ export function postgresBackend(
     done: new PostgresDone(names),
     pools: new PostgresPools(settings),
     wakeups: (database, timeouts) =>
-      notifications !== false && !hasOneConnection
-        ? new PostgresListener(database, systemClock, timeouts, settings.commandTimeout)
-        : noWakeups,
+      canListen ? new PostgresListener(database, systemClock, timeouts, settings.commandTimeout) : noWakeups,
   });
 }

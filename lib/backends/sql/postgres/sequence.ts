@@ -27,13 +27,16 @@ export class FenceSequence {
   /** Advances the sequence to the server's clock if it is behind. Runs once per session. Call it outside transactions. */
   async check({ client, query }: Connection): Promise<void> {
     if (this.#checkedBy.has(client)) return;
+
     const { given, sequence, sequenceText } = this.names;
     const results = await query(
       `SELECT pg_advisory_xact_lock(hashtext(${literal(`${given}_fence`)})); ` +
         `SELECT setval(${sequenceText}, ${NOW})::text FROM ${sequence} WHERE last_value < ${NOW}; ` +
         `SELECT set_config('${CHECKED}', 'true', false), pg_backend_pid()::text AS session`,
     );
+
     const { processID } = client as { processID?: unknown };
-    if (results.at(-1)!.rows[0]!['session'] === String(processID)) this.#checkedBy.add(client);
+    const hasOwnSession = results.at(-1)!.rows[0]!['session'] === String(processID);
+    if (hasOwnSession) this.#checkedBy.add(client);
   }
 }

@@ -23,16 +23,28 @@ export class PostgresShared {
     const admits =
       `(l.holder IS NULL OR l.expires_at <= ${BEGUN_AT}) AND (SELECT count(*) + $4::bigint <= least($5::numeric, min((entry->>1)::numeric)) ` +
       `FROM (${others}) AS others WHERE $6::boolean OR entry->1 > '0')`;
+
     const changes = Object.fromEntries<unknown>(entryIdsOf(claims).map((id) => [id, null]));
     for (const claim of claims) changes[claim.holder] = [micros(claim.ttl), limitOf(claim), claim.label];
+    const values = [
+      row, // $2
+      JSON.stringify(changes), // $3
+      String(needed), // $4
+      String(limit), // $5
+      String(yields), // $6
+      String(fences - 1), // $7
+      claims[0]!.label, // $8
+    ];
+
     const [result] = await database.query(
       `INSERT INTO ${table} AS l (key, shared, expires_at, fence, label, used_at) ` +
         `SELECT $2, own.*, ${NOW} + $7::bigint, $8, ${NOW} FROM (${entries(own)}) AS own ` +
         `WHERE NOT EXISTS (SELECT FROM ${table} AS l WHERE key = $2 AND NOT (${admits})) AND ${LIMIT_WAIT} ` +
         `ON CONFLICT (key) DO UPDATE SET (shared, expires_at) = (${entries(`${others} UNION ALL ${own}`)}), holder = NULL, ` +
         `fence = greatest(l.fence + 1, ${NOW}) + $7::bigint, label = $8, used_at = ${NOW} WHERE ${admits} RETURNING fence::text AS fence`,
-      { values: [row, JSON.stringify(changes), ...[needed, limit, yields, fences - 1].map(String), claims[0]!.label] },
+      { values },
     );
+
     const [taken] = result!.rows;
     return taken && BigInt(textOf(taken['fence'])) - BigInt(fences - 1);
   }
@@ -44,19 +56,16 @@ export class PostgresShared {
       `SELECT id, CASE WHEN $3::jsonb->id IS NULL THEN entry ELSE ${extended} END FROM jsonb_each(l.shared) AS e (id, entry) ` +
       'WHERE $3::jsonb->id IS NULL OR $4::bigint IS NOT NULL';
     const expiry = `CASE WHEN l.holder IS NULL THEN ${LAST_END} ELSE l.expires_at END`;
+
+    const listed = Object.fromEntries(ids.map((id) => [id, 1]));
+    const duration = ttl === undefined ? null : String(micros(ttl));
     const [result] = await database.query(
       `UPDATE ${this.names.table} AS l SET used_at = ${NOW}, ` +
         `(shared, expires_at) = (SELECT jsonb_object_agg(id, entry), ${expiry} FROM (${entries}) AS e (id, entry)) ` +
         `WHERE key = $2 AND jsonb_exists_all(l.shared, ARRAY(SELECT jsonb_object_keys($3::jsonb))) AND ${LIMIT_WAIT} ` +
         `RETURNING CASE WHEN $4::bigint IS NULL THEN ${ASYNC_COMMIT} END AS async, ` +
         notifyIf('awaited AND holder IS NULL AND $4::bigint IS NULL', 'key'),
-      {
-        values: [
-          row,
-          JSON.stringify(Object.fromEntries(ids.map((id) => [id, 1]))),
-          ttl === undefined ? null : String(micros(ttl)),
-        ],
-      },
+      { values: [row, JSON.stringify(listed), duration] },
     );
     return result!.rows.length > 0;
   }

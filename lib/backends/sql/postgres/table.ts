@@ -37,10 +37,10 @@ export class PostgresNames {
   }
 
   locate(schema: string | undefined): void {
-    const path = `${schema === undefined ? '' : `${schema}.`}"${this.name}`;
+    const prefix = schema === undefined ? '' : `${schema}.`;
     this.schema = schema;
-    this.table = `${path}"`;
-    this.sequence = `${path}_fence"`;
+    this.table = `${prefix}"${this.name}"`;
+    this.sequence = `${prefix}"${this.name}_fence"`;
     this.sequenceText = `'${this.sequence}'`;
   }
 }
@@ -64,6 +64,7 @@ function ddlOf({ schema, givenSchema, name, table, sequence }: PostgresNames): s
     CREATE SCHEMA ${schema};
   END IF;
   `;
+
   return `DO $nestlock$ BEGIN
   ${schema === undefined ? '' : createSchema}IF to_regclass('${table}') IS NULL${isElsewhere} THEN
     CREATE TABLE ${table} (
@@ -94,6 +95,7 @@ function ownSchemaDdl({ schema, name, table }: PostgresNames): string {
   const mayCreate = (schemaName: string): string => `has_schema_privilege(to_regnamespace('${schemaName}'), 'CREATE')`;
   // Do not create the schema if a role has the same name: by default, all new objects of that role would go into the schema.
   const mayCreateSchema = `to_regrole('${OWN_SCHEMA}') IS NULL AND has_database_privilege(current_database(), 'CREATE')`;
+
   return `DO $apart$ BEGIN
   IF to_regclass('${table}') IS NULL AND ${ownTable(name)} IS NULL
     AND coalesce(${mayCreate(OWN_SCHEMA)}, ${mayCreateSchema})
@@ -132,6 +134,7 @@ export class PostgresTables implements TableStatements {
       const wasMoved = before !== undefined && names.schema === OWN_SCHEMA && before !== OWN_SCHEMA;
       if (wasMoved && this.mayCreate) await this.#leaveView(database, before);
     }
+
     // The expressions fail for columns of another type.
     await database.query(
       `SELECT length(key) + length(holder) + length(label) FROM ${this.names.table} ` +
@@ -194,6 +197,7 @@ export class PostgresTables implements TableStatements {
       "SELECT pg_is_in_recovery()::text AS standby, current_setting('server_version_num') AS number, " +
         "current_setting('server_version') AS version, version() AS product",
     );
+
     const { standby, number, version, product } = result!.rows[0]!;
     if (/CockroachDB/.test(String(product))) return 'CockroachDB has no advisory locks and no LISTEN. Use PostgreSQL';
     if (standby === 'true') return 'this server is a read-only standby. Connect to the primary';
@@ -204,12 +208,15 @@ export class PostgresTables implements TableStatements {
   async checkUnique(database: Database): Promise<string | undefined> {
     const { table, name, givenSchema } = this.names;
     if (givenSchema !== undefined && givenSchema !== `"${OWN_SCHEMA}"`) return undefined;
+
     const [result] = await database.query(
       `SELECT relnamespace::regnamespace || '.${name}' AS name FROM pg_class WHERE relkind = 'r' ` +
         `AND oid IN (to_regclass('"${name}"'), ${ownTable(name)})`,
     );
+
     const tables = result!.rows.map((row) => textOf(row['name']));
     if (tables.length < 2) return undefined;
+
     const used = table.replaceAll('"', '');
     const other = tables.find((each) => each !== used)!;
     return (
@@ -242,6 +249,7 @@ export class PostgresTables implements TableStatements {
     const schema =
       `SELECT coalesce((SELECT relnamespace::regnamespace::text FROM pg_class WHERE oid = to_regclass('"${name}"')), ` +
       `CASE WHEN ${ownTable(name)} IS NOT NULL THEN '${OWN_SCHEMA}' ELSE quote_ident(current_schema()) END, (${only})) AS schema`;
+
     const results = await database.use(({ client, query }) => {
       const { processID } = client as { processID?: unknown };
       // Behind a pooler, another client may have changed the search path and the role, so reset both to their defaults.
@@ -249,10 +257,13 @@ export class PostgresTables implements TableStatements {
       const reset = `set_config('role', 'none', true), set_config('search_path', reset_val, true)`;
       return query(`${schema}; SELECT ${reset} FROM pg_settings WHERE name = 'search_path' AND ${isPooled}; ${schema}`);
     });
-    const [ofSession, found] = [results[0]!, results[2]!].map(({ rows }) => rows[0]!['schema']);
+
+    const ofSession = results[0]!.rows[0]!['schema'];
+    const found = results[2]!.rows[0]!['schema'];
     if (found === null) throw new LockConfigError(NO_SCHEMA + adviceText(TABLE_EXAMPLE));
-    if (found !== ofSession && this.hasListeners())
+    if (found !== ofSession && this.hasListeners()) {
       throw new LockConfigError(UNCLEAR_SCHEMA + adviceText(TABLE_EXAMPLE));
+    }
     return textOf(found);
   }
 }

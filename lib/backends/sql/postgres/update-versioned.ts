@@ -21,6 +21,7 @@ const NOTATION: Notation = { quote: '"', parameter: (position) => `$${position}`
 export async function updateVersioned(client: unknown, update: VersionedUpdate): Promise<void> {
   warnOfExtraArguments('updateVersioned()', arguments, 2);
   const { sql, values } = versionedUpdate(update, NOTATION);
-  const rows = await statementsIn(client, 'updateVersioned()')(`${sql} RETURNING 1 AS updated`, values);
+  const run = statementsIn(client, 'updateVersioned()');
+  const rows = await run(`${sql} RETURNING 1 AS updated`, values);
   checkUpdated(rows.length, update);
 }

@@ -8,5 +8,8 @@ const SSLMODE = { off: 'disable', encrypted: 'no-verify', verified: 'verify-full
 /** Rewrites the URL's TLS parameters to a form that `pg` understands. */
 export function urlForPg(text: string): string {
   const { url, mode } = takeTls(text, (name, value) => PG_TLS_PARAMETERS.test(`${name}=${value}`));
-  return mode ? `${url}${url.includes('?') ? '&' : '?'}sslmode=${SSLMODE[mode]}` : url;
+  if (!mode) return url;
+
+  const separator = url.includes('?') ? '&' : '?';
+  return `${url}${separator}sslmode=${SSLMODE[mode]}`;
 }

@@ -30,8 +30,9 @@ export class PostgresWithin implements WithinStatements {
     await run(this.#block(rows, id, wait));
     const [found] = await run(`SELECT current_setting('${ANSWER}', true) AS answer`);
     if (!found) return 'missing'; // the application passed a query function that does not return the rows
-    const [of, answer = ''] = textOf(found['answer']).split(' ');
-    if (of !== id) return 'outside';
+
+    const [answeredId, answer = ''] = textOf(found['answer']).split(' ');
+    if (answeredId !== id) return 'outside';
     if (answer === 'isolation') throw new LockConfigError(WRONG_ISOLATION_LEVEL);
     return /^\d/.test(answer) ? BigInt(answer) : (answer as WithinAnswer);
   }
