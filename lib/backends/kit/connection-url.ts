@@ -92,6 +92,8 @@ export function takeParameters(
   const all = [...new URLSearchParams(query)];
   const taken = all.filter(([name]) => isOurs(name));
   if (taken.length === 0) return { url, taken: {} };
-  const rest = String(new URLSearchParams(all.filter((each) => !taken.includes(each))));
+
+  const others = all.filter((each) => !taken.includes(each));
+  const rest = String(new URLSearchParams(others));
   return { url: rest === '' ? address : `${address}?${rest}`, taken: Object.fromEntries(taken) };
 }

@@ -24,13 +24,16 @@ interface DriverPackage {
 /** @throws LockConfigError if the package is missing or broken, or has an unsupported version */
 export function loadDriver<T>({ caller, name, versions, load, alternative = '', advice = '' }: DriverPackage): T {
   const user = adviceText({ inCode: `${caller}()`, inCommand: 'nestlock' });
+
   // Check the version first, since an unsupported version may fail to load. A bundle may have no package.json.
   const { version } = load('manifest', () => ({})) as { version?: string };
-  if (version !== undefined && !versions.includes(version.split('.')[0]!)) {
+  const isUnsupported = version !== undefined && !versions.includes(version.split('.')[0]!);
+  if (isUnsupported) {
     throw new LockConfigError(
       `${user} works with ${name} ${versions.join(' and ')}, found ${version}. Run: npm install ${name}@${versions.at(-1)}`,
     );
   }
+
   return load('driver', (cause) => {
     const { reason, isMissing } = loadFailure(name, cause);
     throw new LockConfigError(

@@ -67,7 +67,10 @@ export class Notifications {
   async test(isRetry = false): Promise<void> {
     if (this.#test || this.#isClosed) return;
     const { transport } = this;
-    const test = (this.#test = { text: this.#prefix + ++this.#sent });
+    this.#sent++;
+    const test = { text: this.#prefix + this.#sent };
+    this.#test = test;
+
     const late = `within ${transport.times.timeout} ms`;
     const noResponse = (): NoResponseError => new NoResponseError(`there was no answer ${late}`);
     try {
@@ -78,6 +81,7 @@ export class Notifications {
         if (this.#test !== test) return;
         await this.#withTimeout(echo, () => new NoEchoError(`a test notification did not arrive ${late}`));
       }
+
       if (this.#test === test) this.#scheduleNextTest(canTest);
     } catch (error) {
       if (this.#test === test) this.#fail(error);
@@ -117,10 +121,13 @@ export class Notifications {
   #scheduleNextTest(areWorking: boolean): void {
     const { transport } = this;
     this.#endTest();
-    this.#nextTest.set(areWorking ? transport.times.afterSuccess : transport.times.afterFailure, () => {
+
+    const delay = areWorking ? transport.times.afterSuccess : transport.times.afterFailure;
+    this.#nextTest.set(delay, () => {
       if (transport.hasWaiters()) void this.test(!areWorking);
       else this.stop();
     });
+
     if (areWorking) this.hasFailed = false;
     if (areWorking === this.areWorking) return;
     this.areWorking = areWorking;
@@ -137,6 +144,7 @@ export class Notifications {
     this.#scheduleNextTest(false);
     const advice = this.transport.onFailure(error, this.hasFailed);
     this.hasFailed = true;
+
     if (advice === undefined || this.#hasWarned) return;
     this.#hasWarned = true;
     emitWarning(

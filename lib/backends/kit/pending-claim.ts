@@ -19,6 +19,7 @@ export class PendingClaim {
           this.#reject = reject;
         }),
     );
+
     const withdraw = (reason: unknown): void => {
       if (this.reject(reason)) onWithdraw();
     };
@@ -48,6 +49,7 @@ export class PendingClaim {
 
   #settle(): boolean {
     if (this.isSettled) return false;
-    return (this.isSettled = true);
+    this.isSettled = true;
+    return true;
   }
 }

@@ -25,6 +25,7 @@ export class PendingTasks {
   }
 
   readonly #end = (): void => {
-    if (--this.#running === 0) this.#onIdle?.();
+    this.#running--;
+    if (this.#running === 0) this.#onIdle?.();
   };
 }

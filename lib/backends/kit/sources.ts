@@ -15,12 +15,14 @@ export function source<T>(check: Check<T>): Option<T | undefined> {
 export function checkSources(caller: string, given: object, names: readonly [string, ...string[]]): void {
   const { options, [names[0]]: client } = given as Readonly<Record<string, unknown>>;
   const found = names.filter((name) => Object.hasOwn(given, name));
-  if (found.length > 1 || (found.length === 0 && options === undefined)) {
+  const hasNoSource = found.length === 0 && options === undefined;
+  if (found.length > 1 || hasNoSource) {
     const list = names.length > 2 ? `one of ${names.join(', ')}` : `either "${names.join('" or "')}"`;
-    throw new LockConfigError(
-      `Expected the options of ${caller}() to have ${list}, or only "options", got ${found.join(' and ') || 'none of them'}.`,
-    );
+    const got = found.join(' and ') || 'none of them';
+    throw new LockConfigError(`Expected the options of ${caller}() to have ${list}, or only "options", got ${got}.`);
   }
-  if (client && options)
+
+  if (client && options) {
     throw new LockConfigError(`"options" cannot be used with "${names[0]}", which has its own options.`);
+  }
 }

@@ -50,8 +50,14 @@ export class Timeouts<T extends Timeout = Timeout> {
     return new Promise((resolve, reject) => {
       const cancel = this.after(ms, () => reject(timeoutError()));
       promise.then(
-        (value) => (cancel(), resolve(value)),
-        (error: Error) => (cancel(), reject(error)),
+        (value) => {
+          cancel();
+          resolve(value);
+        },
+        (error: Error) => {
+          cancel();
+          reject(error);
+        },
       );
     });
   }
@@ -60,12 +66,15 @@ export class Timeouts<T extends Timeout = Timeout> {
   readonly #tick = AsyncResource.bind((due: number): void => {
     const now = this.clock.now();
     const wasBlocked = now - due > BLOCKED_MS;
+
     let next = Infinity;
     for (const timeout of this.pending) {
-      if (now >= timeout.due && wasBlocked && timeout.ms > 0) {
+      const mustExtend = now >= timeout.due && wasBlocked && timeout.ms > 0;
+      if (mustExtend) {
         timeout.due = now + timeout.ms / 2;
         timeout.ms = 0;
       }
+
       if (now < timeout.due) {
         next = Math.min(next, timeout.due);
       } else {
@@ -73,6 +82,7 @@ export class Timeouts<T extends Timeout = Timeout> {
         timeout.onTimeout();
       }
     }
+
     if (this.pending.size > 0) this.#alarm.setBy(next, this.#tick);
   });
 }

@@ -44,18 +44,21 @@ const TLS: readonly (readonly [RegExp, Advice])[] = [
 export function unavailable(what: string, cause?: unknown, advice = adviceForTls(cause)): LockUnavailableError {
   const reason = cause === undefined ? '' : reasonOf(cause);
   const because = reason === '' ? '' : `: ${reason}`;
-  return new LockUnavailableError(`${what}${because}.${advice === undefined ? '' : ` ${advice}.`}`, { cause });
+  const suggestion = advice === undefined ? '' : ` ${advice}.`;
+  return new LockUnavailableError(`${what}${because}.${suggestion}`, { cause });
 }
 
 export function adviceForTls(error: unknown): string | undefined {
   const message = messageOf(error);
-  const [, advice] = TLS.find(([text]) => text.test(message)) ?? [];
+  const advice = TLS.find(([pattern]) => pattern.test(message))?.[1];
   return advice && adviceText(advice);
 }
 
 /** Adds a hint to a connection error if `options.host` is present but empty, because drivers then fall back to localhost. */
 export function explainHost(error: unknown, options: { readonly host?: unknown } = {}): unknown {
-  if (!Object.hasOwn(options, 'host') || options.host || !(error as Error | undefined)?.message) return error;
+  const isHostEmpty = Object.hasOwn(options, 'host') && !options.host;
+  if (!isHostEmpty || !(error as Error | undefined)?.message) return error;
+
   const hint = ' (the option "host" is not set: is an environment variable missing?)';
   const { message } = error as Error;
   return message.endsWith(hint) ? error : Object.assign(error as Error, { message: message + hint });
@@ -69,13 +72,17 @@ const TIMEOUT_ADVICE: Advice = {
 /** Appends the address to a connection error, unless the message has the host. @param address - `host:port`, or `''` if unknown */
 export function withAddress(error: unknown, address: string): unknown {
   const { message } = (error ?? {}) as Partial<Error>;
-  if (!message || message.includes(address.replace(/:\d+\b.*/s, ''))) return error;
+  if (!message) return error;
+
+  const host = address.replace(/:\d+\b.*/s, '');
+  if (message.includes(host)) return error;
   return Object.assign(error as Error, { message: `${message} (${address})` });
 }
 
 /** Returns the end of a timeout message: "within … ms", the address and advice. @param address - `host:port`, if known */
 export function timeoutDetails(ms: number, address = ''): string {
-  return `within ${ms} ms${address && ` (${address})`}. ${adviceText(TIMEOUT_ADVICE)}`;
+  const where = address && ` (${address})`;
+  return `within ${ms} ms${where}. ${adviceText(TIMEOUT_ADVICE)}`;
 }
 
 /** Returns the timeout advice if the driver timed out while connecting. SQL drivers use `commandTimeout` as their connection timeout. */

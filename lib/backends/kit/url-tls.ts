@@ -23,15 +23,20 @@ export function takeTls(
 ): { readonly url: string; readonly mode: TlsMode | undefined } {
   const [address = '', query] = url.split(/\?(.*)/s, 2);
   const parameters = new URLSearchParams(query);
+
   let mode: TlsMode | undefined;
   for (const [name, value] of [...parameters]) {
     if (!NAME.test(name) || isDriverParameter(name, value)) continue;
+
     const plain = value.toLowerCase().replace(/[-_]/g, '');
     const found = VALUES.find(([, values]) => values.test(plain))?.[0];
     if (found === undefined) continue;
+
     mode = found;
     parameters.delete(name);
   }
   if (mode === undefined) return { url, mode };
-  return { url: `${address}${String(parameters) && `?${String(parameters)}`}`, mode };
+
+  const rest = String(parameters);
+  return { url: rest === '' ? address : `${address}?${rest}`, mode };
 }

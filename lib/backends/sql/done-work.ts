@@ -27,13 +27,15 @@ export class DoneWork {
 
   async recall(key: string, holding?: Holding): Promise<Recollection> {
     const find = (statements: DoneStatements): string => statements.find(rowName('done', key));
-    const { now, began } = (await this.#run(key, find, holding)).rows[0]!;
+    const { rows } = await this.#run(key, find, holding);
+    const { now, began } = rows[0]!;
     return { now: Number(now) / 1_000, began: began === null ? undefined : Number(began) / 1_000 };
   }
 
   async remember(key: string, { began, ms }: { began: number; ms: number }, holding: Holding): Promise<void> {
     const { claim: lease } = ('grant' in holding ? holding.grant : {}) as Partial<LeaseGrant>;
     const micros = String(Math.round(began * 1_000));
+
     try {
       const set = (statements: DoneStatements): string =>
         statements.set(rowName('done', key), micros, Math.ceil(ms), lease);
@@ -50,8 +52,10 @@ export class DoneWork {
    */
   async forget(key: string): Promise<boolean> {
     const row = rowName('done', key);
-    const { now, began, ends } = (await this.#run(key, (statements) => statements.find(row))).rows[0]!;
+    const { rows } = await this.#run(key, (statements) => statements.find(row));
+    const { now, began, ends } = rows[0]!;
     if (began === null) return false;
+
     const isRemembered = Number(ends) > Number(now);
     try {
       await this.#run(key, (statements) => statements.remove(row, String(began)));
@@ -69,18 +73,23 @@ export class DoneWork {
   ): Promise<Pick<Result, 'rows' | 'count'>> {
     const { context } = this;
     const sqlOf = (): string => make(context.statements); // lazy, because the table's schema may not be known yet
+
     if (holding && 'transaction' in holding) {
       const rows = await statementsIn(holding.transaction)(sqlOf());
       return { rows, count: rows.length };
     }
+
     const { transaction } = (holding?.grant ?? {}) as Partial<TransactionGrant>;
     if (!transaction) {
       const run = () => context.tables.use(() => context.database.query(sqlOf()));
-      return (await untilAvailable(context, run))[0]!;
+      const results = await untilAvailable(context, run);
+      return results[0]!;
     }
+
     const running = transaction.connection.query(sqlOf()).catch((cause: unknown) => {
       throw context.dialect.isRefusal(cause) ? cause : new LockLostError(key, { reason: 'session', cause });
     });
-    return (await withTimeout(context, running))[0]!;
+    const results = await withTimeout(context, running);
+    return results[0]!;
   }
 }

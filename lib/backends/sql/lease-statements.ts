@@ -16,17 +16,22 @@ export async function* findHeldRows(context: StrategyContext<SqlLeaseStatements>
   const to = endOf(start);
   const read = async (from: string, size: number) => {
     const next = await tables.use(() => dialect.tables.findNext(database, { from, to }, size));
-    return { next, rows: await tables.use(() => statements.readHeld(database, { from, to: next ?? to })) };
+    const rows = await tables.use(() => statements.readHeld(database, { from, to: next ?? to }));
+    return { next, rows };
   };
-  for await (const { rows } of inBatches(context, start, (...args) => untilAvailable(context, () => read(...args))))
-    yield* rows;
+
+  const batches = inBatches(context, start, (from, size) => untilAvailable(context, () => read(from, size)));
+  for await (const { rows } of batches) yield* rows;
 }
 
 /** Parses a result row with the table's columns and `now`, all as strings. The columns of a missing row are null. */
 export function rowOf(row: Result['rows'][number]): LeaseRow {
   const { name, holder, label, fence, expires_at, shared, now, awaited } = row as unknown as ColumnsAsText;
   return {
-    ...{ name, holder, label, stamp: shared },
+    name,
+    holder,
+    label,
+    stamp: shared,
     fence: Number(fence),
     expiresAt: Number(expires_at),
     shared: JSON.parse(shared ?? '{}') as LeaseRow['shared'],

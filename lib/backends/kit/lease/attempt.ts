@@ -60,24 +60,32 @@ export class LeaseAttempt implements RowWaiter {
   }
 
   get #place(): PlaceInLine {
-    return (this.#placeInLine ??= new PlaceInLine(this.rowClaim, this.strategy.context.wakeups, () => this.waited));
+    this.#placeInLine ??= new PlaceInLine(this.rowClaim, this.strategy.context.wakeups, () => this.waited);
+    return this.#placeInLine;
   }
 
   async #start(): Promise<void> {
     const { strategy, claim } = this;
     const mustQueue = claim.wait && strategy.hasWaiters(this.rowClaim.row);
-    if (!mustQueue && (await this.#sendRequest('new', strategy.releases.released(this.rowClaim.row))) === undefined)
-      return;
+    if (!mustQueue) {
+      const released = strategy.releases.released(this.rowClaim.row);
+      const retryDelay = await this.#sendRequest('new', released);
+      if (retryDelay === undefined) return;
+    }
+
     claim.contended();
     if (!claim.wait) {
       this.#pending.resolve(null);
       this.#cancelIfSent(); // an earlier request that failed may still reach the server and acquire the lock
-    } else if (!this.#pending.isSettled) this.#joinQueue();
+    } else if (!this.#pending.isSettled) {
+      this.#joinQueue();
+    }
   }
 
   #joinQueue(): void {
     const queue = this.strategy.queueOf(this.rowClaim.row);
     queue.join(this);
+
     const leave = (): void => queue.leave(this);
     this.result.then(leave, leave);
   }
@@ -96,6 +104,7 @@ export class LeaseAttempt implements RowWaiter {
       this.#request ??= strategy.releases.tasks.add(this.#takeOrWait(reason, released));
       return strategy.releases.orReleaseError(this.rowClaim.row, this.#request);
     };
+
     return retry(send, this.#outage.mayRetry).catch((error: unknown) => {
       if (this.#pending.reject(error)) this.#cancelIfSent();
       return undefined;
@@ -107,17 +116,27 @@ export class LeaseAttempt implements RowWaiter {
     try {
       if (released) {
         // A release blocks a shared claim only if it is that of a writer, or of the last permit.
-        if (this.claim.mode === 'shared' && (await this.#share(reason)) === undefined) return undefined;
+        if (this.claim.mode === 'shared') {
+          const retryDelay = await this.#share(reason);
+          if (retryDelay === undefined) return undefined;
+        }
         this.#turn = 'unknown';
         await released;
       }
+
       if (this.#pending.isSettled) return undefined;
       if (this.claim.mode === 'shared') return await this.#share(reason);
+
       if (reason !== 'due') {
-        const fence = await this.#take(this.claim.wait && reason === 'new');
-        if (fence !== undefined) return this.#grant(fence, this.#sentAt);
+        const yields = this.claim.wait && reason === 'new';
+        const fence = await this.#take(yields);
+        if (fence !== undefined) {
+          this.#grant(fence, this.#sentAt);
+          return undefined;
+        }
         if (this.#pending.isSettled) return undefined;
       }
+
       return await (reason === 'new' ? this.#takeIfAvailable() : this.#takeUnlessReserved());
     } catch (error) {
       if (this.#pending.isSettled) this.#cancelIfSent();
@@ -132,15 +151,23 @@ export class LeaseAttempt implements RowWaiter {
     this.#sentAt = context.clock.now();
     const joiner = { claim: this.rowClaim, waited: this.waited, turn: this.#turn };
     const row = await shared.join(this.rowClaim.row, joiner, this.#onUnknownOutcome);
-    if ('sentAt' in row) return this.#grant(row.fence, row.sentAt);
+    if ('sentAt' in row) {
+      this.#grant(row.fence, row.sentAt);
+      return undefined;
+    }
+
     const place = this.#place;
     place.observe(row);
     // Send the next statement without a read: between back-to-back writers, the row is not free for long enough to be read first.
     const isFirst = place.hasChanged && !row.shared[place.markId] && isNext(this.rowClaim, row, this.waited);
     this.#turn = isFirst ? 'next' : 'blocked';
-    if (reason === 'new' || reason === 'following' || this.#pending.isSettled) return 0; // only the first waiter writes to the row
+
+    const isFirstWaiter = reason !== 'new' && reason !== 'following';
+    if (!isFirstWaiter || this.#pending.isSettled) return 0; // only the first waiter writes to the row
+
     const isAwaited = row.awaited || (await rows.replace(row, { ...row, awaited: true }));
-    if (!this.#pending.isSettled && place.mustMark({ ...row, awaited: isAwaited })) await this.#mark();
+    const mustMark = !this.#pending.isSettled && place.mustMark({ ...row, awaited: isAwaited });
+    if (mustMark) await this.#mark();
     return isAwaited ? this.#wait(row) : MARK_RETRY;
   }
 
@@ -156,12 +183,14 @@ export class LeaseAttempt implements RowWaiter {
     const isDecided = this.claim.wait && context.wakeups.namesWaiters; // `take` has applied the waiting rule
     // The first attempt from `RowQueue` then adds the mark and reads the row in one statement, and cannot miss the notification.
     if (isDecided && context.wakeups.hasNotifications) return 0;
+
     while (!isDecided) {
       const row = await rows.read(this.rowClaim.row);
       const taken = this.#taken(row);
       if (!taken) break;
       if (await this.#replace(row, taken)) return undefined; // a conflict does not mean that the lock is held
     }
+
     if (!this.claim.wait || this.#pending.isSettled) return 0;
     this.#isMarked = true; // before the claim reports that it waits, so that every later claim sees the mark
     await rows.send((statements, database) => statements.enqueue(database, this.#place.mark));
@@ -172,17 +201,26 @@ export class LeaseAttempt implements RowWaiter {
   async #takeUnlessReserved(): Promise<number | undefined> {
     let row = await (this.#isMarked ? this.strategy.rows.read(this.rowClaim.row) : this.#mark());
     let taken = this.#taken(row);
-    if (!taken && !this.#pending.isSettled && this.#place.mustMark(row))
-      taken = this.#taken((row = await this.#mark()));
+
+    const mustMark = !taken && !this.#pending.isSettled && this.#place.mustMark(row);
+    if (mustMark) {
+      row = await this.#mark();
+      taken = this.#taken(row);
+    }
+
     if (this.#pending.isSettled) return undefined;
-    return taken ? ((await this.#replace(row, taken)) ? undefined : 0) : this.#wait(row);
+    if (!taken) return this.#wait(row);
+
+    const isGranted = await this.#replace(row, taken);
+    return isGranted ? undefined : 0;
   }
 
   /** Returns the row with the lease granted to this claim, or `undefined` if the lock is held or reserved, or the claim has ended. */
   #taken(row: LeaseRow): LeaseRow | undefined {
     this.#place.observe(row);
     const yields = this.claim.wait && row.holder !== this.claim.holder && this.#place.reservedFor() !== undefined;
-    return yields || this.#pending.isSettled ? undefined : acquiredBy(this.rowClaim, row, this.waited);
+    if (yields || this.#pending.isSettled) return undefined;
+    return acquiredBy(this.rowClaim, row, this.waited);
   }
 
   /** Writes the row `taken`, and grants the lock. Resolves with `false` if the row has changed since it was read. */
@@ -202,20 +240,27 @@ export class LeaseAttempt implements RowWaiter {
   async #wait(row: LeaseRow): Promise<number> {
     const id = this.#place.obsoleteMark(row);
     if (id === undefined) return this.#place.retryDelay(row);
+
     const after = { ...withoutEntries(row, [id]), wakes: id !== this.#place.markId };
-    return (await this.strategy.rows.replace(row, after)) ? 0 : MARK_RETRY;
+    const isRemoved = await this.strategy.rows.replace(row, after);
+    return isRemoved ? 0 : MARK_RETRY;
   }
 
   get waited(): number {
     return this.strategy.context.clock.now() - this.#since;
   }
 
-  readonly #onUnknownOutcome = (): void => void (this.#mayBeGranted = true);
+  readonly #onUnknownOutcome = (): void => {
+    this.#mayBeGranted = true;
+  };
 
-  #grant(fence: bigint, sentAt: number): undefined {
+  #grant(fence: bigint, sentAt: number): void {
     const validUntil = provableUntil(sentAt, this.claim.ttl);
     // An earlier request that failed may still reach the server after the release, and acquire the lock again. `#cancel` undoes that.
-    const onReleased = (): void => (this.#mayBeGranted ? this.#cancel() : undefined);
+    const onReleased = (): void => {
+      if (this.#mayBeGranted) this.#cancel();
+    };
+
     const grant = new LeaseGrant(this.strategy.releases, this.rowClaim, fence, validUntil, onReleased);
     if (!this.#pending.resolve(grant)) this.#cancel();
   }

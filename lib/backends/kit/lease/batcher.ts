@@ -38,9 +38,13 @@ export class Batcher<Request extends { readonly row: string }, Result> {
   }
 
   send(request: Request): Promise<Result> {
-    if (this.#running === 0 && this.#queue.length === 0) return this.#track(this.statements.one(request));
+    const isIdle = this.#running === 0 && this.#queue.length === 0;
+    if (isIdle) return this.#track(this.statements.one(request));
+
     return new Promise((resolve, reject) => {
-      if (this.#queue.push({ request, resolve, reject }) > 1) return;
+      this.#queue.push({ request, resolve, reject });
+      if (this.#queue.length > 1) return; // the first request in the queue has scheduled the flush
+
       if (this.#running < MAX_RUNNING) setImmediate(this.#flush);
       else this.#alarm.set(MAX_DELAY, this.#flush);
     });
@@ -48,11 +52,14 @@ export class Batcher<Request extends { readonly row: string }, Result> {
 
   readonly #flush = (): void => {
     this.#alarm.stop();
+
     const firstByRow = new Map<string, QueuedRequest<Request, Result>>();
     const repeated: QueuedRequest<Request, Result>[] = []; // one statement cannot change a row twice
-    for (const call of this.#queue.splice(0))
+    for (const call of this.#queue.splice(0)) {
       if (firstByRow.has(call.request.row)) repeated.push(call);
       else firstByRow.set(call.request.row, call);
+    }
+
     const calls = [...firstByRow.values()];
     while (calls.length >= MIN_BATCH) this.#sendAll(calls.splice(0, MAX_BATCH));
     for (const call of [...calls, ...repeated]) this.#sendOne(call);
@@ -63,11 +70,13 @@ export class Batcher<Request extends { readonly row: string }, Result> {
   }
 
   #sendAll(calls: readonly QueuedRequest<Request, Result>[]): void {
-    this.#track(this.statements.all(calls.map(({ request }) => request))).then(
+    const requests = calls.map(({ request }) => request);
+    this.#track(this.statements.all(requests)).then(
       (results) => {
-        for (const call of calls)
+        for (const call of calls) {
           if (results.has(call.request.row)) call.resolve(results.get(call.request.row)!);
           else this.#sendOne(call);
+        }
       },
       (error: unknown) => calls.forEach(({ reject }) => reject(error)),
     );
@@ -80,6 +89,7 @@ export class Batcher<Request extends { readonly row: string }, Result> {
   }
 
   readonly #onEnd = (): void => {
-    if (--this.#running < MAX_RUNNING && this.#alarm.isSet) this.#flush();
+    this.#running--;
+    if (this.#running < MAX_RUNNING && this.#alarm.isSet) this.#flush();
   };
 }

@@ -19,8 +19,10 @@ export class LeaseGrant implements Grant {
 
   release(): Promise<ReleaseAnswer> {
     if (this.#released) return this.#released;
+
     const releasing = this.releases.release(this.claim);
     releasing.then(this.onReleased, this.onReleased);
-    return (this.#released = this.releases.orReleaseError(this.claim.row, releasing));
+    this.#released = this.releases.orReleaseError(this.claim.row, releasing);
+    return this.#released;
   }
 }

@@ -45,8 +45,10 @@ export class PlaceInLine {
   }
 
   get mark(): Mark {
-    const [{ row, label, mode }, waited] = [this.claim, this.waited()];
-    return { row, id: this.markId, label, waited, isLegacy: mode !== 'shared' && waited >= LEGACY_MARK_DELAY };
+    const { row, label, mode } = this.claim;
+    const waited = this.waited();
+    const isLegacy = mode !== 'shared' && waited >= LEGACY_MARK_DELAY;
+    return { row, id: this.markId, label, waited, isLegacy };
   }
 
   observe(row: LeaseRow): void {
@@ -64,26 +66,37 @@ export class PlaceInLine {
   /** Returns whether the claim must write its mark, to add it, to renew it, or to ask for a notification. */
   mustMark(row: LeaseRow): boolean {
     if (this.claim.mode === 'shared' && this.waited() < POLLED.patience) return false;
-    if (!row.awaited && row.expiresAt > row.now) return true;
-    return !this.#isStandby(row) && (row.shared[this.markId]?.[3] ?? 0) <= row.now + micros(MARK_TTL / 2);
+
+    const needsNotification = !row.awaited && row.expiresAt > row.now;
+    if (needsNotification) return true;
+    if (this.#isStandby(row)) return false;
+
+    const markEnds = row.shared[this.markId]?.[3] ?? 0;
+    return markEnds <= row.now + micros(MARK_TTL / 2);
   }
 
   /** Returns the mark to remove from the row, if any: that of a waiter that has not used its reservation, or this claim's own under rule 3. */
   obsoleteMark(row: LeaseRow): string | undefined {
-    if (row.expiresAt > row.now) return row.shared[this.markId] && this.#isStandby(row) ? this.markId : undefined;
+    const isHeld = row.expiresAt > row.now;
+    if (isHeld) return row.shared[this.markId] && this.#isStandby(row) ? this.markId : undefined;
+
     const id = this.claim.mode === 'shared' ? undefined : this.reservedFor(); // a reader never overtakes a writer
     const name = `${row.fence} ${id}`;
     if (this.#reservation?.name !== name) this.#reservation = { name, since: row.now };
-    return row.now - this.#reservation.since >= micros(this.#times.reservation) ? id : undefined;
+
+    const hasLapsed = row.now - this.#reservation.since >= micros(this.#times.reservation);
+    return hasLapsed ? id : undefined;
   }
 
   /** Returns the time until the claim's next attempt, unless a notification arrives earlier, in ms. */
   retryDelay(row: LeaseRow): number {
     const limit = row.expiresAt > row.now ? timeLeft(row) + 1 : RESERVATION;
     if (this.wakeups.hasNotifications) return Math.min(limit, MAX_INTERVAL);
+
     const unchanged = this.#unchangedFor(row);
     // Waiting as long again doubles the interval each time. The next waiter starts over with each holder, since the lock may be reserved.
-    const early = row.shared[this.markId] && this.#earlier.length === 0 ? unchanged : this.waited();
+    const isNextWaiter = row.shared[this.markId] && this.#earlier.length === 0;
+    const early = isNextWaiter ? unchanged : this.waited();
     const usual = Math.min(Math.max(randomInt(...POLL.usual), unchanged / 50), POLL.last);
     return Math.min(limit, usual, Math.max(early, POLL.first));
   }

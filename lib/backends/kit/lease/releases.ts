@@ -30,6 +30,7 @@ export class Releases {
   release(claim: RowClaim): Promise<ReleaseAnswer> {
     const releasing = this.tasks.add(this.#release(claim, this.rows.context.clock.now() + claim.ttl));
     this.#releases.set(claim.row, releasing);
+
     const end = (): void => {
       if (this.#releases.get(claim.row) !== releasing) return;
       this.#releases.delete(claim.row);
@@ -63,7 +64,8 @@ export class Releases {
     const { context } = this.rows;
     return withTimeout(context, promise).catch((error: unknown) => {
       const isTimeout = error instanceof LockUnavailableError && error.cause === undefined;
-      throw asUnavailable(context.dialect.name, isTimeout && this.#failures.has(row) ? this.#failures.get(row) : error);
+      const cause = isTimeout && this.#failures.has(row) ? this.#failures.get(row) : error;
+      throw asUnavailable(context.dialect.name, cause);
     });
   }
 
@@ -74,7 +76,11 @@ export class Releases {
 
   async #release(claim: RowClaim, deadline: number): Promise<ReleaseAnswer> {
     let mayBeReleased = false;
-    const end = (): Promise<boolean> => this.#end(claim, () => (mayBeReleased = true));
+    const end = (): Promise<boolean> =>
+      this.#end(claim, () => {
+        mayBeReleased = true;
+      });
+
     const wasHeld = await retry(end, async (error) => {
       if (this.#releases.has(claim.row)) this.#failures.set(claim.row, error);
       return !this.#isClosing && untilExpired(this.rows.context.clock, deadline);
@@ -84,7 +90,8 @@ export class Releases {
 
   async #cancel(claim: RowClaim, deadline: number): Promise<void> {
     do {
-      if (await this.#end(claim).catch(() => false)) return;
+      const wasHeld = await this.#end(claim).catch(() => false);
+      if (wasHeld) return;
       await sleepUnref(this.rows.context.clock, CANCEL_INTERVAL);
     } while (this.rows.context.clock.now() < deadline && !this.#isClosing);
   }

@@ -19,6 +19,7 @@ export async function renew(
   const sentAt = context.clock.now();
   const answers = new Map<LeaseGrant, number | null | undefined>();
   let failure: Error | undefined;
+
   const record = async (batch: readonly LeaseGrant[], renewing: Promise<Renewal>, ms?: number): Promise<void> => {
     try {
       const { renewed, unknown } = await orUnavailable(context, renewing, ms);
@@ -31,10 +32,12 @@ export async function renew(
       failure ??= error as Error;
     }
   };
+
   // This statement waits for a locked row. The timeout keeps a stuck row from delaying the answers for other rows beyond their deadlines.
   const patience = grants.reduce((ms, { claim }) => Math.min(ms, claim.ttl / 4), context.commandTimeout);
   const renewRow = (holders: readonly LeaseGrant[]): Promise<void> => {
-    const [{ row, ttl }, ids] = [holders[0]!.claim, holders.map(({ claim }) => claim.holder)];
+    const { row, ttl } = holders[0]!.claim;
+    const ids = holders.map(({ claim }) => claim.holder);
     const renewing = shared.amend(row, ids, ttl).then((renewed) => ({ renewed, unknown: new Set<string>() }));
     return record(holders, renewing, patience);
   };
@@ -45,16 +48,15 @@ export async function renew(
   for (const batch of batchesOf(batched)) {
     // Sort by row name, so that concurrent renewals cannot deadlock.
     const claims = batch.map(({ claim }) => claim).sort((a, b) => (a.row < b.row ? -1 : 1));
-    await record(
-      batch,
-      rows.send((statements, database) => statements.renew(database, claims)),
-    );
+    const renewing = rows.send((statements, database) => statements.renew(database, claims));
+    await record(batch, renewing);
   }
+
   // A batch skips locked rows, and the row of a busy shared lock may be locked all the time.
-  const skipped = batched.filter(
-    (each) => each.claim.mode === 'shared' && answers.has(each) && answers.get(each) === undefined,
-  );
+  const wasSkipped = (grant: LeaseGrant): boolean => answers.has(grant) && answers.get(grant) === undefined;
+  const skipped = batched.filter((grant) => grant.claim.mode === 'shared' && wasSkipped(grant));
   await Promise.all([...crowded, ...byRowAndTtl(skipped).map(renewRow)]);
+
   if (answers.size === 0 && failure) throw failure; // reported as the `cause` if the lock is lost
   return grants.map((grant) => answers.get(grant));
 }
@@ -63,7 +65,9 @@ function byRowAndTtl(grants: readonly LeaseGrant[]): LeaseGrant[][] {
   const groups = new Map<string, LeaseGrant[]>();
   for (const grant of grants) {
     const name = `${grant.claim.ttl} ${grant.claim.row}`;
-    if (!groups.get(name)?.push(grant)) groups.set(name, [grant]);
+    const group = groups.get(name);
+    if (group) group.push(grant);
+    else groups.set(name, [grant]);
   }
   return [...groups.values()];
 }
@@ -75,8 +79,10 @@ function batchesOf(grants: readonly LeaseGrant[]): LeaseGrant[][] {
   for (const grant of grants) {
     const round = known.get(grant.claim.row) ?? 0;
     known.set(grant.claim.row, round + 1);
-    (rounds[round] ??= []).push(grant);
+    rounds[round] ??= [];
+    rounds[round].push(grant);
   }
+
   return rounds.flatMap((round) =>
     Array.from({ length: Math.ceil(round.length / BATCH) }, (_, i) => round.slice(i * BATCH, (i + 1) * BATCH)),
   );

@@ -52,10 +52,14 @@ export class RowQueue {
     const [first] = this.#waiters;
     const rank = next && first?.markId !== undefined ? next.indexOf(first.markId) : 0;
     this.#isNotified ||= next !== undefined && rank === 0;
+
     // Each waiter listed before `first` gets `RESERVATION` ms to acquire the lock. A list with fewer than `NOTIFIED_WAITERS` IDs is complete, so
     // if it omits `first`, that waiter has no entry in the row and must retry to add one.
-    if (rank > 0) this.#wakeWithin(rank * RESERVATION);
-    else if (rank === 0 || next!.length < NOTIFIED_WAITERS) this.#wake();
+    if (rank > 0) {
+      this.#wakeWithin(rank * RESERVATION);
+    } else if (rank === 0 || next!.length < NOTIFIED_WAITERS) {
+      this.#wake();
+    }
   };
 
   #wake(): void {
@@ -70,12 +74,16 @@ export class RowQueue {
     let first: RowWaiter | undefined;
     do {
       const reason = this.#isNotified ? 'notified' : 'due';
-      this.#mustTryAgain = this.#isNotified = false;
+      this.#isNotified = false;
+      this.#mustTryAgain = false;
+
       [first] = this.#waiters;
       delay = await first?.tryAcquire(reason);
-      if (delay === undefined && first?.markId === undefined) await this.#tryReaders();
+      const isReaderDone = delay === undefined && first?.markId === undefined;
+      if (isReaderDone) await this.#tryReaders();
     } while (this.#mustTryAgain && this.#waiters.size > 0);
     this.#isTrying = false;
+
     if (first && this.#waiters.has(first)) this.#wakeWithin(delay ?? 0);
     else if (this.#waiters.size > 0) this.#wake();
   }

@@ -32,12 +32,14 @@ export class LeaseRows {
     all?: (database: unknown, requests: readonly Request[]) => Promise<ReadonlyMap<string, Result>>,
   ): (request: Request) => Promise<Result> {
     if (!all) return one;
+
     const { clock, database, dialect } = this.context;
     // A batch that the server has rejected had no effect. Its requests are sent one by one, so that one stuck row fails only its caller.
     const noneIfRefused = (error: unknown): ReadonlyMap<string, Result> => {
       if (dialect.isRefusal(error)) return new Map();
       throw error;
     };
+
     const batcher = new Batcher(clock, { one, all: (requests) => all(database, requests).catch(noneIfRefused) });
     return (request) => batcher.send(request);
   }

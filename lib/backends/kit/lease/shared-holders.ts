@@ -23,7 +23,7 @@ export class SharedHolders {
   /** Removes the entry of a shared holder or a waiter. Resolves with `false` if the row had no entry with that ID. */
   readonly remove = batchedByRow<string, boolean>(async (name, ids, onUnknownOutcome) => {
     const removed = await this.amend(name, ids, undefined, onUnknownOutcome);
-    return ids.map((id) => removed.delete(id));
+    return ids.map((id) => removed.delete(id)); // if an ID is repeated, only its first caller receives `true`
   });
 
   constructor(private readonly rows: LeaseRows) {}
@@ -33,7 +33,9 @@ export class SharedHolders {
     const { rows } = this;
     let present = [...new Set(ids)];
     while (present.length > 0) {
-      if (await rows.send((statements, db) => statements.amend(db, name, present, ttl), onUnknownOutcome)) break;
+      const isAmended = await rows.send((statements, db) => statements.amend(db, name, present, ttl), onUnknownOutcome);
+      if (isAmended) break;
+
       const { shared } = await rows.read(name);
       present = present.filter((id) => id in shared);
     }
@@ -47,35 +49,49 @@ export class SharedHolders {
       const granted = await this.#share(joiners, reserved, onUnknownOutcome);
       if (granted) return granted;
     }
+
     for (;;) {
       const row = await rows.read(name);
       const { row: after, results } = sharedBy(row, joiners);
       const admitted = joiners.filter((_, i) => results[i] !== undefined);
       const [first] = admitted;
       if (!first) return joiners.map(() => row);
+
       const reserved = earlierMarks(row, markIdOf(first.claim), first.waited).length;
-      const granted = (await this.#share(admitted, reserved, onUnknownOutcome))?.reverse();
-      if (granted) return results.map((fence) => (fence === undefined ? row : granted.pop()!));
+      const granted = await this.#share(admitted, reserved, onUnknownOutcome);
+      if (granted) {
+        granted.reverse(); // `pop` then returns the grants in the order of `admitted`
+        return results.map((fence) => (fence === undefined ? row : granted.pop()!));
+      }
+
       // The statement is stricter than `sharedBy`, and some MongoDB servers do not support it.
-      if (await rows.replace(row, after, onUnknownOutcome))
-        return results.map((fence) => (fence === undefined ? row : { fence, sentAt: row.readAt }));
+      const isReplaced = await rows.replace(row, after, onUnknownOutcome);
+      if (isReplaced) return results.map((fence) => (fence === undefined ? row : { fence, sentAt: row.readAt }));
     }
   }
 
   async #share(joiners: readonly Joiner[], reserved: number | undefined, onUnknownOutcome: () => void) {
     const claims = joiners.map(({ claim }) => claim);
     const share = {
-      ...{ row: claims[0]!.row, claims, yields: reserved === undefined },
+      row: claims[0]!.row,
+      claims,
+      yields: reserved === undefined,
       needed: claims.length + (reserved ?? 0),
       limit: claims.reduce((limit, claim) => Math.min(limit, limitOf(claim)), Infinity),
       fences: claims.reduce((sum, { fences }) => sum + fences, 0),
     };
     if (share.needed > share.limit) return undefined;
+
     const sentAt = this.rows.context.clock.now();
     const first = await this.rows.send((statements, db) => statements.share(db, share), onUnknownOutcome);
     if (first === undefined) return undefined;
+
     let next = first;
-    return claims.map(({ fences }) => ({ fence: (next += BigInt(fences)) - BigInt(fences), sentAt }));
+    return claims.map(({ fences }) => {
+      const fence = next;
+      next += BigInt(fences);
+      return { fence, sentAt };
+    });
   }
 }
 
@@ -83,23 +99,32 @@ export class SharedHolders {
 function batchedByRow<Item, Result>(send: Send<Item, Result>) {
   type Batch = { items: Item[]; listeners: (() => void)[]; results: Promise<Result[]>; isSent?: true };
   const latest = new Map<string, Batch>();
+
   const open = (row: string): Batch => {
     const start = (): Promise<Result[]> => {
       batch.isSent = true;
       return send(row, batch.items, () => batch.listeners.forEach((listener) => listener()));
     };
-    const end = (): unknown => latest.get(row) === batch && latest.delete(row);
+    const end = (): void => {
+      if (latest.get(row) === batch) latest.delete(row);
+    };
+
     const previous = latest.get(row)?.results ?? Promise.resolve([]);
     const batch: Batch = { items: [], listeners: [], results: previous.then(start, start) };
     batch.results.then(end, end);
     latest.set(row, batch);
     return batch;
   };
+
   return async (row: string, item: Item, onUnknownOutcome?: () => void): Promise<Result> => {
     let batch = latest.get(row);
     if (!batch || batch.isSent) batch = open(row);
-    const index = batch.items.push(item) - 1;
+
+    const index = batch.items.length;
+    batch.items.push(item);
     if (onUnknownOutcome) batch.listeners.push(onUnknownOutcome);
-    return (await batch.results)[index]!;
+
+    const results = await batch.results;
+    return results[index]!;
   };
 }

@@ -27,6 +27,7 @@ export async function* inBatches<T extends { readonly next: string | undefined }
 ): AsyncGenerator<T> {
   let next: string | undefined = from;
   let latency: number | undefined; // the duration of a batch of one row, which is measured if a larger batch is slow
+
   for (let size = FIRST_SIZE; next !== undefined;) {
     const since = clock.now();
     let batch: T;
@@ -39,10 +40,14 @@ export async function* inBatches<T extends { readonly next: string | undefined }
       size = Math.ceil(size / FIRST_SIZE);
       continue;
     }
+
     const took = clock.now() - since;
     if (size === 1 || took < (latency ?? 0)) latency = took;
     const factor = Math.min(4, TARGET_DURATION / (took - (latency ?? 0)));
-    size = latency === undefined && factor < 4 ? 1 : Math.max(1, Math.min(MAX_SIZE, Math.floor(size * factor)));
+    const mustMeasureLatency = latency === undefined && factor < 4;
+    const scaledSize = Math.max(1, Math.min(MAX_SIZE, Math.floor(size * factor)));
+    size = mustMeasureLatency ? 1 : scaledSize;
+
     next = batch.next;
     yield batch;
   }

@@ -76,6 +76,7 @@ export abstract class Connection<Client extends DriverConnection = DriverConnect
   #return(isBroken: boolean): void {
     if (this.#isReturned) return;
     this.#isReturned = true;
+
     try {
       this.giveBack(isBroken);
     } finally {

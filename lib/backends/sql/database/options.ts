@@ -127,15 +127,20 @@ export function resolveSqlOptions<Pool extends object, More extends object = obj
   more = {} as OptionTable<More>,
 ): SqlSettings<Pool> & More {
   const { caller, exampleUrl, driver, urls, isPool } = family;
-  if (typeof target === 'string' || target instanceof URL)
+  if (typeof target === 'string' || target instanceof URL) {
     return resolveSqlOptions({ url: String(target) }, family, more);
+  }
   if (isPool(target)) return resolveSqlOptions<Pool, More>({ pool: target }, family, more);
-  if (typeof target !== 'object' || target === null || typeof (target as { query?: unknown }).query === 'function') {
+
+  const isObject = typeof target === 'object' && target !== null;
+  const isClient = isObject && typeof (target as { query?: unknown }).query === 'function';
+  if (!isObject || isClient) {
     throw new LockConfigError(
       `Expected the argument of ${caller}() to be a URL such as "${exampleUrl}", a pool of ${driver}, a DataSource of TypeORM or ` +
         `options, ${butGot(target)}`,
     );
   }
+
   const table = {
     pool: source((name, value): Pool => {
       if (isPool(value)) return value;
@@ -146,6 +151,7 @@ export function resolveSqlOptions<Pool extends object, More extends object = obj
     ...OPTIONS,
     ...more,
   };
+
   checkNames(caller, target, table); // first, since a misspelt "url" would count as missing
   checkSources(caller, target, ['pool', 'url']);
   const given = resolveOptions<SqlSettings<Pool> & More>(caller, target, table as never);
@@ -155,10 +161,12 @@ export function resolveSqlOptions<Pool extends object, More extends object = obj
 
 /** @throws LockConfigError */
 function checkStrategy({ strategy, maxConnections, attempts }: SqlSettings<unknown>): void {
-  if (maxConnections !== undefined && strategy === 'lease')
+  if (maxConnections !== undefined && strategy === 'lease') {
     throw new LockConfigError(
       '"maxConnections" cannot be used with the strategy "lease", which occupies no connections.',
     );
-  if (attempts !== undefined && strategy !== 'optimistic')
+  }
+  if (attempts !== undefined && strategy !== 'optimistic') {
     throw new LockConfigError(`"attempts" can only be used with the strategy "optimistic", got "${strategy}".`);
+  }
 }

@@ -43,9 +43,12 @@ export class Purge {
   after(use: Promise<unknown>): void {
     if (this.clock.now() < this.#nextCheckAt) return;
     this.#nextCheckAt = this.clock.now() + PURGE_INTERVAL;
+
     this.#running = use.then(
       () => this.#run().catch((error: unknown) => this.#warn(error)),
-      () => void (this.#nextCheckAt = -Infinity),
+      () => {
+        this.#nextCheckAt = -Infinity;
+      },
     );
   }
 
@@ -59,20 +62,25 @@ export class Purge {
     const { tables } = dialect;
     let next = await tables.beginPurge(database, TAKE_OVER_AFTER);
     if (next === undefined) return;
+
     const purge = async (from: string, size: number): Promise<{ next: string | undefined }> => {
       const to = await tables.findNext(database, { from, to: endOf('') }, size);
       await tables.purge(database, { from, to: to ?? endOf('') }, RETENTION);
       return { next: to };
     };
+
     try {
       for await (const batch of inBatches({ clock, dialect }, next, purge)) {
-        ({ next } = batch);
+        next = batch.next;
         if (next === undefined || this.#isClosed) break;
+
         await tables.postponePurge(database, TAKE_OVER_AFTER, next);
         await sleepUnref(clock, BATCH_PAUSE);
         if (this.#isClosed) break;
       }
-      await tables.postponePurge(database, next === undefined ? PURGE_INTERVAL : 0, next ?? '');
+
+      const isComplete = next === undefined;
+      await tables.postponePurge(database, isComplete ? PURGE_INTERVAL : 0, next ?? '');
     } catch (error) {
       await tables.postponePurge(database, PURGE_INTERVAL, next ?? '').catch(() => undefined);
       throw error;
@@ -85,6 +93,7 @@ export class Purge {
     // timeout, so only the message tells the two apart.
     const isUnavailable = !isRefusal(error) && (codeOf(error) !== undefined || /connection/i.test(messageOf(error)));
     if (this.#isClosed || isUnavailable || TEMPORARY_FAULTS.includes(diagnose(error))) return;
+
     emitWarning(
       'PURGE',
       `Unused rows of the table "${this.table}" could not be deleted, so it grows (${messageOf(error)}).`,

@@ -42,15 +42,23 @@ export class SessionLimit {
 
   /** Reserves one connection within the limit, until `release` is called. @throws after a timeout, or if the server is unreachable */
   async reserve(): Promise<void> {
-    if (this.#requests.size === 0 && this.#hasRoom) return void this.#inUse++;
+    if (this.#requests.size === 0 && this.#hasRoom) {
+      this.#inUse++;
+      return;
+    }
+
     const { timeouts, commandTimeout } = this.context;
     // If abandoned statements are still running, time out before the caller does, because `#timeoutError` names that cause.
     const ms = this.#running > 0 ? commandTimeout / 2 : commandTimeout;
+
     let stopTimeout!: () => void;
     await new Promise<void>((resolve, reject) => {
       const request = { resolve, reject };
       this.#requests.add(request);
-      stopTimeout = timeouts.after(ms, () => this.#requests.delete(request) && reject(this.#timeoutError(ms)));
+      stopTimeout = timeouts.after(ms, () => {
+        const wasWaiting = this.#requests.delete(request);
+        if (wasWaiting) reject(this.#timeoutError(ms));
+      });
       if (this.#abandoned.size > 0) this.check();
     }).finally(stopTimeout);
   }
@@ -58,7 +66,11 @@ export class SessionLimit {
   /** Ends a reservation. @param discarded - the reserved connection, if it was closed or has failed */
   release(discarded?: Connection): void {
     this.#inUse--;
-    if (!discarded) return this.#grant();
+    if (!discarded) {
+      this.#grant();
+      return;
+    }
+
     this.#abandoned.set(discarded, this.context.clock.now());
     if (this.#requests.size > 0) this.check();
   }
@@ -93,14 +105,18 @@ export class SessionLimit {
     while (this.#abandoned.size > 0 && (this.#isCheckDue || this.#requests.size > 0)) {
       this.#isCheckDue = false;
       const abandoned = [...this.#abandoned].map(([connection, since]) => ({ connection, age: clock.now() - since }));
+
       try {
         const running = await findRunning(abandoned);
-        for (const { connection } of abandoned) if (!running.includes(connection)) this.#abandoned.delete(connection);
+        for (const { connection } of abandoned) {
+          if (!running.includes(connection)) this.#abandoned.delete(connection);
+        }
         this.#running = running.length;
         this.#grant();
       } catch (error) {
         this.rejectAll(error);
       }
+
       if (this.#running > 0) await sleepUnref(clock, CHECK_INTERVAL);
     }
     this.#isChecking = false;

@@ -25,6 +25,7 @@ export function managerOf<Manager>(
 ): Manager {
   warnOfExtraArguments('managerOf()', arguments, 2);
   const grant = transactionGrantOf(lock, 'managerOf()');
+
   const source = dataSource ?? grant.pool;
   if (!isDataSource(source)) {
     if (dataSource) throw expected('dataSource', 'a DataSource of TypeORM', dataSource);
@@ -32,9 +33,14 @@ export function managerOf<Manager>(
       'managerOf() needs a DataSource as its second argument, since the backend was created without one.',
     );
   }
+
   (source as { subscribers?: object[] }).subscribers?.forEach(warnOfHooks);
+
   const { managers, client } = grant;
-  if (!managers.has(source)) managers.set(source, attach(source.createQueryRunner() as QueryRunner, client));
+  if (!managers.has(source)) {
+    const runner = source.createQueryRunner() as QueryRunner;
+    managers.set(source, attach(runner, client));
+  }
   return managers.get(source) as Manager;
 }
 
@@ -44,6 +50,7 @@ const checked = new WeakSet<object>();
 function warnOfHooks(subscriber: object): void {
   if (checked.has(subscriber)) return;
   checked.add(subscriber);
+
   const all = ['Commit', 'Rollback', 'Start'].flatMap((end) => [`beforeTransaction${end}`, `afterTransaction${end}`]);
   const hooks = all.filter((hook) => hook in subscriber).join(', ');
   const problem = `managerOf() does not call ${hooks} of the subscriber ${subscriber.constructor?.name}.`;
@@ -63,9 +70,15 @@ function attach(runner: QueryRunner, client: unknown): unknown {
     await release.call(runner);
     throw new LockConfigError('managerOf() does not support this version of typeorm. Use transactionOf() instead.');
   };
+
   let verified: Promise<void> | undefined;
-  runner.query = (...args) => (verified ??= verify()).then(() => query.apply(runner, args));
+  runner.query = (...args) => {
+    verified ??= verify();
+    return verified.then(() => query.apply(runner, args));
+  };
+
   // Mark the transaction as active, so that TypeORM uses savepoints for nested transactions.
   const state = { databaseConnection: client, isTransactionActive: true, transactionDepth: 1 };
-  return Object.assign(runner, state, { release: () => Promise.resolve() }).manager;
+  Object.assign(runner, state, { release: () => Promise.resolve() });
+  return runner.manager;
 }

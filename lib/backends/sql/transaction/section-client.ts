@@ -40,12 +40,17 @@ export function sectionClient<Client extends object>(
   /** Returns the statement to send: `sql` itself, or the savepoint statement that replaces it. @throws LockConfigError */
   function allowed(sql: string): string {
     if (isOver()) throw new LockConfigError(SECTION_ENDED);
+
     const word = PLAIN.exec(sql)?.[1]!.toLowerCase();
-    if (word && (word === 'begin' || word === 'start') !== isNested) {
+    const isBegin = word === 'begin' || word === 'start';
+    // Allow a BEGIN only outside a nested transaction, and a COMMIT or ROLLBACK only inside one.
+    if (word && isBegin !== isNested) {
       isNested = !isNested;
       return SAVEPOINTS[word]!;
     }
-    if (word || TRANSACTION_CONTROL.test(sql) || implicit?.test(sql)) throw new LockConfigError(refusalOf(sql));
+
+    const controlsTransaction = word || TRANSACTION_CONTROL.test(sql) || implicit?.test(sql);
+    if (controlsTransaction) throw new LockConfigError(refusalOf(sql));
     return sql;
   }
 
@@ -54,13 +59,19 @@ export function sectionClient<Client extends object>(
       const value: unknown = Reflect.get(target, name);
       if (name === 'release') return () => undefined; // some ORMs call release() after each statement
       if (typeof value !== 'function' || !METHODS.includes(name)) return value;
+
       return (given: unknown, ...rest: unknown[]): unknown => {
         try {
           return value.call(target, mapSql(given, allowed), ...rest);
         } catch (error) {
           const callback = rest.at(-1);
-          if (!(error instanceof LockConfigError || error instanceof LockLostError)) throw error;
-          if (typeof callback === 'function') return void process.nextTick(callback, error);
+          const isOurs = error instanceof LockConfigError || error instanceof LockLostError;
+          if (!isOurs) throw error;
+
+          if (typeof callback === 'function') {
+            process.nextTick(callback, error);
+            return undefined;
+          }
           if ('promise' in target) throw error; // mysql2's callback API, whose callers expect no promise
           return Promise.reject(error);
         }
@@ -71,6 +82,7 @@ export function sectionClient<Client extends object>(
 
 function mapSql(given: unknown, change: (sql: string) => string): unknown {
   if (typeof given === 'string') return change(given);
+
   for (const name of ['text', 'sql']) {
     const sql = (given as Record<string, unknown> | undefined)?.[name];
     if (typeof sql !== 'string') continue;

@@ -91,7 +91,8 @@ export class TransactionGrant implements Grant {
 
   /** The wrapped connection that `transactionOf()` returns. For mysql2, it uses callbacks or promises, depending on the pool. */
   get givenClient(): unknown {
-    return (this.#givenClient ??= this.connection.asGiven(this.client as Connection['client']));
+    this.#givenClient ??= this.connection.asGiven(this.client as Connection['client']);
+    return this.#givenClient;
   }
 
   get fence(): bigint {
@@ -116,7 +117,10 @@ export class TransactionGrant implements Grant {
   /** Sets a timer that breaks the connection when the lock expires, so that no statement of the critical section outlasts the lock. */
   #endAt(time: number): void {
     const { clock } = this.init.context;
-    const onTime = (): void => (clock.now() < time ? this.#endAt(time) : this.#break('expired'));
+    const onTime = (): void => {
+      if (clock.now() < time) this.#endAt(time);
+      else this.#break('expired');
+    };
     this.#deadline.set(time - clock.now(), onTime);
   }
 
@@ -146,7 +150,8 @@ export class TransactionGrant implements Grant {
   }
 
   #report(loss: Loss): void {
-    if (!this.#released) for (const listener of this.#lossListeners.splice(0)) listener(loss);
+    if (this.#released) return;
+    for (const listener of this.#lossListeners.splice(0)) listener(loss);
   }
 
   /**
@@ -154,13 +159,17 @@ export class TransactionGrant implements Grant {
    * lock is lost, or with `undefined` if the check was inconclusive.
    */
   renew(): Promise<number | null | undefined> {
-    return (this.#renewing ??= this.#renew().finally(() => (this.#renewing = undefined)));
+    this.#renewing ??= this.#renew().finally(() => {
+      this.#renewing = undefined;
+    });
+    return this.#renewing;
   }
 
   async #renew(): Promise<number | null | undefined> {
     const { context, id, claim } = this.init;
     const { clock, database, statements } = context;
     if (!this.isHeld) return null;
+
     let sentAt = clock.now();
     let isAlive = await this.#ping();
     if (isAlive === undefined && !this.#released) {
@@ -169,6 +178,7 @@ export class TransactionGrant implements Grant {
       isAlive = await withTimeout(context, inspecting);
     }
     if (isAlive === undefined) return undefined;
+
     const validUntil = isAlive ? provableUntil(sentAt, claim.ttl) : null;
     if (this.#released) return validUntil;
     if (validUntil === null) this.#break('stolen');
@@ -189,9 +199,14 @@ export class TransactionGrant implements Grant {
     const { context, id, claim } = this.init;
     const { clock, database, statements } = context;
     if (this.#pinging || this.connection.isBusy) return undefined;
-    const pinging = (this.#pinging = statements.ping(this.connection, id, claim.row, database));
-    const done = (): void => (this.#pinging = undefined);
+
+    const pinging = statements.ping(this.connection, id, claim.row, database);
+    this.#pinging = pinging;
+    const done = (): void => {
+      this.#pinging = undefined;
+    };
     pinging.then(done, done);
+
     return new Promise((resolve, reject) => {
       const timer = clock.setTimeout(() => resolve(undefined), claim.ttl * PING_FRACTION);
       pinging.then(resolve, reject).finally(() => clock.clearTimeout(timer));
@@ -201,8 +216,12 @@ export class TransactionGrant implements Grant {
   /** Commits or rolls back. All keys of a multi-key lock share the transaction, so only the first call has an effect. */
   release(outcome: Outcome): Promise<ReleaseAnswer> {
     this.#deadline.stop();
-    if (!this.#client && ('ok' in outcome || this.#isConflict(outcome.error))) this.init.onUnused?.();
-    return (this.#released ??= 'ok' in outcome ? this.#commit() : this.#fail(outcome.error));
+
+    const isUnused = !this.#client && ('ok' in outcome || this.#isConflict(outcome.error));
+    if (isUnused) this.init.onUnused?.();
+
+    this.#released ??= 'ok' in outcome ? this.#commit() : this.#fail(outcome.error);
+    return this.#released;
   }
 
   async #commit(): Promise<ReleaseAnswer> {
@@ -211,6 +230,7 @@ export class TransactionGrant implements Grant {
       this.#returnConnection(false);
       return 'lost';
     }
+
     let answer: CommitAnswer;
     try {
       answer = await withTimeout(context, commit(), Math.max(claim.ttl, context.commandTimeout));
@@ -223,10 +243,12 @@ export class TransactionGrant implements Grant {
       if (this.#isConflict(error)) return 'conflict';
       throw error; // the database's own error, such as a violated deferred constraint
     }
+
     if (answer === 'committed') {
       this.#returnConnection(true);
       return 'released';
     }
+
     await this.#rollBack();
     if (answer === 'conflict') return 'conflict';
     throw answer === 'aborted' ? hiddenFailure(this.databaseName) : endedBySection(this.databaseName);
@@ -235,7 +257,9 @@ export class TransactionGrant implements Grant {
   /** Rolls back after the critical section has failed, and reports whether a conflict was the cause. */
   async #fail(error: unknown): Promise<ReleaseAnswer> {
     const wasLost = this.connection.failure !== undefined;
-    await this.#rollBack(!(error instanceof LockLostError));
+    const canReuse = !(error instanceof LockLostError);
+    await this.#rollBack(canReuse);
+
     if (this.#isConflict(error)) return 'conflict';
     return wasLost ? 'lost' : 'released';
   }
@@ -249,8 +273,10 @@ export class TransactionGrant implements Grant {
     const { database, statements } = context;
     try {
       if (this.#pinging) await withTimeout(context, this.#pinging);
-      if (this.connection.failure ?? this.connection.isBusy)
+      if (this.connection.failure ?? this.connection.isBusy) {
         throw new Error('A statement of the critical section is running');
+      }
+
       if (canReuse) await withTimeout(context, statements.rollback(this.connection));
       this.#returnConnection(canReuse);
     } catch {
@@ -262,6 +288,7 @@ export class TransactionGrant implements Grant {
   #returnConnection(canReuse: boolean): void {
     if (this.#hasReturnedConnection) return;
     this.#hasReturnedConnection = true;
+
     const { connections, connection, onEnd } = this.init;
     if (canReuse && this.#client) this.#announce('release');
     if (canReuse && !this.isCancelled) connections.release(connection);

@@ -13,15 +13,18 @@ export function transactionGrantOf(lock: Lock, caller: string, databaseName?: st
   const given = grantOf(lock, caller);
   // Grants created by an older version of nestlock in the same process have no `transaction` property.
   const { transaction: grant = given } = given as Partial<TransactionGrant>;
+
   const isTransaction = grant instanceof TransactionGrant;
   if (isTransaction && (databaseName ?? grant.databaseName) === grant.databaseName) {
     // A multi-key lock (`HoldSet`) may be released before the transaction ends, so store the lock of its last key instead.
     grant.lock = lock instanceof HoldSet ? lock.last : lock;
     return grant;
   }
+
+  const ofDatabase = databaseName ? ` of ${databaseName}` : '';
   const got = isTransaction ? `a lock of ${grant.databaseName}` : 'a lock without a transaction';
   throw new LockConfigError(
-    `Expected the argument of ${caller} to be a lock${databaseName ? ` of ${databaseName}` : ''} with the strategy "transaction" or ` +
+    `Expected the argument of ${caller} to be a lock${ofDatabase} with the strategy "transaction" or ` +
       `"optimistic", got ${got}.`,
   );
 }

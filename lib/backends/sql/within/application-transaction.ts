@@ -63,11 +63,16 @@ export function changesIn(transaction: unknown, caller: string): (...statement: 
 function runnerOf(transaction: unknown, caller: string, clients: typeof CLIENTS): Run {
   const client = (transaction ?? {}) as Client;
   const known = clients.find(([method]) => typeof client[method] === 'function');
-  if (known) return (...statement) => known[1](client, ...statement);
+  if (known) {
+    const [, runOn] = known;
+    return (...statement) => runOn(client, ...statement);
+  }
+
   const { sequelize } = client as { sequelize?: { query(sql: string, options: object): PromiseLike<unknown> } };
   if (sequelize) {
     return (sql, bind) => sequelize.query(bind ? numbered(sql) : sql, { transaction, ...(bind && { bind }) });
   }
+
   if (typeof transaction === 'function') return transaction as Run;
   throw new LockConfigError(
     `Expected the argument of ${caller} to be a transaction of TypeORM, Prisma, Drizzle, Kysely, Knex, Sequelize, MikroORM, pg, ` +
@@ -83,7 +88,10 @@ function withQuestionMarks(sql: string): string {
 /** Replaces MySQL's question marks with numbered parameters. */
 function numbered(sql: string): string {
   let position = 0;
-  return sql.replaceAll('?', () => `$${++position}`);
+  return sql.replaceAll('?', () => {
+    position++;
+    return `$${position}`;
+  });
 }
 
 /** Imitates the result of Drizzle's `sql` tag, as far as `execute` uses it. */
