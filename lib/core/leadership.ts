@@ -58,6 +58,7 @@ export class Leadership {
     const { signal } = this.#stopping;
     const { clock } = this.#campaign;
     let pause = FIRST_PAUSE;
+
     for (;;) {
       let since = Infinity;
       try {
@@ -65,31 +66,44 @@ export class Leadership {
           since = clock.now();
           this.#lock = lock;
           if (signal.aborted) return;
+
           await work(lock);
           // Stay the leader after the work returns. Otherwise each process would do the work in turn.
           if (this.isLeader) await once(lock.signal, 'abort');
         }, signal);
       } catch (error) {
-        const lock = this.#lock;
-        if (!(lock?.signal ?? signal).aborted || (lock && !isAbort(error))) {
-          const what = lock ? 'The work of the leader failed' : 'The leader election failed';
-          const next = signal.aborted ? '' : ' and will be retried';
-          const [reason, ...frames] = (lock ? stackOf(error) : String(error)).split(/\n(?= +at )/);
-          this.#campaign.warn(`${what} for "${key}"${next}: ${reason}`, ...frames);
-        }
+        this.#warnOfFailure(key, error);
       }
+
       this.#lock = undefined;
       if (signal.aborted) return;
+
       if (clock.now() - since > MAX_PAUSE) pause = FIRST_PAUSE;
       await sleepUnlessAborted(clock, pause, signal);
       pause = Math.min(2 * pause, MAX_PAUSE);
     }
   }
+
+  /** Logs a failure of the election or of the leader's work, unless it is only the result of an aborted signal. */
+  #warnOfFailure(key: string, error: unknown): void {
+    const { signal } = this.#stopping;
+    const lock = this.#lock;
+    const isExpected = lock ? lock.signal.aborted && isAbort(error) : signal.aborted;
+    if (isExpected) return;
+
+    const what = lock ? 'The work of the leader failed' : 'The leader election failed';
+    const next = signal.aborted ? '' : ' and will be retried';
+    const description = lock ? stackOf(error) : String(error);
+    const [reason, ...frames] = description.split(/\n(?= +at )/);
+    this.#campaign.warn(`${what} for "${key}"${next}: ${reason}`, ...frames);
+  }
 }
 
 /** Checks whether the work failed only because its signal aborted. That needs no warning, since a lost lock is already logged. */
 function isAbort(error: unknown): boolean {
-  return error instanceof LockLostError || /^(Abort|Cancel)/.test(String((error as Error | null)?.name));
+  if (error instanceof LockLostError) return true;
+  const name = String((error as Error | null)?.name);
+  return /^(Abort|Cancel)/.test(name);
 }
 
 function stackOf(error: unknown): string {

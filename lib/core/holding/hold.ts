@@ -369,28 +369,31 @@ export class Hold implements Lock, Indexed {
     if (!this.#context.holds.has(this)) return this.#releaseAbandoned();
 
     const lease = this.#lease;
-    const context = this.#context;
     lease.holder = undefined;
 
     const isHandedOff = !this.#loss && lease.owner.handOff(lease);
     if (isHandedOff) {
-      context.events.released(this, lease);
+      this.#context.events.released(this, lease);
       this.#settle();
       return RELEASED;
     }
 
     return lease.owner.release(lease, outcome).then(
       (answer) => this.onAnswer(answer),
-      (error: unknown) => {
-        const isCommit = context.isTransactional && 'ok' in outcome;
-        // Do not log an error that the caller receives anyway: that of this commit, or of the commit of another key of the same call.
-        const isKnown = isCommit || ('error' in outcome && outcome.error === error);
-        if (!this.#loss && !isKnown) context.events.releaseFailed(lease, error, this);
-        this.onAnswer('unknown');
-        if (isCommit) throw withKey(error, this.key);
-        return 'unknown';
-      },
+      (error: unknown) => this.#onReleaseFailure(error, outcome),
     );
+  }
+
+  /** Records a release that has failed. @throws the error if the release was a commit */
+  #onReleaseFailure(error: unknown, outcome: Outcome): EndAnswer {
+    const isCommit = this.#context.isTransactional && 'ok' in outcome;
+    // Do not log an error that the caller receives anyway: that of this commit, or of the commit of another key of the same call.
+    const isKnown = isCommit || ('error' in outcome && outcome.error === error);
+    if (!this.#loss && !isKnown) this.#context.events.releaseFailed(this.#lease, error, this);
+
+    this.onAnswer('unknown');
+    if (isCommit) throw withKey(error, this.key);
+    return 'unknown';
   }
 
   /** Leaves the lock to expire, since the shutdown no longer waits for it. Rolls back a transactional lock, to free its connection. */

@@ -91,10 +91,16 @@ export class LeaseKeeper {
 
     const now = this.clock.now();
     due.forEach((lease, i) => {
-      if (!this.#leases.has(lease) || !lease.expire(now)) return;
+      const isStillHeld = this.#leases.has(lease) && lease.expire(now);
+      if (!isStillHeld) return;
+
       lease.isInFlight = false;
       const answer = answers[i];
-      if (answer === null) return lease.lose({ reason: 'stolen' });
+      if (answer === null) {
+        lease.lose({ reason: 'stolen' });
+        return;
+      }
+
       if (answer === undefined) lease.dueAt = dueTime(lease, now, RETRY);
       else this.#extend(lease, answer, now);
       this.#wake(wakeTime(lease), now);
