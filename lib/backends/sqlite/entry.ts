@@ -71,17 +71,7 @@ export class Entry {
 
     for (const waiter of queue) this.queue.set(waiter.id, waiter);
     if (open !== undefined && open <= now) this.open = open;
-    for (const { id, process } of this.queue.values()) {
-      const isUnresponsive = this.open !== undefined && now > this.open + WAITER_TIMEOUT;
-      if (!isUnresponsive && !hasExited(process)) break;
-      // Also drop the other waiters of the same process. If that process is in another container, drop all waiters of that container,
-      // since we cannot check which of its processes are alive.
-      const isGone = (each: Waiter): boolean =>
-        each.id === id ||
-        (process !== undefined && (each.process === process || shareForeignNamespace(each.process, process)));
-      for (const each of this.queue.values()) if (isGone(each)) this.queue.delete(each.id);
-      this.open = undefined;
-    }
+    this.#dropStalledWaiters();
   }
 
   /** Serialises the entry as JSON. Returns `undefined` if there are no holders or waiters. */
@@ -147,6 +137,19 @@ export class Entry {
     return this.holders.delete(id);
   }
 
+  /** Drops waiters from the head of the queue for as long as they are dead or unresponsive. */
+  #dropStalledWaiters(): void {
+    for (const first of this.queue.values()) {
+      const isUnresponsive = this.open !== undefined && this.now > this.open + WAITER_TIMEOUT;
+      if (!isUnresponsive && !hasExited(first.process)) break;
+
+      for (const waiter of this.queue.values()) {
+        if (isDroppedWith(waiter, first)) this.queue.delete(waiter.id);
+      }
+      this.open = undefined;
+    }
+  }
+
   #add(holder: Holder): void {
     this.holders.set(holder.id, holder);
     this.#count(capacityOf(holder), 1);
@@ -189,6 +192,16 @@ function pidNamespaceOf(platform: string): string | undefined {
   } catch {
     return undefined;
   }
+}
+
+/** Checks whether the waiter must leave the queue when the waiter `stalled` is dropped. */
+function isDroppedWith(waiter: Waiter, stalled: Waiter): boolean {
+  if (waiter.id === stalled.id) return true;
+  if (stalled.process === undefined) return false;
+
+  // Also drop the other waiters of the same process. If that process is in another container, drop all waiters of that container,
+  // since we cannot check which of its processes are alive.
+  return waiter.process === stalled.process || shareForeignNamespace(waiter.process, stalled.process);
 }
 
 /** Checks whether both processes are in the same PID namespace (container), and this process is in a different one. */

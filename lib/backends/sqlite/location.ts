@@ -85,15 +85,22 @@ export function locationWarning(path: string, file: string): string | undefined 
   const advice = 'Use an absolute path outside the directories that a deployment replaces';
   if (!isAbsolute(path) && process.env['NODE_ENV'] === 'production')
     return warning('has a relative path, so processes in other working directories use other files', advice);
-  // Capistrano, PM2 and Deployer point the symlink "current" at each new release.
-  const current = /^.*[\\/]current(?=[\\/])/.exec(path)?.[0];
-  if (
-    current &&
-    lstatSync(current, { throwIfNoEntry: false })?.isSymbolicLink() &&
-    file.startsWith(join(realPathOf(resolve(current)), '/'))
-  )
+  if (isInCurrentRelease(path, file))
     return warning('is inside the "current" release, so the next release will use another file', advice);
   return undefined;
+}
+
+/** Checks whether the path leads through a symlink named "current", and the file is inside that link's target. */
+function isInCurrentRelease(path: string, file: string): boolean {
+  // Capistrano, PM2 and Deployer point the symlink "current" at each new release.
+  const current = /^.*[\\/]current(?=[\\/])/.exec(path)?.[0];
+  if (!current) return false;
+
+  const isLink = lstatSync(current, { throwIfNoEntry: false })?.isSymbolicLink();
+  if (!isLink) return false;
+
+  const release = realPathOf(resolve(current));
+  return file.startsWith(join(release, '/'));
 }
 
 /** Checks whether the file is in a Kubernetes `emptyDir` volume, which belongs to one pod. */

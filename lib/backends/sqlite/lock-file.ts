@@ -160,23 +160,52 @@ export class LockFile {
 
   async #write(): Promise<void> {
     while (this.#steps.length > 0) {
-      if (this.#iterationStart === undefined) setImmediate(() => (this.#iterationStart = undefined));
-      const mustYield = machineNow() - (this.#iterationStart ??= machineNow()) >= YIELD_AFTER;
+      const mustYield = this.#timeInIteration() >= YIELD_AFTER;
       await new Promise<void>((resolve) => (mustYield ? setImmediate(resolve) : resolve())); // lets more steps join the batch
-      let error = this.#commit();
-      for (let attempts = 1; error !== undefined && this.#database && attempts < MAX_ATTEMPTS; attempts++)
-        error = this.#commit();
+
+      const error = this.#commitWithRetries();
       if (error === undefined) continue;
-      const fault = this.#faultOf(error);
-      const isFinal = fault instanceof LockConfigError;
-      this.#steps = this.#steps.filter(({ reject, since, ms }) => {
-        const elapsed = systemClock.now() - Math.max(since, this.#committedAt); // excludes the time queued behind earlier batches
-        if (isFinal || elapsed >= this.commandTimeout) reject(fault);
-        return !isFinal && elapsed < Math.max(this.#isClosed ? 0 : ms, this.commandTimeout);
-      });
+
+      this.#rejectOverdueSteps(this.#faultOf(error));
       if (this.#steps.length > 0) await sleep(systemClock, this.#database ? PAUSE.busy : PAUSE.fault);
     }
     this.#writing = undefined;
+  }
+
+  /** Returns the ms since the first write of this event loop iteration. Starts measuring if this is that write. */
+  #timeInIteration(): number {
+    if (this.#iterationStart === undefined) {
+      setImmediate(() => {
+        this.#iterationStart = undefined;
+      });
+    }
+
+    const now = machineNow();
+    this.#iterationStart ??= machineNow();
+    return now - this.#iterationStart;
+  }
+
+  /** Commits a batch, and retries without a pause while the file is busy. Returns the error if no attempt succeeded. */
+  #commitWithRetries(): unknown {
+    let error = this.#commit();
+    for (let attempts = 1; attempts < MAX_ATTEMPTS; attempts++) {
+      const mayRetry = error !== undefined && this.#database !== undefined; // other errors close the database
+      if (!mayRetry) break;
+      error = this.#commit();
+    }
+    return error;
+  }
+
+  /** Rejects the steps that have timed out, or all if the fault is permanent. Keeps the steps that may be retried. */
+  #rejectOverdueSteps(fault: Error): void {
+    const isFinal = fault instanceof LockConfigError;
+    this.#steps = this.#steps.filter(({ reject, since, ms }) => {
+      const elapsed = systemClock.now() - Math.max(since, this.#committedAt); // excludes the time queued behind earlier batches
+      if (isFinal || elapsed >= this.commandTimeout) reject(fault);
+
+      const retryPeriod = Math.max(this.#isClosed ? 0 : ms, this.commandTimeout);
+      return !isFinal && elapsed < retryPeriod;
+    });
   }
 
   /** Runs a batch of steps in one transaction. Returns the error if the transaction failed. */

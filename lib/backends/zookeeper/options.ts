@@ -52,6 +52,14 @@ interface Ensemble {
 
 const ADDRESS = /^(?<host>\[[\da-f:.%]+\]|[\w.-]+)(:(?<port>\d+))?$/i;
 
+/** Parses `host` or `host:port`. Returns `undefined` if the address is invalid. */
+function parseAddress(address: string): Ensemble['servers'][number] | undefined {
+  const { host, port = '2181' } = ADDRESS.exec(address.trim())?.groups ?? {};
+  if (host === undefined || /^(undefined|null)$/.test(host)) return undefined;
+  if (Number(port) < 1 || Number(port) > 65_535) return undefined;
+  return { host: host.replace(/^\[(.*)\]$/, '$1'), port: Number(port) };
+}
+
 const ensemble: Check<Ensemble & { readonly connect: string }> = (name, given) => {
   const wrong = expected(
     name,
@@ -65,15 +73,12 @@ const ensemble: Check<Ensemble & { readonly connect: string }> = (name, given) =
   const chroot = slash < 0 ? '' : connect.slice(slash);
   if (chroot.includes(',')) throw new LockConfigError(`${wrong.message} Write the path once, at the end.`);
 
-  const servers = connect
-    .slice(0, slash < 0 ? undefined : slash)
-    .split(',')
-    .map((address) => {
-      const { host, port = '2181' } = ADDRESS.exec(address.trim())?.groups ?? {};
-      if (host === undefined || /^(undefined|null)$/.test(host) || Number(port) < 1 || Number(port) > 65_535)
-        throw wrong;
-      return { host: host.replace(/^\[(.*)\]$/, '$1'), port: Number(port) };
-    });
+  const addresses = slash < 0 ? connect : connect.slice(0, slash);
+  const servers = addresses.split(',').map((address) => {
+    const server = parseAddress(address);
+    if (server === undefined) throw wrong;
+    return server;
+  });
 
   const fault = chroot === '' ? undefined : faultOf(chroot);
   if (fault !== undefined)

@@ -125,8 +125,16 @@ export class Session {
     });
     this.#connection = connection;
     if (auth !== undefined) void connection.requests.authenticate(auth).catch(() => undefined); // a failure closes the client
+
+    this.#superviseConnecting(connection);
+  }
+
+  /** Checks the connection attempt at each tick, and starts the next attempt if it has failed or takes too long. */
+  #superviseConnecting(connection: Connection): void {
+    const addresses = this.#addresses;
     const share = Math.min(MAX_DELAY, this.timeout / 2 / addresses.count);
     const deadline = this.#connectingSince + Math.min(this.timeout / 2, share * addresses.backoff);
+
     const check = (): void => {
       const isLate = this.clock.now() >= deadline;
       if (!isLate && !connection.hasFailed) {
@@ -142,12 +150,11 @@ export class Session {
   }
 
   #connected(connection: Connection): void {
-    // Held locks rely on a resumed session keeping its ID and timeout. Check this, because the driver's resume options are undocumented.
-    const isOther = this.#credentials && connection.credentials.client_id !== this.id;
-    if (isOther || (this.#credentials && connection.timeout < this.timeout)) {
-      const shorter = `ZooKeeper shortened the session timeout from ${this.timeout} ms to ${connection.timeout}`;
-      this.#end(new Error(isOther ? 'The package "zookeeper" did not continue the session. Update nestlock' : shorter));
-      return connection.close();
+    const fault = this.#resumeFaultOf(connection);
+    if (fault !== undefined) {
+      this.#end(new Error(fault));
+      connection.close();
+      return;
     }
 
     this.#isConnected = true;
@@ -160,6 +167,20 @@ export class Session {
     this.#credentials = connection.credentials;
     this.id = this.#credentials.client_id;
     this.#sendHeartbeat().catch(() => undefined);
+  }
+
+  /** Returns why the connection does not continue this session, or `undefined` if it does or is the first one. */
+  #resumeFaultOf(connection: Connection): string | undefined {
+    if (!this.#credentials) return undefined;
+
+    // Held locks rely on a resumed session keeping its ID and timeout. Check this, because the driver's resume options are undocumented.
+    if (connection.credentials.client_id !== this.id) {
+      return 'The package "zookeeper" did not continue the session. Update nestlock';
+    }
+    if (connection.timeout < this.timeout) {
+      return `ZooKeeper shortened the session timeout from ${this.timeout} ms to ${connection.timeout}`;
+    }
+    return undefined;
   }
 
   #disconnected(code: number | undefined): void {
