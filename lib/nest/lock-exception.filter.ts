@@ -36,6 +36,7 @@ export class LockExceptionFilter implements ExceptionFilter<TemporaryError> {
     const type: string = host.getType();
     const message = MESSAGES[error.code];
     logUnhandled(error, host, this);
+
     if (type === 'http') return this.answerHttp(error, host, message);
     const answer = { status: 'error', code: error.code, message };
     if (type === 'rpc') return throwError(() => answer);
@@ -46,8 +47,13 @@ export class LockExceptionFilter implements ExceptionFilter<TemporaryError> {
   private answerHttp(error: TemporaryError, host: ArgumentsHost, message: string | undefined): void {
     const adapter = this.adapterHost?.httpAdapter;
     if (!adapter) throw error;
+
     const response: unknown = host.switchToHttp().getResponse();
-    if (adapter.isHeadersSent(response)) return void adapter.end(response);
+    if (adapter.isHeadersSent(response)) {
+      adapter.end(response);
+      return;
+    }
+
     adapter.setHeader(response, 'Retry-After', RETRY_AFTER);
     adapter.reply(response, { statusCode: error.status, code: error.code, message }, error.status);
   }
@@ -55,7 +61,8 @@ export class LockExceptionFilter implements ExceptionFilter<TemporaryError> {
 
 /** Copies the error with its class and properties, since GraphQL servers send `message`, `extensions` and sometimes `stack` to clients. */
 function forGraphql(cause: TemporaryError, message: string | undefined): Error {
-  const error = Object.setPrototypeOf(new Error(message, { cause }), Object.getPrototypeOf(cause) as object) as Error;
+  const error = new Error(message, { cause });
+  Object.setPrototypeOf(error, Object.getPrototypeOf(cause) as object);
   return Object.assign(error, cause, { extensions: { code: cause.code } });
 }
 

@@ -63,14 +63,17 @@ export function serviceOptions(given: LockModuleOptions): LockServiceOptions {
         'To lock within this process only, omit the option.',
     );
   }
+
   const { backend: _, exceptionFilter = true, globalInterceptor = true, ...service } = options;
   flag('globalInterceptor', globalInterceptor);
+
   let filter = {};
   if (typeof exceptionFilter !== 'boolean') {
     if (typeof exceptionFilter !== 'object' || exceptionFilter === null)
       throw expected('exceptionFilter', 'true, false or { busyStatus }', exceptionFilter);
     filter = checkNames('exceptionFilter', exceptionFilter, { busyStatus });
   }
+
   resolveSettings({ ...service, ...filter }); // throws before the service is created
   return { ...service, ...filter };
 }
@@ -81,6 +84,7 @@ export function checkModuleOptions<T extends LockModuleOptions & LockModuleExtra
   const { instance, isGlobal, ...options } = all;
   checkExtras({ instance, isGlobal });
   serviceOptions(options);
+
   const { backend } = options as { backend?: Partial<PromiseLike<unknown>> };
   if (backend !== undefined && typeof backend?.then !== 'function') checkBackend(backend); // Nest awaits a promise
   return all;
@@ -91,12 +95,16 @@ export function checkAsyncOptions(
 ) {
   checkNames('LockModule.forRootAsync()', all, { ...ASYNC_OPTIONS, ...EXTRAS });
   checkExtras(all);
-  for (const name of ['useFactory', 'useClass'] as const)
-    if (all[name] !== undefined && typeof all[name] !== 'function')
-      throw expected(name, `a ${name === 'useClass' ? 'class' : 'function'}`, all[name]);
+
+  for (const name of ['useFactory', 'useClass'] as const) {
+    const kind = name === 'useClass' ? 'a class' : 'a function';
+    if (all[name] !== undefined && typeof all[name] !== 'function') throw expected(name, kind, all[name]);
+  }
   if (all.inject !== undefined && !Array.isArray(all.inject)) throw expected('inject', 'an array', all.inject);
+
   const factories = Object.keys(FACTORIES) as (keyof typeof FACTORIES)[];
-  if (factories.filter((name) => all[name] !== undefined).length !== 1) {
+  const givenFactories = factories.filter((name) => all[name] !== undefined);
+  if (givenFactories.length !== 1) {
     throw new LockConfigError(
       `Expected the options of LockModule.forRootAsync() to have exactly one of ${factories.join(', ')}.`,
     );

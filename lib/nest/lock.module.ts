@@ -86,11 +86,14 @@ export class LockModule
           'with isGlobal: false, import your module that re-exports it.',
       );
     }
+
     this.ref = ref;
     warnOfMixedVersions();
     this.checkUnique();
     if (locks && !ref.service) openRef(ref, locks); // a test has overridden the provider of the service
+
     this.addHooks();
+
     const jobs = jobsOf.get(locks!);
     if (jobs) {
       jobs.isBooting = true;
@@ -107,10 +110,12 @@ export class LockModule
   onModuleInit(): void {
     this.ref.isInitialised = true;
     attachProvided(this.modules, this.ref);
+
     warnOfUnlockedOverrides(this.modules, this.ref);
     warnOfSameKeys(this.modules, this.ref);
     warnIfOnceUnsupported(this.modules, this.ref);
     checkMethods(this.modules, this.config!, this.ref);
+
     const jobs = jobsOf.get(this.locks!);
     if (jobs) {
       jobs.bootedAt = scheduleNow();
@@ -140,27 +145,35 @@ export class LockModule
    */
   private addHooks(): void {
     const { modules, ref, locks } = this;
-    const root = [...modules.values()].sort((a, b) => b.distance - a.distance).at(-1);
+    const deepestFirst = [...modules.values()].sort((a, b) => b.distance - a.distance);
+    const root = deepestFirst.at(-1);
+
     // Leaders must resign before any of the application's `onModuleDestroy` hooks runs, since such a hook may wait for a leader's work.
     const onModuleDestroy = (): void => {
       locks?.resign?.();
       jobsOf.get(locks!)?.stop();
     };
+
     // This hook runs after all other modules have started.
     const onApplicationBootstrap = (): void => {
       startElections(modules, ref);
       catchUpJobs(modules, ref, root!.instance as object);
     };
+
     // The first `onModuleInit` hook runs after Nest has built the routes, and before `GraphQLModule` builds the resolvers.
     const onModuleInit = (): void => {
       this.restoreInterceptor?.();
       this.restoreInterceptor = undefined;
     };
+
     const startTimeout = (): void => this.beforeApplicationShutdown();
     for (const module of modules.values()) {
-      addHookProvider(module, { onModuleInit, onModuleDestroy, ...(module === root && { onApplicationBootstrap }) });
+      const hooks = { onModuleInit, onModuleDestroy };
+      addHookProvider(module, module === root ? { ...hooks, onApplicationBootstrap } : hooks);
+
       // Other modules may provide a test's stub of the registry, which has no scheduler.
-      const registry = module.name === 'ScheduleModule' && [...module.providers.values()].find(isRegistry);
+      if (module.name !== 'ScheduleModule') continue;
+      const registry = [...module.providers.values()].find(isRegistry);
       if (registry) addHookProvider(module, schedulerShutdownHooks(registry, startTimeout));
     }
   }
@@ -169,7 +182,9 @@ export class LockModule
   private checkUnique(): void {
     const { instance } = this.ref;
     const token = getServiceRefToken(instance);
-    if ([...this.modules.values()].filter(({ providers }) => providers.has(token)).length === 1) return;
+    const registrations = [...this.modules.values()].filter(({ providers }) => providers.has(token));
+    if (registrations.length === 1) return;
+
     throw new LockConfigError(
       instance === undefined
         ? 'LockModule.forRoot() was imported twice. Import it once, in the root module, or give the second module a name: { instance }.'

@@ -11,34 +11,47 @@ import { cronOptionsOf, scheduleOf } from '../jobs/schedule';
 /** Checks at boot that a method with `@OncePerTick` can run. @throws LockConfigError */
 export function checkJob(method: object, { job, template }: LockedMethod, where: string, backend?: LockBackend): void {
   if (!job) return;
-  if (job.catchUp && (job.period !== undefined || typeof cronOptionsOf(method)?.cronTime !== 'string'))
+
+  const followsCron = job.period === undefined && typeof cronOptionsOf(method)?.cronTime === 'string';
+  if (job.catchUp && !followsCron)
     throw new LockConfigError(
       `The option "catchUp" of ${where} needs @Cron with an expression, and no "period". Use such a schedule, or remove "catchUp".`,
     );
+
   scheduleOf(method, where, job.period);
   if (isRepeated(method) && template.includes('{'))
     throw new LockConfigError(
       `The key of ${where} has a placeholder, but a scheduled call has no arguments. Use a fixed key.`,
     );
-  if (backend) checkCapability(backend, 'jobs', `@OncePerTick on ${where}`);
-  if (backend && job.takeover) checkCapability(backend, 'once', `The option "takeover" of ${where}`);
-  if (backend && job.catchUp) checkCapability(backend, 'once', `The option "catchUp" of ${where}`);
+
+  if (!backend) return;
+  checkCapability(backend, 'jobs', `@OncePerTick on ${where}`);
+  if (job.takeover) checkCapability(backend, 'once', `The option "takeover" of ${where}`);
+  if (job.catchUp) checkCapability(backend, 'once', `The option "catchUp" of ${where}`);
 }
 
 /** Returns a warning if a scheduled method with `@DistributedLock` would not run once per tick. */
 export function adviceForJob({ method, locks }: MethodLocks): string | undefined {
   if (!isRepeated(method) || locks.some(({ job }) => job)) return undefined;
+
   const locked = locks.find(({ hasBusyPolicy }) => hasBusyPolicy) ?? locks[0]!;
-  const [problem, otherwise = ''] = problemOf(locked, method) ?? [];
-  return problem && `is scheduled, and ${problem}. ${useOncePerTick(locked)}${otherwise}`;
+  const found = problemOf(locked, method);
+  if (!found) return undefined;
+
+  const [problem, otherwise = ''] = found;
+  return `is scheduled, and ${problem}. ${useOncePerTick(locked)}${otherwise}`;
 }
 
 /** Returns the advice to replace the lock with `@OncePerTick`, with the line to write. */
 export function useOncePerTick({ template, hasFilledKeys, instance, once, options }: LockedMethod): string {
   const key = hasFilledKeys && !template.includes(',') ? `'${template}'` : 'key';
-  const takesOver = once !== undefined && Boolean(options.waitTimeout);
-  const more = [takesOver && 'takeover: true', instance && `instance: '${instance}'`].filter(Boolean).join(', ');
-  return `To run it once per tick, replace @DistributedLock with @OncePerTick(${key}${more && `, { ${more} }`}).`;
+
+  const settings: string[] = [];
+  if (once !== undefined && options.waitTimeout) settings.push('takeover: true');
+  if (instance) settings.push(`instance: '${instance}'`);
+
+  const args = settings.length > 0 ? `${key}, { ${settings.join(', ')} }` : key;
+  return `To run it once per tick, replace @DistributedLock with @OncePerTick(${args}).`;
 }
 
 /** Returns what goes wrong, and how to keep that behaviour without a warning. */
@@ -46,12 +59,19 @@ function problemOf(locked: LockedMethod, method: object): readonly [string, stri
   const { once, options, hasBusyPolicy, hasFilledKeys, isQuiet, where } = locked;
   if (!hasBusyPolicy)
     return ['every instance waits for its lock and then runs it', ' If that is intended, set "waitTimeout".'];
+
   const defaults = { ...defaultsOf(SERVICE_OPTIONS), waitTimeout: 0 }; // only an explicit "waitTimeout" counts
   const { minHold, waitTimeout, mode } = resolveCall('run', options, defaults);
-  if (once === undefined && options.minHold === undefined && isQuiet && waitTimeout === 0 && mode === 'exclusive')
+  const endsWithRun = once === undefined && options.minHold === undefined;
+  const skipsIfBusy = isQuiet && waitTimeout === 0 && mode === 'exclusive';
+  if (endsWithRun && skipsIfBusy)
     return ['a short run is repeated by each instance that fires later', ' To prevent only overlaps, set minHold: 0.'];
-  const [name, ms] = Number(once) > minHold ? ['"once"', Number(once)] : ['"minHold"', minHold];
+
+  const isOnceLonger = Number(once) > minHold;
+  const name = isOnceLonger ? '"once"' : '"minHold"';
+  const ms = isOnceLonger ? Number(once) : minHold;
   if (ms === 0 || !hasFilledKeys) return undefined; // a key function may return another key for each tick
+
   try {
     const schedule = scheduleOf(method, where);
     const gap = schedule.gap();
@@ -59,7 +79,8 @@ function problemOf(locked: LockedMethod, method: object): readonly [string, stri
       return [`ticks are dropped, because ${name} (${ms} ms) is not shorter than the ${gap} ms between them`];
     if (!schedule.isAligned && ms < 0.9 * gap)
       return [`runs more than once per interval, because each instance has its own timer, and ${name} is too short`];
-    return waitTimeout > gap ? ['the ticks that fall during a slow run queue up, because of "waitTimeout"'] : undefined;
+    if (waitTimeout > gap) return ['the ticks that fall during a slow run queue up, because of "waitTimeout"'];
+    return undefined;
   } catch {
     return undefined; // the schedule cannot be read, as in a bundle
   }

@@ -62,6 +62,7 @@ function defaultRefs(instance: string | undefined): readonly LockServiceRef[] {
 export function injectRef(prototype: object, instance: string | undefined): void {
   const key = getServiceRefKey(instance);
   if (key in prototype) return;
+
   Object.defineProperty(prototype, key, {
     configurable: true,
     get(this: object) {
@@ -72,6 +73,7 @@ export function injectRef(prototype: object, instance: string | undefined): void
       attachRef(this, isMock ? new LockServiceRef(instance, locksForMocks()) : ref);
     },
   });
+
   Inject(getServiceRefToken(instance))(prototype, key);
   Optional()(prototype, key);
   injectModule(prototype);
@@ -84,12 +86,14 @@ const modules = inAllCopies('modules of instances', () => new WeakMap<object, Mo
 
 function injectModule(prototype: object): void {
   if (MODULE_KEY in prototype) return;
+
   Object.defineProperty(prototype, MODULE_KEY, {
     configurable: true,
     set(this: object, module: ModuleRef) {
       modules.set(this, module);
     },
   });
+
   Inject(ModuleRef)(prototype, MODULE_KEY);
   Optional()(prototype, MODULE_KEY);
 }
@@ -107,9 +111,11 @@ export function providedLocks(object: object, instance: string | undefined): Loc
 /** Returns an in-memory `LockService`, for tests in which Nest's `useMocker` has replaced the `LockServiceRef` with a mock. */
 function locksForMocks(): LockService {
   if (locksInMocks) return locksInMocks;
+
   const backend = memoryBackend();
   testBackends.add(backend);
-  return (locksInMocks = new LockService({ backend }));
+  locksInMocks = new LockService({ backend });
+  return locksInMocks;
 }
 let locksInMocks: LockService | undefined;
 
@@ -121,13 +127,15 @@ export function attachRef(object: object, ref: LockServiceRef): void {
 /** Adds a fallback `LockServiceRef`, which the object's locked methods use once the ones added earlier are closed. */
 export function addRef(object: object, ref: LockServiceRef): void {
   const token = getServiceRefKey(ref.instance);
-  const others = refs.get(object)?.get(token) ?? [];
-  setRefs(object, token, [...others.filter((other) => other !== ref && !other.isClosed), ref]);
+  const earlier = refs.get(object)?.get(token) ?? [];
+  const stillOpen = earlier.filter((other) => other !== ref && !other.isClosed);
+  setRefs(object, token, [...stillOpen, ref]);
 }
 
 function setRefs(object: object, token: symbol, list: readonly LockServiceRef[]): void {
   const refsByKey = refs.get(object) ?? new Map<symbol, readonly LockServiceRef[]>();
-  refs.set(object, refsByKey.set(token, list));
+  refsByKey.set(token, list);
+  refs.set(object, refsByKey);
 }
 
 /** Returns the object's first open `LockServiceRef`, or else a closed one. Searches the prototypes too, to support `Object.create()`. */
@@ -156,9 +164,11 @@ export function locksOf(self: unknown, method: string, instance: string | undefi
   const fail = (why: string): never => {
     throw new LockNotReadyError(`${method} was not run, because its lock cannot be acquired: ${why}`);
   };
+
   if (typeof self !== 'object' || self === null) {
     return fail('it was called without its instance. Call it as a method, or bind it.');
   }
+
   const ref = refOf(self, instance) ?? refBehindProxy(self, instance);
   if (ref?.service) return ref.service;
   if (ref) {
@@ -167,16 +177,21 @@ export function locksOf(self: unknown, method: string, instance: string | undefi
         'the options of LockModule depend on.',
     );
   }
+
   const provided = providedLocks(self, instance);
   if (provided) return provided;
+
   const [only, ...others] = defaultRefs(instance);
   if (only?.service && others.length === 0) return only.service;
+  if (only) {
+    return fail(
+      `Nest did not create this instance, and ${others.length + 1} applications are open in this process. Close the ` +
+        'unused ones, or call attachLocks(instance, locks) from nestlock/testing.',
+    );
+  }
   return fail(
-    only
-      ? `Nest did not create this instance, and ${others.length + 1} applications are open in this process. Close the ` +
-          'unused ones, or call attachLocks(instance, locks) from nestlock/testing.'
-      : `there is no LockModule, or it is not ready yet. In an application, ${importAdvice(instance)}, and call the method ` +
-          'from onModuleInit or later, not from a constructor. In a unit test, call attachLocks(instance, locks) from ' +
-          'nestlock/testing first, or add LockTestingModule.forRoot() to the imports.',
+    `there is no LockModule, or it is not ready yet. In an application, ${importAdvice(instance)}, and call the method ` +
+      'from onModuleInit or later, not from a constructor. In a unit test, call attachLocks(instance, locks) from ' +
+      'nestlock/testing first, or add LockTestingModule.forRoot() to the imports.',
   );
 }

@@ -12,7 +12,8 @@ type Tokens = Pick<typeof core, 'ModulesContainer' | 'HttpAdapterHost'> &
  * The known copies of Nest. Tools that compile modules while they load them, such as `tsx` and Vitest, load one copy for `import`
  * and another for `require`. The application uses the copy for `import`.
  */
-const copies = inAllCopies('nest', () => new Set<Tokens>()).add(core);
+const copies = inAllCopies('nest', () => new Set<Tokens>());
+copies.add(core);
 
 /** The `Logger` class of the application's copy of Nest, on which the application sets its log levels. */
 const logging = inAllCopies('logger', () => ({ Logger }));
@@ -41,7 +42,9 @@ const warned = new WeakMap<object, Set<string>>();
 export function warnOnce(subject: object, text: string): void {
   const texts = warned.get(subject) ?? new Set();
   if (texts.has(text)) return;
-  warned.set(subject, texts.add(text));
+
+  texts.add(text);
+  warned.set(subject, texts);
   loggerOf('DistributedLock').warn(text);
 }
 

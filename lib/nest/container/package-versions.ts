@@ -8,7 +8,9 @@ const SERVICE_FILE = /^(.+)[\\/](?:dist|lib)[\\/]core[\\/]lock-service\.[jt]s$/;
 export function warnOfMixedVersions(): void {
   const folders = Object.keys(require.cache ?? {}).flatMap((file) => SERVICE_FILE.exec(file)?.[1] ?? []);
   const copies = folders.flatMap(describeCopy);
-  if (new Set(copies.map((copy) => copy.split('.', 2).join())).size < 2) return;
+  const minorVersions = new Set(copies.map((copy) => copy.split('.', 2).join()));
+  if (minorVersions.size < 2) return;
+
   const text =
     `Expected all copies of nestlock in this process to have the same minor version, got ${copies.join(' and ')}. ` +
     'A lock may not cover interceptors or nested calls. Depend on one version in all packages, and run "npm dedupe".';

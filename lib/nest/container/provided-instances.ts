@@ -33,7 +33,8 @@ export function* instancesWith(modules: ModulesContainer, ref: LockServiceRef): 
   for (const wrapper of wrappersOf(modules)) {
     const instance: unknown = wrapper.instance;
     if (typeof instance !== 'object' || instance === null || !(token in instance)) continue;
-    yield { instance, isSingleton: !wrapper.isTransient && wrapper.isDependencyTreeStatic() };
+    const isSingleton = !wrapper.isTransient && wrapper.isDependencyTreeStatic();
+    yield { instance, isSingleton };
   }
 }
 
@@ -41,7 +42,8 @@ export function* instancesWith(modules: ModulesContainer, ref: LockServiceRef): 
 export function classesWith(modules: ModulesContainer, ref: LockServiceRef): ReadonlySet<object> {
   const built = [...instancesWith(modules, ref)].map(({ instance }) => parent(instance)!);
   const declared = [...wrappersOf(modules)].map(({ metatype }) => Object(metatype?.prototype) as object);
-  return new Set([...built, ...declared.filter((prototype) => getServiceRefKey(ref.instance) in prototype)]);
+  const declaredWithRef = declared.filter((prototype) => getServiceRefKey(ref.instance) in prototype);
+  return new Set([...built, ...declaredWithRef]);
 }
 
 /** Yields the entries of Nest's container for all providers, controllers and enhancers. */
@@ -54,6 +56,7 @@ export function* wrappersOf(modules: ModulesContainer) {
 function* unlockedOverrides(prototype: object, refToken: symbol): Generator<{ method: PropertyKey; base: object }> {
   const unlocked = new Set<PropertyKey>();
   const locked = new Set<PropertyKey>();
+
   for (let level: object | null = prototype; level && level !== Object.prototype; level = parent(level)) {
     for (const method of Reflect.ownKeys(level)) {
       const lockedBy: unknown = Reflect.getOwnMetadata(LOCKED_BY, level, method);

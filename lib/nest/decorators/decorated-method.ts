@@ -16,6 +16,7 @@ export function methodOf(
     throw new LockConfigError(
       `${decorator} is for methods, but was applied to ${className(target)} or a parameter of its methods.`,
     );
+
   const where = `${className(target)}.${String(property)}`;
   if (typeof target === 'function') {
     throw new LockConfigError(`${where} is static; ${decorator} is for instance methods.`);
@@ -24,10 +25,10 @@ export function methodOf(
     throw new LockConfigError(`${where} is an accessor; ${decorator} is for methods.`);
   }
   if (typeof descriptor?.value !== 'function') {
-    throw new LockConfigError(
-      `${where} is ${descriptor ? show(descriptor.value) : 'a property'}; ${decorator} is for methods.`,
-    );
+    const found = descriptor ? show(descriptor.value) : 'a property';
+    throw new LockConfigError(`${where} is ${found}; ${decorator} is for methods.`);
   }
+
   return { method: descriptor.value as AnyMethod, where };
 }
 
@@ -35,8 +36,9 @@ export function methodOf(
 export function checkCalled(decorator: string, args: ArrayLike<unknown>): void {
   const { 0: target, 1: property } = args;
   const isClass = typeof target === 'function' && /^class\b/.test(String(target));
-  if (isClass || (args.length === 3 && typeof target === 'object' && typeof property === 'string'))
-    throw new LockConfigError(`${decorator} needs a key: ${decorator}('report').`);
+  const isMethod = args.length === 3 && typeof target === 'object' && typeof property === 'string';
+  if (isClass || isMethod) throw new LockConfigError(`${decorator} needs a key: ${decorator}('report').`);
+
   warnOfExtraArguments(decorator, args, 2);
 }
 

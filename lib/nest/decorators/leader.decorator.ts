@@ -48,6 +48,7 @@ export function Leader(key: string, input: LeaderOptions = {}) {
   const { instance, ...options } = checkNames('@Leader', input, { ...CALL_OPTIONS.lead, instance: 1 });
   checkInstance(instance);
   resolveCall('lead', options, defaultsOf(SERVICE_OPTIONS));
+
   return <T extends LeaderMethod>(
     target: object,
     property: string | symbol,
@@ -56,6 +57,7 @@ export function Leader(key: string, input: LeaderOptions = {}) {
     const { where } = methodOf('@Leader', target, property, descriptor);
     if (Reflect.hasOwnMetadata(LEADER_METADATA, target, property))
       warnOfMistake('ARGUMENT', `${where} has @Leader twice. Only the upper one counts.`);
+
     Reflect.defineMetadata(LEADER_METADATA, { key, instance, options } satisfies LeaderMetadata, target, property);
     injectRef(target, instance);
     checkSetup(where, instance, { needsModule: true })(target, property, descriptor);
@@ -66,17 +68,21 @@ export function Leader(key: string, input: LeaderOptions = {}) {
 export function startElections(modules: ModulesContainer, ref: LockServiceRef): void {
   const methodsByKey = new Map<string, string>();
   const started = new Set<object>();
+
   for (const { instance, isSingleton } of instancesWith(modules, ref)) {
     if (started.has(instance)) continue;
     started.add(instance);
+
     for (const [property, { key, instance: moduleName, options }] of leaderMethodsOf(parent(instance)!)) {
       if (moduleName !== ref.instance) continue;
+
       const where = `${instance.constructor.name}.${String(property)}`;
       if (!isSingleton) {
         throw new LockConfigError(
           `@Leader cannot run ${where}: its class is transient or request-scoped. Move the method to another class.`,
         );
       }
+
       const other = methodsByKey.get(key) ?? where;
       if (other !== where) {
         throw new LockConfigError(
@@ -85,9 +91,9 @@ export function startElections(modules: ModulesContainer, ref: LockServiceRef): 
         );
       }
       methodsByKey.set(key, where);
-      const body = Object.assign((lock: Lock) => runLeaderMethod(instance, property, lock, where), {
-        method: { where, template: key },
-      });
+
+      const method = { where, template: key };
+      const body = Object.assign((lock: Lock) => runLeaderMethod(instance, property, lock, where), { method });
       ref.service?.lead?.(key, body, options); // a mock may have no lead()
     }
   }

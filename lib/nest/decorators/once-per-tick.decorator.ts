@@ -50,15 +50,17 @@ export function OncePerTick<A extends unknown[]>(
   checkCalled('@OncePerTick', arguments);
   if (typeof key !== 'string' && typeof key !== 'function')
     throw expected('key', "a string, as in @OncePerTick('report')", key);
+
   const { takeover = false, catchUp, period, ...others } = checkNames('@OncePerTick', options, OPTIONS);
   const job = {
     takeover: flag('takeover', takeover),
-    period: period === undefined ? period : oncePeriod('period', period),
-    catchUp: catchUp === undefined ? catchUp : oncePeriod('catchUp', catchUp),
+    period: period === undefined ? undefined : oncePeriod('period', period),
+    catchUp: catchUp === undefined ? undefined : oncePeriod('catchUp', catchUp),
     histories: new WeakMap(),
     firedAt: new WeakMap(), // for the `LockModule` of a copy of 0.3.0 in this process
   };
   if (typeof catchUp === 'number' && catchUp < 60_000)
     warnOfMistake('ARGUMENT', `"catchUp" is ${catchUp} ms. If you mean seconds, write catchUp: '${catchUp}s'.`);
+
   return lockDecorator('@OncePerTick', key, { ...others, onBusy: 'skip', scope: 'method' }, job);
 }

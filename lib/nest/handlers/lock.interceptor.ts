@@ -19,12 +19,14 @@ export class LockInterceptor implements NestInterceptor {
     const locks = locksOn(execution.getHandler?.()); // the mock in a unit test may have no handler
     if (locks.length > 0) return interceptLocked(this, execution, locks, next);
     if (RequestContext.current()?.execution === execution) return next.handle();
+
     // The handler runs in the async context of next.handle(), and its Observable in that of the subscription. Provide the request to both,
     // even if no key uses `{req.…}` yet, since the handler may load a class with such a key.
     const context = new RequestContext(execution);
     const handling = context.run(() => next.handle());
     const result = new Observable((subscriber) => context.run(() => handling.subscribe(subscriber)));
     if (context.hasResponse) return result;
+
     const cancel = (): void => context.cancel(); // unlike HTTP requests, messages have no "close" event to report a disconnect
     const onError = (error: unknown): void => {
       logUnhandled(error, execution, this);

@@ -70,6 +70,7 @@ export class LockedRequest implements RequestProgress, Observer<unknown> {
     const outlasting = outlastingLocks(handler, locks);
     const state = { locks, outlasting, retained: this.#retained, acquired: [], progress: this };
     this.context = new RequestContext(execution, state, isOutermost);
+
     this.#isStream = locks.some(({ returns }) => returns === 'observable');
     this.#isOneWay = !this.context.hasResponse && (execution.getType() === 'ws' || isEventHandler(handler));
   }
@@ -88,7 +89,9 @@ export class LockedRequest implements RequestProgress, Observer<unknown> {
 
   readonly next = (value: unknown): void => {
     this.waitFor(value);
-    if (this.#pending.push(value) > 1) return;
+    this.#pending.push(value);
+    if (this.#pending.length > 1) return; // the first value has scheduled the microtask
+
     void Promise.resolve().then(() => {
       if (this.#pending.length > 0) this.onStream();
       this.#emit(this.#pending.splice(0));
@@ -102,7 +105,9 @@ export class LockedRequest implements RequestProgress, Observer<unknown> {
       this.#emit(values);
       this.subscriber.complete();
     };
-    this.#end(!this.context.hasErrorStatus, values.at(-1)).then(respond, (loss) => this.subscriber.error(loss));
+
+    const isSuccess = !this.context.hasErrorStatus;
+    this.#end(isSuccess, values.at(-1)).then(respond, (loss) => this.subscriber.error(loss));
   };
 
   readonly error = (error: unknown): void => {
@@ -110,6 +115,7 @@ export class LockedRequest implements RequestProgress, Observer<unknown> {
     this.#emit(this.#pending.splice(0));
     this.onError();
     logUnhandled(error, this.execution, this.interceptor, this.subscriber.closed);
+
     const fail = (): void => this.subscriber.error(error); // a LockLostError never replaces the application's error
     this.#end(false).then(fail, fail);
   };
@@ -130,7 +136,8 @@ export class LockedRequest implements RequestProgress, Observer<unknown> {
 
   onSubscribe(): number {
     if (this.#phase === 'committing') this.#phase = 'open'; // an interceptor retries the handler
-    return this.#orphans.push(false) - 1;
+    this.#orphans.push(false);
+    return this.#orphans.length - 1;
   }
 
   onAbandon(subscription: number): void {
@@ -151,13 +158,21 @@ export class LockedRequest implements RequestProgress, Observer<unknown> {
 
   onError(): void {
     this.#records.length = 0;
-    const [[holder, since = Infinity] = []] = committing;
-    if (!this.hasStarted && systemClock.now() - since >= SLOW_INTERCEPTORS) holder!.#warn(SLOW_RELEASE);
+    if (this.hasStarted) return;
+
+    const [oldest] = committing;
+    if (!oldest) return;
+    const [holder, since] = oldest;
+    if (systemClock.now() - since >= SLOW_INTERCEPTORS) holder.#warn(SLOW_RELEASE);
   }
 
   waitFor(value: unknown): void {
     if (!types.isPromise(value)) return;
-    const onRejected = (): void => ((this.hasSucceeded ??= false), this.onError());
+
+    const onRejected = (): void => {
+      this.hasSucceeded ??= false;
+      this.onError();
+    };
     const commit = value.catch(onRejected).finally(() => this.#commits.delete(commit));
     this.#commits.add(commit);
   }
@@ -172,7 +187,10 @@ export class LockedRequest implements RequestProgress, Observer<unknown> {
     this.context.cancel();
     this.onStop();
     if (this.#isEnding) return;
-    if (this.#isOneWay && !this.hasStarted) loggerOf('DistributedLock').warn(`${this.locks[0]!.where} ${CANCELLED}`);
+
+    const isMessageLost = this.#isOneWay && !this.hasStarted;
+    if (isMessageLost) loggerOf('DistributedLock').warn(`${this.locks[0]!.where} ${CANCELLED}`);
+
     this.#phase = 'closed'; // makes the inner `LockInterceptor`s unsubscribe too
     this.#handling.unsubscribe();
     this.#end(false).catch(() => undefined); // a lost lock is logged where the loss is detected
@@ -181,21 +199,29 @@ export class LockedRequest implements RequestProgress, Observer<unknown> {
   /** Waits for the commits, records `once` if the request has succeeded, and releases the locks. @throws LockError */
   #end(isSuccess: boolean, result?: unknown): Promise<void> {
     this.#phase = this.isCommitting ? 'closing' : 'closed';
-    if (!committing.delete(this) && this.#commits.size + this.#records.length === 0) {
+    const wasCommitting = committing.delete(this);
+    const mustWait = wasCommitting || this.#commits.size > 0 || this.#records.length > 0;
+    if (!mustWait) {
       this.hasSucceeded ??= isSuccess;
       return this.#release(result);
     }
+
     // Wait for one microtask: RxJS may unsubscribe from an interceptor that is committing only after it has ended the request.
     return Promise.resolve().then(() => {
       const released = this.#commitAndRecord(isSuccess).finally(() => this.#release(result));
-      return this.isAbandoned ? void released.catch(() => undefined) : released;
+      if (!this.isAbandoned) return released;
+
+      // An outer interceptor has stopped waiting for the commit, so the response does not wait for the release either.
+      released.catch(() => undefined);
+      return undefined;
     });
   }
 
   async #commitAndRecord(isSuccess: boolean): Promise<void> {
     for (const commit of this.#commits) await commit;
     this.hasSucceeded ??= isSuccess;
-    for (const record of isSuccess ? this.#records : []) await record();
+    if (!isSuccess) return;
+    for (const record of this.#records) await record();
   }
 
   #release(result: unknown): Promise<void> {

@@ -14,8 +14,12 @@ export function lockThenHandle(
   locks: readonly LockedMethod[],
   next: CallHandler,
 ): Observable<unknown> {
-  return from(pausingCall(request.context.execution, lockRequest(request, locks))).pipe(
-    concatMap((busy) => (busy ? of(busy.answer) : next.handle().pipe(takeUntil(leftEarly(request))))),
+  const locking = pausingCall(request.context.execution, lockRequest(request, locks));
+  return from(locking).pipe(
+    concatMap((busy) => {
+      if (busy) return of(busy.answer);
+      return next.handle().pipe(takeUntil(leftEarly(request)));
+    }),
   );
 }
 
@@ -24,12 +28,17 @@ async function lockRequest(
   request: LockedRequest,
   locks: readonly LockedMethod[],
 ): Promise<{ answer: unknown } | undefined> {
-  const [self, { acquired }] = [request.interceptor, request.context.handler!];
+  const self = request.interceptor;
+  const { acquired } = request.context.handler!;
+
   for (const method of locks) {
-    if (!method.requestKeyOf || !locksOf(self, method.where, method.instance).canRetain) continue; // mocks ignore `scope`
-    const count = acquired.length;
+    if (!method.requestKeyOf) continue;
+    if (!locksOf(self, method.where, method.instance).canRetain) continue; // mocks ignore `scope`
+
+    const countBefore = acquired.length;
     const answer = await runLocked(method, { self, args: [], isAcquireOnly: true }, (lock) => acquired.push(lock!));
-    if (acquired.length === count) return { answer };
+    const wasBusy = acquired.length === countBefore;
+    if (wasBusy) return { answer };
   }
   return undefined;
 }
@@ -51,6 +60,7 @@ function leftEarly(request: LockedRequest): Observable<unknown> {
 function pausingCall<T>(execution: ExecutionContext, waiting: Promise<T>): Promise<T> {
   const [messages, , call] = execution.getArgs<unknown[]>();
   if (!isObservable(messages) || !(call instanceof Readable)) return waiting;
+
   call.pause();
   return waiting.finally(() => setImmediate(() => setImmediate(() => call.resume())));
 }

@@ -27,11 +27,17 @@ export function checkSetup(where: string, instance: string | undefined, { needsM
     private readonly ref?: object;
 
     onModuleInit(): void {
-      if (this.ref?.constructor !== LockServiceRef && checks++ === 0) warnOfMixedVersions(); // an old `LockModule` does not warn
-      if (!this.ref && (needsModule || !providedLocks(this, instance)))
+      if (this.ref?.constructor !== LockServiceRef) {
+        checks++;
+        if (checks === 1) warnOfMixedVersions(); // an old `LockModule` does not warn
+      }
+
+      if (this.ref) return;
+      if (needsModule || !providedLocks(this, instance))
         throw new LockNotReadyError(`nestlock: ${importAdvice(instance)}. ${where} needs it for its lock.`);
     }
   }
+
   injectRef(SetupCheck.prototype, instance); // for the locks with scope: 'request', which the interceptor acquires
   return UseInterceptors(SetupCheck);
 }

@@ -49,15 +49,18 @@ export function scheduleOf(method: object, where: string, period?: number): Sche
     const tickAt = (time: number) => ({ time, next: time + ms, tolerance: INTERVAL_TOLERANCE * ms, period: ms });
     return { isAligned: false, gap: () => ms, tickAt, lastTick: tickAt };
   }
+
   try {
     if (typeof cron?.cronTime !== 'string') throw new Error('it has neither @Interval nor @Cron with an expression');
     // Use the copy of `cron` that fires the job: versions differ in their handling of daylight saving.
-    const load = createRequire(createRequire(__filename).resolve('@nestjs/schedule'));
+    const schedulerPath = createRequire(__filename).resolve('@nestjs/schedule');
+    const load = createRequire(schedulerPath);
     const { CronTime } = load('cron') as { CronTime: new (...args: unknown[]) => CronTime };
     return cronSchedule(new CronTime(cron.cronTime, cron.timeZone, cron.utcOffset));
   } catch (cause) {
+    const [reason] = (cause as Error).message.split(/\.?\n|\.$/);
     throw new LockConfigError(
-      `@OncePerTick cannot read the schedule of ${where}: ${(cause as Error).message.split(/\.?\n|\.$/)[0]}. ` +
+      `@OncePerTick cannot read the schedule of ${where}: ${reason}. ` +
         'Set the option "period" to the shortest time between two ticks, as in { period: \'1h\' }.',
       { cause },
     );
@@ -66,30 +69,49 @@ export function scheduleOf(method: object, where: string, period?: number): Sche
 
 function cronSchedule(cron: CronTime): Schedule {
   const { zone } = cron.sendAt();
-  const after = (time: number): number => cron.getNextDateFrom(new Date(time - (time % 1_000)), zone).toMillis();
+
+  /** Finds the first tick after `time`. */
+  const after = (time: number): number => {
+    const wholeSecond = new Date(time - (time % 1_000));
+    return cron.getNextDateFrom(wholeSecond, zone).toMillis();
+  };
+
   /** Finds the last tick up to `time`. `cron` only searches forwards, so start ever earlier. */
   const last = (time: number, lookback = MAX_LOOKBACK): number => {
     let found = -Infinity;
-    for (let back = 1_000; found === -Infinity && back < lookback; back *= 2)
-      for (let tick = after(time - back); tick <= time && tick > found; tick = after(tick)) found = tick;
+    for (let back = 1_000; found === -Infinity && back < lookback; back *= 2) {
+      let tick = after(time - back);
+      while (tick <= time && tick > found) {
+        found = tick;
+        tick = after(tick);
+      }
+    }
     return found;
   };
+
   const tickOf = (time: number): TickTimes => {
-    return { time, next: after(time), tolerance: Math.min((time - last(time - 1)) / 2, MAX_SKEW), period: 0 };
+    const next = after(time);
+    const previous = last(time - 1);
+    const tolerance = Math.min((time - previous) / 2, MAX_SKEW);
+    return { time, next, tolerance, period: 0 };
   };
+
   return {
     isAligned: true,
     lastTick: (now) => tickOf(last(now, now)),
     gap(count = 32) {
       const times = cron.sendAt(count).map((each) => each.toMillis());
-      return Math.min(...times.slice(1).map((time, i) => time - times[i]!));
+      const gaps = times.slice(1).map((time, i) => time - times[i]!);
+      return Math.min(...gaps);
     },
     tickAt(now) {
       const time = last(now + EARLY);
       if (now - time > MAX_SKEW) return undefined;
+
       const tick = tickOf(time);
       // A call shortly before the next tick may come from a late timer, so it must not run the last tick again.
-      return now - time > tick.tolerance && tick.next - now > tick.tolerance ? undefined : tick;
+      const isBetweenTicks = now - time > tick.tolerance && tick.next - now > tick.tolerance;
+      return isBetweenTicks ? undefined : tick;
     },
   };
 }

@@ -24,7 +24,9 @@ export function findForeignPlaceholder(
     const named = names.find((name) => unambiguous.includes(name));
     return { text: unambiguous, name: named ?? names[0] ?? 'id' };
   }
-  for (const { 0: text, groups } of template.replace(/\{[^{}]*\}/g, '{}').matchAll(NAMED)) {
+
+  const withoutNames = template.replace(/\{[^{}]*\}/g, '{}');
+  for (const { 0: text, groups } of withoutNames.matchAll(NAMED)) {
     const name = groups!['name']!;
     if (names.includes(name) && !template.includes(`{${name}`)) return { text, name };
   }

@@ -1,5 +1,9 @@
 import { hasMetadata, metadataOf } from '../container/nest-metadata';
 
+/** The values of the metadata `schedulerType` for `@Cron` and `@Interval`. */
+const CRON = 1;
+const INTERVAL = 3;
+
 /** Caches the results of `isCalledByNest` by class and method, since metadata lookups are slow. */
 const cache = new WeakMap<object, Map<PropertyKey, boolean>>();
 
@@ -7,25 +11,31 @@ const cache = new WeakMap<object, Map<PropertyKey, boolean>>();
 export function isCalledByNest(instance: object, property: PropertyKey): boolean {
   const prototype = Object.getPrototypeOf(instance) as object; // not instance.constructor, which a Proxy may have bound
   let classCache = cache.get(prototype);
-  if (!classCache) cache.set(prototype, (classCache = new Map<PropertyKey, boolean>()));
-  let result = classCache.get(property);
-  if (result === undefined) {
-    // Read from the prototype, since a test may have put a spy on the instance.
-    const method: unknown = Reflect.get(prototype, property);
-    result =
-      hasMetadata(method, 'eventListener', 'schedulerType', 'workerEvent', 'queueEvent') ||
-      (property === 'handle' && hasMetadata(prototype.constructor, 'eventsHandler'));
-    classCache.set(property, result);
+  if (!classCache) {
+    classCache = new Map<PropertyKey, boolean>();
+    cache.set(prototype, classCache);
   }
+
+  const cached = classCache.get(property);
+  if (cached !== undefined) return cached;
+
+  // Read from the prototype, since a test may have put a spy on the instance.
+  const method: unknown = Reflect.get(prototype, property);
+  const result =
+    hasMetadata(method, 'eventListener', 'schedulerType', 'workerEvent', 'queueEvent') ||
+    (property === 'handle' && hasMetadata(prototype.constructor, 'eventsHandler'));
+  classCache.set(property, result);
   return result;
 }
 
 /** Checks whether the function is a job of `@Cron` or `@Interval`. */
 export function isRepeated(method: object): boolean {
-  return [1, 3].includes(metadataOf(method, 'schedulerType') as number);
+  const type = metadataOf(method, 'schedulerType');
+  return type === CRON || type === INTERVAL;
 }
 
 /** Checks whether the method is a scheduled job, whose result nobody reads. */
 export function isScheduled(instance: object, property: PropertyKey): boolean {
-  return hasMetadata(Reflect.get(Object.getPrototypeOf(instance) as object, property), 'schedulerType');
+  const prototype = Object.getPrototypeOf(instance) as object;
+  return hasMetadata(Reflect.get(prototype, property), 'schedulerType');
 }

@@ -7,9 +7,8 @@ import type { LockedMethod, MethodCall } from './locked-method';
 /** Returns the current request if Nest is calling the method as its handler. Returns `undefined` for calls that the handler has made. */
 export function requestHandledBy(method: LockedMethod): RequestContext | undefined {
   const request = RequestContext.current();
-  return request?.handler?.locks.includes(method) && currentRetained() === request.handler.retained
-    ? request
-    : undefined;
+  const isHandlerCall = request?.handler?.locks.includes(method) && currentRetained() === request.handler.retained;
+  return isHandlerCall ? request : undefined;
 }
 
 /** Lets the request keep the handler's lock, and cancel its wait. Returns a function to call when the call has ended. */
@@ -21,17 +20,25 @@ export function joinRequest(
   const { method, body } = call;
   const handler = request.handler!;
   const { progress } = handler;
+
   call.request = request;
   call.earlier ??= handler.acquired;
   body.retains = handler.outlasting.includes(method);
   body.deferRecord = body.retains ? progress?.deferRecord : undefined;
   body.isHandler = handler.locks.at(-1) === method;
+
   if (isAcquireOnly) call.runOnce = undefined;
   else if (body.isHandler) call.progress = progress;
+
   let stopFollowing: (() => void) | undefined;
-  if (cancellation) stopFollowing = abortWith(cancellation, request.waitSignal);
-  else if (call.locks.heedsRequester && !call.runOnce) body.requester = request.asRequester;
-  else if (request.waitSignal) call.options = { ...call.options, signal: request.waitSignal };
+  if (cancellation) {
+    stopFollowing = abortWith(cancellation, request.waitSignal);
+  } else if (call.locks.heedsRequester && !call.runOnce) {
+    body.requester = request.asRequester;
+  } else if (request.waitSignal) {
+    call.options = { ...call.options, signal: request.waitSignal };
+  }
+
   return () => {
     stopFollowing?.();
     if (!call.hasStarted) warnIfUnacknowledged(request.execution);

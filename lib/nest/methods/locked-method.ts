@@ -85,12 +85,14 @@ export class MethodCall {
     this.key = keyOf();
     this.options = method.options;
     this.runOnce = this.locks.once && method.runOnce; // a mock may have no once()
+
     const held: (Lock | undefined)[] = [];
     // Do not assign this closure directly to a property: V8 would put it in the old generation, which makes each call much slower.
     const body: MethodBody = (lock) => {
       const { earlier = [] } = this;
       for (const each of earlier) each?.assertHeld(); // it may have been lost while this call waited
       held.splice(0, Infinity, ...earlier, lock);
+
       this.hasStarted = true;
       if (method.job) setTick(this.tick ?? null);
       if (this.progress) this.progress.hasStarted = true;

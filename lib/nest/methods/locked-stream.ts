@@ -20,12 +20,14 @@ export function lockedStream(run: RunStream, call: () => unknown, where: string)
   return new Observable((subscriber) => {
     const unsubscribed = new AbortController();
     let hasStarted = false;
+
     const running = run((lock) => {
       hasStarted = true;
       const source = call();
       if (isObservable(source)) return emitAll(source, subscriber, lock);
       throw new LockConfigError(`Expected ${where} to return the Observable that it declares, got something else.`);
     }, unsubscribed);
+
     running.then(
       (answer) => {
         if (!hasStarted) subscriber.next(answer); // the lock was busy: this is the result of `onBusy`
@@ -58,7 +60,10 @@ export function streamOnce(
 ): { stream: Observable<unknown>; done: Promise<void> } {
   let state: 'open' | 'subscribed' | 'timedOut' = 'open';
   let finish!: (done: void | Promise<void>) => void;
-  const done = new Promise<void>((resolve) => (finish = resolve));
+  const done = new Promise<void>((resolve) => {
+    finish = resolve;
+  });
+
   const { clock, disconnected, subscribeTimeout } = call;
   const alarm = new Alarm(clock).unref();
   let deadline = Infinity;
@@ -69,10 +74,12 @@ export function streamOnce(
       finish();
     });
   };
+
   const onDisconnect = (): void => startTimer(Math.min(DISCONNECT_TIMEOUT, subscribeTimeout));
   if (disconnected?.aborted) onDisconnect();
   else startTimer(subscribeTimeout);
   disconnected?.addEventListener('abort', onDisconnect, { once: true });
+
   const emit = AsyncResource.bind(emitAll); // runs the source in this critical section's async context, whoever subscribes
   const stream = new Observable<unknown>((subscriber) => {
     if (state === 'open' && clock.now() >= deadline) state = 'timedOut'; // the deadline has passed, but the timer has not fired yet
@@ -80,15 +87,18 @@ export function streamOnce(
       subscriber.error(new LockConfigError(`The Observable of ${call.where} ${SUBSCRIBE_ERRORS[state]}`));
       return;
     }
+
     state = 'subscribed';
     alarm.stop();
     disconnected?.removeEventListener('abort', onDisconnect);
+
     finish(emit(source, subscriber, call.lock));
     call.running().then(
       () => subscriber.complete(),
       (error: unknown) => subscriber.error(error),
     );
   });
+
   return { stream, done };
 }
 
@@ -104,7 +114,11 @@ function emitAll(source: Observable<unknown>, subscriber: Subscriber<unknown>, l
     const stop = new Subject<void>();
     subscriber.add(() => stop.next());
     lock?.signal.addEventListener('abort', () => stop.next(), { once: true });
-    if (subscriber.closed || lock?.signal.aborted) return resolve();
+    if (subscriber.closed || lock?.signal.aborted) {
+      resolve();
+      return;
+    }
+
     source
       .pipe(takeUntil(stop))
       .subscribe({ next: (value) => subscriber.next(value), error: reject, complete: resolve });

@@ -15,8 +15,13 @@ export const prefixes = inAllCopies('prefixes', () => new WeakMap<Locks, string>
 /** Logs at debug level that a call was skipped, and who holds its lock. `ifFree` is the reason to log if the lock has no holder. */
 export async function logSkipped(where: string, key: string | undefined, locks: Locks, ifFree?: string): Promise<void> {
   if (!isDebugEnabled()) return;
+
   const holder = key === undefined ? undefined : await locks.whoHolds?.(key);
-  if (!holder && ifFree !== undefined) return logSkippedBecause(where, ifFree);
+  if (!holder && ifFree !== undefined) {
+    logSkippedBecause(where, ifFree);
+    return;
+  }
+
   const { label = 'another caller', remainingTime } = holder ?? {};
   const time =
     remainingTime === undefined ? '' : `, for another ${Math.ceil(remainingTime / 1_000)} s unless it is renewed`;
@@ -31,11 +36,13 @@ export function logSkippedBecause(where: string, reason: string): void {
 export function logAlreadyDone(where: string, key: string, locks: Locks): void {
   const wasLogged = checkAndMarkLogged(key, locks);
   if (wasLogged && !isDebugEnabled()) return;
+
   const shown = JSON.stringify(key);
   const text = `${where} was skipped: it was done before, for ${shown}.`;
   const logger = loggerOf('DistributedLock');
-  if (wasLogged) logger.debug(text);
-  else {
+  if (wasLogged) {
+    logger.debug(text);
+  } else {
     const command = forgetCommand(key, { prefix: prefixes.get(locks) });
     logger.log(`${text} To do it again, first call locks.forget(${shown}), or run: ${command}`);
   }
@@ -45,8 +52,13 @@ export function logAlreadyDone(where: string, key: string, locks: Locks): void {
 function checkAndMarkLogged(key: string, locks: Locks): boolean {
   const keys = loggedKeys.get(locks) ?? new Set<string>();
   loggedKeys.set(locks, keys);
+
   if (keys.has(key)) return true;
-  if (keys.size >= MAX_LOGGED_KEYS) keys.delete(keys.values().next().value!);
+
+  if (keys.size >= MAX_LOGGED_KEYS) {
+    const [oldest] = keys;
+    keys.delete(oldest!);
+  }
   keys.add(key);
   return false;
 }

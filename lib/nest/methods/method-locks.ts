@@ -15,9 +15,8 @@ export interface MethodLocks {
 }
 
 export function locksOn(method: unknown): readonly LockedMethod[] {
-  return (
-    (typeof method === 'function' && (Reflect.getOwnMetadata(LOCKS, method) as LockedMethod[] | undefined)) || NONE
-  );
+  if (typeof method !== 'function') return NONE;
+  return (Reflect.getOwnMetadata(LOCKS, method) as LockedMethod[] | undefined) || NONE;
 }
 
 export function setLocksOn(method: object, locks: readonly LockedMethod[]): void {
@@ -27,7 +26,8 @@ export function setLocksOn(method: object, locks: readonly LockedMethod[]): void
 /** Records a lock as the outermost lock of its method. */
 export function addLock(method: object, locked: LockedMethod): void {
   const { target, property } = locked;
-  const locks = [locked, ...((Reflect.getOwnMetadata(LOCKS, target, property) as LockedMethod[] | undefined) ?? [])];
+  const inner = (Reflect.getOwnMetadata(LOCKS, target, property) as LockedMethod[] | undefined) ?? [];
+  const locks = [locked, ...inner];
   Reflect.defineMetadata(LOCKS, locks, target, property);
   setLocksOn(method, locks);
 }
@@ -40,6 +40,7 @@ export function lockedMethodsOf(prototype: object): readonly MethodLocks[] {
     for (const property of Reflect.ownKeys(level)) {
       if (seen.has(property)) continue;
       seen.add(property);
+
       const locks = Reflect.getOwnMetadata(LOCKS, level, property) as LockedMethod[] | undefined;
       const method: unknown = Object.getOwnPropertyDescriptor(level, property)?.value;
       if (locks && typeof method === 'function') found.push({ method, locks });

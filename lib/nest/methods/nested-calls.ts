@@ -11,9 +11,15 @@ export function joinEnclosingCalls(call: MethodCall, promise: Promise<unknown> |
     findBody<MethodBody>(
       (body) => body.self === self && body.method?.property === method.property && test(body.method),
     );
-  call.earlier = find((other) => other !== method && other.target === method.target)?.held;
-  call.body.isTaken = (promise && locks.watch?.(promise)) ?? (() => true); // a mock may have no watch()
-  if (!find((other) => Object.prototype.isPrototypeOf.call(method.target, other.target))) return;
+
+  const outerDecorator = find((other) => other !== method && other.target === method.target);
+  call.earlier = outerDecorator?.held;
+
+  const isTaken = promise && locks.watch?.(promise); // a mock may have no watch()
+  call.body.isTaken = isTaken ?? (() => true);
+
+  const override = find((other) => Object.prototype.isPrototypeOf.call(method.target, other.target));
+  if (!override) return;
   call.options = { ...call.options, reentrant: true };
   call.runOnce = undefined;
 }

@@ -16,11 +16,17 @@ export async function runOnce({ method, locks, key, body, options }: MethodCall)
 export function answerRefusal({ method, self, locks, key, request }: MethodCall, error: unknown): unknown {
   const { where, property, once, onBusy, job } = method;
   const maySkip = !request && (once !== undefined || onBusy === 'skip');
+
   // Leave a scheduled job to another process. Throwing would log an error on every deployment.
-  if (maySkip && error instanceof LockShutdownError && (job || isScheduled(self, property)))
-    return logSkippedBecause(where, 'the application is shutting down');
+  const isJobAtShutdown = maySkip && error instanceof LockShutdownError && (job || isScheduled(self, property));
+  if (isJobAtShutdown) {
+    logSkippedBecause(where, 'the application is shutting down');
+    return undefined;
+  }
+
   if (!(error instanceof LockTimeoutError) || onBusy === 'throw') throw error;
   if (onBusy !== 'skip') return onBusy({ keys: checkKeys(key), waited: error.waited });
+
   void logSkipped(where, error.key, locks);
   return undefined;
 }

@@ -17,18 +17,22 @@ export function logOutage(source: object, cause: string, text: string): void {
   if (outages.size === 0) alarm.set(INTERVAL, flushOutages);
   const outage = outages.get(source) ?? { causes: new Set<string>(), count: 0 };
   outages.set(source, outage);
-  if (outage.causes.size < MAX_CAUSES && !outage.causes.has(cause)) {
+
+  const shouldLog = outage.causes.size < MAX_CAUSES && !outage.causes.has(cause);
+  if (shouldLog) {
     outage.causes.add(cause);
     loggerOf('DistributedLock').error(text);
-  } else Object.assign(outage, { count: outage.count + 1, last: text });
+  } else {
+    outage.count++;
+    outage.last = text;
+  }
 }
 
 /** Logs the counts, and ends the interval. */
 export function flushOutages(): void {
-  for (const { count, last } of outages.values())
-    if (count > 0)
-      loggerOf('DistributedLock').error(
-        `Further failures in the last ${INTERVAL / 1_000} s: ${count}. Latest: ${last}`,
-      );
+  for (const { count, last } of outages.values()) {
+    if (count === 0) continue;
+    loggerOf('DistributedLock').error(`Further failures in the last ${INTERVAL / 1_000} s: ${count}. Latest: ${last}`);
+  }
   outages.clear();
 }

@@ -16,9 +16,9 @@ class GuardedRequest extends RequestContext {
 /** Returns the global interceptor if the guard has replaced it on the current request's route. */
 export function replacedInterceptor(execution: ExecutionContext): NestInterceptor | undefined {
   const context = RequestContext.current();
-  return context instanceof GuardedRequest && context.execution.getHandler() === execution.getHandler()
-    ? context.interceptor
-    : undefined;
+  if (!(context instanceof GuardedRequest)) return undefined;
+  const isSameRoute = context.execution.getHandler() === execution.getHandler();
+  return isSameRoute ? context.interceptor : undefined;
 }
 
 /**
@@ -33,16 +33,19 @@ export function useGuardForRoutes(config: ApplicationConfig, interceptor: NestIn
   if (!('getGlobalPreRequestHooks' in config) || contextOutlivesCallback()) return undefined;
   const [first, ...others] = [...config.getGlobalInterceptors(), ...config.getGlobalRequestInterceptors()];
   if (first !== interceptor || others.length > 0) return undefined;
+
   const guard: CanActivate = {
     canActivate(execution) {
       RequestContext.enter(new GuardedRequest(execution, interceptor));
       return true;
     },
   };
+
   // The guard must be first: only an async context that is entered before Nest's first `await` reaches the handler.
   config.getGlobalGuards().unshift(guard);
   if (config.getGlobalGuards()[0] !== guard) return undefined; // Nest has returned a copy of its list, so keep the interceptor
   config.getGlobalInterceptors().shift();
+
   return () => {
     const guards = config.getGlobalGuards();
     guards.splice(guards.indexOf(guard), 1);
@@ -52,7 +55,8 @@ export function useGuardForRoutes(config: ApplicationConfig, interceptor: NestIn
 
 /** Checks whether `enterWith` would leak into the next request of a keep-alive connection, as it does before Node.js 24. */
 function contextOutlivesCallback(): boolean {
-  const [storage, connection] = [new AsyncLocalStorage<true>(), new AsyncResource('nestlock')];
+  const storage = new AsyncLocalStorage<true>();
+  const connection = new AsyncResource('nestlock');
   connection.runInAsyncScope(() => storage.enterWith(true));
   const leaked = connection.runInAsyncScope(() => storage.getStore());
   storage.disable();
