@@ -1,4 +1,5 @@
 import { types } from 'node:util';
+import type { NestInterceptor } from '@nestjs/common';
 import type { ApplicationConfig, ModulesContainer } from '@nestjs/core';
 import type { LockBackend } from '../../core/backend';
 import { canRemember, checkCall, ONCE_ADVICE } from '../../core/capabilities';
@@ -21,40 +22,77 @@ import { classesWith, nameOf } from '../container/provided-instances';
 export function checkMethods(modules: ModulesContainer, config: ApplicationConfig, ref: LockServiceRef): void {
   const logger = loggerOf('LockModule');
   const globals = config.getGlobalInterceptors();
-  const [outermost] = [...globals, ...config.getGlobalRequestInterceptors()];
-  const hasInterceptorName = outermost?.constructor.name === LockInterceptor.name; // each copy of nestlock has its own class
-  const areGlobalsOutside = outermost !== undefined && !hasInterceptorName && !(outermost instanceof LockInterceptor);
+  const areGlobalsOutside = isOtherInterceptorOutermost(config, globals);
   const backend = backendOf(modules, ref);
   const uncovered: string[] = [];
+
   for (const prototype of classesWith(modules, ref)) {
     for (const each of lockedMethodsOf(prototype)) {
       const { method, locks } = each;
       const where = `${nameOf(prototype)}.${String(locks[0]!.property)}`;
       const outlasting = outlastingLocks(method, locks).filter(({ instance }) => instance === ref.instance);
-      const scope = outlasting.find((locked) => locked.scope)?.scope;
-      if (scope && ref.service?.canRetain === false) {
-        throw new LockConfigError(
-          `${where} cannot have scope: '${scope}', because its lock is a transaction, which ends with the method. Remove "scope", or ` +
-            "use a backend with leases, such as Redis or the SQL strategy 'lease'.",
-        );
-      }
+      checkScope(outlasting, where, ref);
+
       const isHandler = hasMetadata(method, 'route', 'resolver', 'patterns');
-      if (areGlobalsOutside && isHandler && outlasting.length > 0 && ref.service?.canRetain) uncovered.push(where);
+      const mustCoverInterceptors = isHandler && outlasting.length > 0 && ref.service?.canRetain;
+      if (areGlobalsOutside && mustCoverInterceptors) uncovered.push(where);
+
       const own = locks.filter(({ instance }) => instance === ref.instance);
       for (const locked of own) checkJob(method, locked, where, backend);
-      const advice =
-        own.map((locked) => backend && adviceForBackend(method, locked, backend)).find(Boolean) ??
-        (own[0] === locks[0] && (adviceForJob(each) ?? adviceForClientStream(each)));
+
+      const advice = adviceForMethod(each, own, backend);
       if (advice) logger.warn(`${where} ${advice}`);
     }
   }
-  if (uncovered.length === 0) return;
-  const [cause, remedy] = globals.some((each) => each instanceof LockInterceptor)
-    ? ['Since @nestjs/core runs another interceptor before LockInterceptor', '']
-    : ['With globalInterceptor: false', 'remove the option or '];
-  logger.warn(
+
+  if (uncovered.length > 0) logger.warn(adviceForUncovered(uncovered, globals));
+}
+
+/** Checks whether the application's outermost global interceptor is not a `LockInterceptor`. */
+function isOtherInterceptorOutermost(config: ApplicationConfig, globals: readonly NestInterceptor[]): boolean {
+  const [outermost] = [...globals, ...config.getGlobalRequestInterceptors()];
+  const hasInterceptorName = outermost?.constructor.name === LockInterceptor.name; // each copy of nestlock has its own class
+  return outermost !== undefined && !hasInterceptorName && !(outermost instanceof LockInterceptor);
+}
+
+/** Rejects a `scope` that the backend cannot provide. @throws LockConfigError */
+function checkScope(outlasting: readonly LockedMethod[], where: string, ref: LockServiceRef): void {
+  const scope = outlasting.find((locked) => locked.scope)?.scope;
+  if (scope && ref.service?.canRetain === false) {
+    throw new LockConfigError(
+      `${where} cannot have scope: '${scope}', because its lock is a transaction, which ends with the method. Remove "scope", or ` +
+        "use a backend with leases, such as Redis or the SQL strategy 'lease'.",
+    );
+  }
+}
+
+/** Returns the first warning that applies to a method. `own` are the method's locks that use this `LockModule`. */
+function adviceForMethod(
+  methodLocks: MethodLocks,
+  own: readonly LockedMethod[],
+  backend: LockBackend | undefined,
+): string | undefined {
+  const { method, locks } = methodLocks;
+  if (backend) {
+    const unsupported = own.map((locked) => adviceForBackend(method, locked, backend)).find(Boolean);
+    if (unsupported) return unsupported;
+  }
+
+  // Only the module of the outermost lock gives the remaining advice, so that it is logged once.
+  if (own[0] !== locks[0]) return undefined;
+  return adviceForJob(methodLocks) ?? adviceForClientStream(methodLocks);
+}
+
+/** Returns the warning about the handlers whose locks do not cover the global interceptors. */
+function adviceForUncovered(uncovered: readonly string[], globals: readonly NestInterceptor[]): string {
+  const isRegistered = globals.some((each) => each instanceof LockInterceptor);
+  const cause = isRegistered
+    ? 'Since @nestjs/core runs another interceptor before LockInterceptor'
+    : 'With globalInterceptor: false';
+  const remedy = isRegistered ? '' : 'remove the option or ';
+  return (
     `${cause}, the locks of ${uncovered.join(', ')} do not cover the global interceptors. If one of those commits ` +
-      `a transaction, ${remedy}move that interceptor to the controller. Otherwise, set scope: 'method' on these locks.`,
+    `a transaction, ${remedy}move that interceptor to the controller. Otherwise, set scope: 'method' on these locks.`
   );
 }
 
@@ -62,11 +100,13 @@ export function checkMethods(modules: ModulesContainer, config: ApplicationConfi
 export function warnIfOnceUnsupported(modules: ModulesContainer, ref: LockServiceRef): void {
   const backend = backendOf(modules, ref);
   if (!backend || canRemember(backend)) return;
-  const locks = [...classesWith(modules, ref)].flatMap(lockedMethodsOf).flatMap((method) => method.locks);
-  const names = new Set(
-    locks.filter(({ once, instance }) => once !== undefined && instance === ref.instance).map(({ where }) => where),
-  );
+
+  const methods = [...classesWith(modules, ref)].flatMap(lockedMethodsOf);
+  const locks = methods.flatMap((method) => method.locks);
+  const withOnce = locks.filter(({ once, instance }) => once !== undefined && instance === ref.instance);
+  const names = new Set(withOnce.map(({ where }) => where));
   if (names.size === 0) return;
+
   loggerOf('LockModule').warn(
     `${[...names].join(' and ')} cannot run: "once" needs a backend that remembers what was done, and "${backend.name}" does not. ` +
       ONCE_ADVICE,
@@ -85,12 +125,14 @@ function adviceForBackend(method: object, locked: LockedMethod, backend: LockBac
   try {
     const options = resolveCall('run', locked.options, defaultsOf(SERVICE_OPTIONS));
     checkCall(backend, [], options);
+
     // Of the stores with transactional locks, only MariaDB has shared locks.
     const mayShare = backend.name === 'mysql' && backend.attempts === undefined && options.permits === Infinity;
     if (options.mode === 'exclusive' || !backend.transactional || mayShare) return undefined;
     return `cannot run: the backend "${backend.name}" does not support this shared lock with its strategy. Use the strategy 'lease'.`;
   } catch (error) {
-    return `cannot run: ${(error as Error).message}${isRepeated(method) ? ` ${useOncePerTick(locked)}` : ''}`;
+    const problem = `cannot run: ${(error as Error).message}`;
+    return isRepeated(method) ? `${problem} ${useOncePerTick(locked)}` : problem;
   }
 }
 

@@ -2,6 +2,7 @@ import type { ModulesContainer } from '@nestjs/core';
 import { LockConfigError } from '../../core/errors';
 import { leaderMethodsOf } from '../decorators/leader.decorator';
 import type { LockServiceRef } from '../container/lock-service-ref';
+import type { LockedMethod } from '../methods/locked-method';
 import { lockedMethodsOf } from '../methods/method-locks';
 import { loggerOf } from '../container/nest-copies';
 import { classesWith, nameOf } from '../container/provided-instances';
@@ -24,25 +25,42 @@ interface KeyUsers {
 export function warnOfSameKeys(modules: ModulesContainer, ref: LockServiceRef): void {
   const methods = new Map<string, KeyUsers>();
   const leaders = new Map<string, string>();
+
   for (const prototype of classesWith(modules, ref)) {
     const name = (property: PropertyKey): string => `${nameOf(prototype)}.${String(property)}`;
+
     const locks = lockedMethodsOf(prototype).flatMap((method) => method.locks);
-    for (const { property, template, instance, options, once, job, hasFilledKeys } of locks) {
-      if (instance !== ref.instance || (once === undefined && !job) || !hasFilledKeys) continue;
-      const shape = shapeOf(template);
-      const same = methods.get(shape) ?? { template, names: [], waiting: [] };
-      if (job && same.job)
-        throw new LockConfigError(
-          `${same.job} and ${name(property)} have the same key "${template}" for @OncePerTick. Use different keys.`,
-        );
-      if (job) same.job = name(property);
-      same.names.push(name(property));
-      if (!options.reentrant) same.waiting.push(name(property));
-      methods.set(shape, same);
+    for (const locked of locks) {
+      const isRecorded = locked.once !== undefined || locked.job;
+      if (locked.instance !== ref.instance || !isRecorded || !locked.hasFilledKeys) continue;
+      addKeyUser(methods, locked, name(locked.property));
     }
-    for (const [property, { key, instance }] of leaderMethodsOf(prototype))
+
+    for (const [property, { key, instance }] of leaderMethodsOf(prototype)) {
       if (instance === ref.instance) leaders.set(key, name(property));
+    }
   }
+
+  logSharedKeys(methods, leaders);
+}
+
+/** Adds a method to the users of its key. @throws LockConfigError if it is the second job with that key */
+function addKeyUser(methods: Map<string, KeyUsers>, { template, options, job }: LockedMethod, name: string): void {
+  const shape = shapeOf(template);
+  const same = methods.get(shape) ?? { template, names: [], waiting: [] };
+  if (job && same.job)
+    throw new LockConfigError(
+      `${same.job} and ${name} have the same key "${template}" for @OncePerTick. Use different keys.`,
+    );
+
+  if (job) same.job = name;
+  same.names.push(name);
+  if (!options.reentrant) same.waiting.push(name);
+  methods.set(shape, same);
+}
+
+/** Warns about each key that several methods use. `leaders` maps a key to the name of its `@Leader` method. */
+function logSharedKeys(methods: ReadonlyMap<string, KeyUsers>, leaders: ReadonlyMap<string, string>): void {
   const logger = loggerOf('LockModule');
   for (const [shape, { template, names, waiting }] of methods) {
     if (names.length > 1)
@@ -50,6 +68,7 @@ export function warnOfSameKeys(modules: ModulesContainer, ref: LockServiceRef): 
         `${names.join(' and ')} have the same key "${template}" with "once", so when one of them has run, the others do not. ` +
           'Use different keys, or call all from one method.',
       );
+
     const leader = leaders.get(shape);
     if (leader !== undefined && waiting.length > 0)
       logger.warn(

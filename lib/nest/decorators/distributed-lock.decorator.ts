@@ -94,66 +94,102 @@ export function DistributedLock(
   optionsBesideKey?: DistributedLockOptions,
 ): LockDecorator<never[], never> {
   checkCalled('@DistributedLock', arguments);
+
   const isObjectForm = typeof keyOrOptions === 'object' && keyOrOptions !== null && !Array.isArray(keyOrOptions);
   if (isObjectForm && optionsBesideKey !== undefined) {
     throw new LockConfigError(
       'Expected @DistributedLock to have a key and options, or one object with both, got an object and options.',
     );
   }
+
   const given = isObjectForm ? keyOrOptions : { ...checkObject(optionsBesideKey), key: keyOrOptions };
-  const { key, ...options } = checkNames('@DistributedLock', given, {
-    key: 1,
-    ...OPTIONS,
-  }) as DistributedLockOptions & {
-    key?: unknown;
-  };
+  const checked = checkNames('@DistributedLock', given, { key: 1, ...OPTIONS });
+  const { key, ...options } = checked as DistributedLockOptions & { key?: unknown };
   return lockDecorator('@DistributedLock', key, options);
 }
 
 /** Creates the method decorator of `@DistributedLock` or `@OncePerTick`. `name` is for messages. */
 export function lockDecorator(name: string, key: unknown, options: DistributedLockOptions, job?: LockedMethod['job']) {
   const checked = checkOptions(options);
-  if (checked.once !== undefined && Array.isArray(key) && key.length > 1)
-    throw expected('once', 'omitted with several keys', checked.once);
+  const hasSeveralKeys = Array.isArray(key) && key.length > 1;
+  if (checked.once !== undefined && hasSeveralKeys) throw expected('once', 'omitted with several keys', checked.once);
 
   return (target: object, property: string | symbol, descriptor?: PropertyDescriptor): void => {
     const own = descriptor ?? Object.getOwnPropertyDescriptor(target, property);
     const { method, where } = methodOf(name, target, property, own);
-    if (types.isGeneratorFunction(method)) {
-      throw new LockConfigError(
-        `${where} is a generator, which would run without the lock. Return a promise or an Observable.`,
-      );
-    }
+    rejectGenerator(method, where);
+
+    const isKeyFunction = typeof key === 'function';
     const locked: LockedMethod = {
       ...checked,
       job,
       isJob: job !== undefined,
-      runOnce: job ? runJob : checked.once === undefined ? undefined : runOnce,
+      runOnce: chooseRunOnce(job, checked.once),
       target,
       property,
       where,
-      template: typeof key === 'function' ? where : String(key),
-      hasFilledKeys: typeof key !== 'function',
+      template: isKeyFunction ? where : String(key),
+      hasFilledKeys: !isKeyFunction,
       isQuiet: checked.onBusy !== 'throw',
       keyOf: compileKey(key, { method, target, property }, where),
       requestKeyOf: checked.scope === 'request' ? compileRequestKey(key, where) : undefined,
       hasBusyPolicy: (options.once ?? options.onBusy ?? options.waitTimeout) !== undefined,
       returns: options.returns ?? declaredReturn(target, property, where),
     };
-    if (locked.returns === 'observable') rejectStream(locked, 'returns', ' Return a promise.');
-    if (options.returns === 'observable' && types.isAsyncFunction(method))
-      throw new LockConfigError(`${where} is async, so it returns a promise. Remove "returns".`);
-    const inner = typeof key === 'function' ? undefined : decorated.get(method);
-    if (inner?.template === locked.template && inner.instance === locked.instance && !inner.options.reentrant)
-      throw new LockConfigError(`${where} has two locks with the same key, and would wait for itself. Remove one.`);
-    own!.value = lockMethod(method, locked);
-    decorated.set(own!.value as AnyMethod, locked);
-    addLock(own!.value as AnyMethod, locked);
+    checkReturns(method, locked, options.returns);
+    if (!isKeyFunction) rejectSameKeyTwice(method, locked);
+
+    own!.value = wrapMethod(method, locked);
     if (!descriptor) Object.defineProperty(target, property, own!);
-    injectRef(target, options.instance);
-    Reflect.defineMetadata(LOCKED_BY, getServiceRefKey(options.instance), target, property);
-    checkSetup(where, options.instance)(target, property, own!);
+
+    connectToModule(locked, own!);
   };
+}
+
+/** Returns the function that replaces `LockService.run` for a job, or for a method with `once`. */
+function chooseRunOnce(job: LockedMethod['job'], once: LockedMethod['once']): LockedMethod['runOnce'] {
+  if (job) return runJob;
+  return once === undefined ? undefined : runOnce;
+}
+
+/** Rejects a generator method. @throws LockConfigError */
+function rejectGenerator(method: AnyMethod, where: string): void {
+  if (!types.isGeneratorFunction(method)) return;
+  throw new LockConfigError(
+    `${where} is a generator, which would run without the lock. Return a promise or an Observable.`,
+  );
+}
+
+/** Checks that the return type fits the other options, and that `returns` fits the method. @throws LockConfigError */
+function checkReturns(method: AnyMethod, locked: LockedMethod, returns: DistributedLockOptions['returns']): void {
+  if (locked.returns === 'observable') rejectStream(locked, 'returns', ' Return a promise.');
+  if (returns === 'observable' && types.isAsyncFunction(method))
+    throw new LockConfigError(`${locked.where} is async, so it returns a promise. Remove "returns".`);
+}
+
+/** Rejects a lock with the same key template as the lock decorator directly below it. @throws LockConfigError */
+function rejectSameKeyTwice(method: AnyMethod, locked: LockedMethod): void {
+  const inner = decorated.get(method);
+  const isSameLock = inner?.template === locked.template && inner.instance === locked.instance;
+  if (isSameLock && !inner.options.reentrant)
+    throw new LockConfigError(
+      `${locked.where} has two locks with the same key, and would wait for itself. Remove one.`,
+    );
+}
+
+/** Returns the function that replaces the method, and records its lock. */
+function wrapMethod(method: AnyMethod, locked: LockedMethod): AnyMethod {
+  const wrapper = lockMethod(method, locked);
+  decorated.set(wrapper, locked);
+  addLock(wrapper, locked);
+  return wrapper;
+}
+
+/** Makes Nest give the class access to its `LockModule`, and fail the boot if that module is missing. */
+function connectToModule({ target, property, where, instance }: LockedMethod, descriptor: PropertyDescriptor): void {
+  injectRef(target, instance);
+  Reflect.defineMetadata(LOCKED_BY, getServiceRefKey(instance), target, property);
+  checkSetup(where, instance)(target, property, descriptor);
 }
 
 function checkObject(options: unknown): object {
@@ -163,23 +199,29 @@ function checkObject(options: unknown): object {
 /** Validates the options when the class is defined, rather than at the first call. @throws LockConfigError */
 function checkOptions({ instance, onBusy = 'throw', returns, once, scope, ...run }: DistributedLockOptions) {
   checkInstance(instance);
-  if (onBusy !== 'throw' && onBusy !== 'skip' && typeof onBusy !== 'function') {
-    throw expected('onBusy', '"throw", "skip" or a function', onBusy);
-  }
-  if (typeof onBusy === 'function' && onBusy.prototype instanceof Error)
-    throw expected('onBusy', `a function that throws: () => { throw new ${onBusy.name}() }`, onBusy);
+  checkOnBusy(onBusy);
   if (returns !== undefined && returns !== 'promise' && returns !== 'observable') {
     throw expected('returns', '"promise" or "observable"', returns);
   }
   if (scope !== undefined && !['method', 'handler', 'request'].includes(scope))
     throw expected('scope', '"method", "handler" or "request"', scope);
+
   const { mode } = resolveCall('run', run, defaultsOf(SERVICE_OPTIONS));
   const options = onBusy === 'skip' ? { waitTimeout: 0, ...run } : run;
   if (once === undefined) return { instance, onBusy, once, scope, options };
+
   const ms = oncePeriod('once', once);
   if (mode === 'shared') throw expected('once', 'omitted with shared locks', once);
   const { mode: _, permits: __, ...exclusive } = options; // once() does not accept these options
   return { instance, onBusy, once: ms, scope, options: exclusive };
+}
+
+/** Checks the option `onBusy`. Rejects an error class, which is a function too. @throws LockConfigError */
+function checkOnBusy(onBusy: LockedMethod['onBusy']): void {
+  if (onBusy === 'throw' || onBusy === 'skip') return;
+  if (typeof onBusy !== 'function') throw expected('onBusy', '"throw", "skip" or a function', onBusy);
+  if (onBusy.prototype instanceof Error)
+    throw expected('onBusy', `a function that throws: () => { throw new ${onBusy.name}() }`, onBusy);
 }
 
 /** Reads the declared return type of the method. @throws LockConfigError if it is neither a promise nor an Observable */
@@ -189,5 +231,7 @@ function declaredReturn(target: object, property: string | symbol, where: string
     throw new LockConfigError(`${where} must return a promise or an Observable to be locked. Make it async.`);
   }
   if (typeof type !== 'function') return 'promise';
-  return type === Observable || type.prototype instanceof Observable ? 'observable' : 'promise';
+
+  const isStream = type === Observable || type.prototype instanceof Observable;
+  return isStream ? 'observable' : 'promise';
 }

@@ -10,7 +10,7 @@ import { loggerOf } from '../container/nest-copies';
 import { instancesWith, parent } from '../container/provided-instances';
 import type { LockedMethod } from '../methods/locked-method';
 import { lockedMethodsOf } from '../methods/method-locks';
-import { cronOptionsOf, scheduleOf } from './schedule';
+import { cronOptionsOf, type Schedule, scheduleOf } from './schedule';
 
 /** How long a catch-up waits after the boot, in ms. Leaves a second for its requests, so that the job starts within 15 s. */
 const BOOT_DELAY = 14_000;
@@ -32,42 +32,70 @@ export function catchUpJobs(
   root: Partial<OnApplicationBootstrap>,
 ): void {
   const jobs = jobsOf.get(ref.service!);
-  const found: JobMethod[] = [];
-  for (const { instance: self, isSingleton } of instancesWith(modules, ref))
-    for (const { method, locks } of isSingleton ? lockedMethodsOf(parent(self)!) : [])
-      for (const locked of locks)
-        if (locked.job && locked.instance === ref.instance) found.push({ self, method, locked });
+  const found = findJobMethods(modules, ref);
   if (!jobs) return;
   jobs.isBooting = found.length > 0;
   if (found.length === 0) return;
+
   const own = root.onApplicationBootstrap?.bind(root);
   root.onApplicationBootstrap = async (): Promise<void> => {
     await own?.();
     jobs.isBooting = false;
+    if (!canRemember(jobs.backend)) return;
+
     const keys = new Set<string>(); // a class can have several instances
-    for (const each of canRemember(jobs.backend) ? found : [])
+    for (const each of found) {
       catchUp(jobs, each, keys).catch((error: unknown) =>
         loggerOf('DistributedLock', String).error(`${each.locked.where} has failed to catch up: ${inspect(error)}`),
       );
+    }
   };
 }
 
+/** Lists the methods of singletons that have `@OncePerTick` and use this `LockModule`. */
+function findJobMethods(modules: ModulesContainer, ref: LockServiceRef): JobMethod[] {
+  const found: JobMethod[] = [];
+  for (const { instance: self, isSingleton } of instancesWith(modules, ref)) {
+    if (!isSingleton) continue;
+
+    for (const { method, locks } of lockedMethodsOf(parent(self)!)) {
+      for (const locked of locks) {
+        if (locked.job && locked.instance === ref.instance) found.push({ self, method, locked });
+      }
+    }
+  }
+  return found;
+}
+
+/** Runs the job's latest tick if that tick was missed. `keys` are the keys of the jobs that were already checked. */
 async function catchUp(jobs: Jobs, { self, method, locked }: JobMethod, keys: Set<string>): Promise<void> {
   const { period, catchUp: window } = locked.job!;
   const schedule = scheduleOf(method, locked.where, period);
-  if (!schedule.isAligned || (!window && schedule.gap(2) <= MAX_SKEW)) return;
+  if (!schedule.isAligned) return;
+  if (!window && schedule.gap(2) <= MAX_SKEW) return;
+
   const isScheduled = (): boolean => !jobs.isStopping && jobs.timersOf(method, self).count > 0;
-  // Let a short script that boots the application exit before it takes the tick. Use at most half of the tick's remaining window.
-  const last = window && !jobs.isTest ? schedule.lastTick(scheduleNow()) : undefined;
-  const delay = last ? Math.min(BOOT_DELAY, (Math.min(last.next, last.time + window!) - scheduleNow()) / 2) : 0;
+  const delay = window && !jobs.isTest ? delayAfterBoot(schedule, window) : 0;
   const initialDelay = cronOptionsOf(method)?.initialDelay ?? 0;
   // If the job is scheduled, its own timer keeps the process alive.
   await jobs.pause(Math.max(delay, initialDelay), { ref: false });
   if (!isScheduled()) return;
+
   const key = locked.keyOf(self, []) as string;
-  if (keys.size === keys.add(key).size) return;
+  if (keys.has(key)) return;
+  keys.add(key);
+
   const tick = await jobs.findMissed(key, locked, schedule, window);
   if (!tick || !isScheduled()) return;
+
   jobs.due.set(key, tick);
   await (self as Record<PropertyKey, () => unknown>)[locked.property]!();
+}
+
+/** Returns how long a catch-up waits, in ms. `window` is the job's option `catchUp`. */
+function delayAfterBoot(schedule: Schedule, window: number): number {
+  // Let a short script that boots the application exit before it takes the tick. Use at most half of the tick's remaining window.
+  const last = schedule.lastTick(scheduleNow());
+  const dueUntil = Math.min(last.next, last.time + window);
+  return Math.min(BOOT_DELAY, (dueUntil - scheduleNow()) / 2);
 }

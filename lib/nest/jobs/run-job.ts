@@ -1,5 +1,5 @@
 import { LockTimeoutError } from '../../core/errors';
-import { type JobCall, JobHistory } from '../../core/jobs/find-tick';
+import { type JobCall, JobHistory, type Timers } from '../../core/jobs/find-tick';
 import { type Jobs, jobsOf } from '../../core/jobs/jobs';
 import { isFirstCall, isOutage, isoTime, isWatched, type JobBody } from '../../core/jobs/tick';
 import { MAX_TIMER_MS, scheduleNow } from '../../core/runtime/clock';
@@ -48,14 +48,19 @@ async function runUnlessDone(call: MethodCall): Promise<unknown> {
   const { where } = call.method;
   const { period, histories, ...policy } = call.method.job!;
   const jobs = jobsOf.get(locks);
+
   const facts = factsOf(call, jobs);
   const { key, schedule, now } = facts;
   jobs?.due.delete(key);
+
   if (!histories.has(self)) histories.set(self, new JobHistory());
   const tick = histories.get(self)!.findTick(facts);
+
   const isDirect = tick?.origin === 'direct' || tick?.origin === 'repeat';
   const isTest = jobs?.isTest === true;
-  if (!tick || (isDirect && isTest && !(period && call.request))) return runManually(call, isTest); // such a route is the scheduler
+  const isSchedulerRoute = period && call.request; // the route of a job with `period` is its scheduler
+  const isCalledByTest = isDirect && isTest && !isSchedulerRoute;
+  if (!tick || isCalledByTest) return runManually(call, isTest);
   if (tick.origin === 'duplicate') warnOnce(call.method, `${where} ${SCHEDULED_TWICE}`);
 
   call.tick = { scheduledAt: tick.time, isCatchUp: false };
@@ -68,27 +73,59 @@ async function runUnlessDone(call: MethodCall): Promise<unknown> {
       loggerOf('DistributedLock').log(`${where} catches up its tick of ${isoTime(tick.time)}.`);
     },
   };
+
   const waitTimeout = policy.takeover ? Math.min(Math.max(0, tick.next - now), MAX_TIMER_MS) : 0;
   const { ran, result } = await locks.once!(key, body, { ...options, waitTimeout, remember: tick.tolerance + 1 });
-  if (!ran && isDirect) warnOfSkip(call, 'it counts as a tick, and another run has started');
-  if (!ran) void logSkipped(where, key, locks, `another call has run this tick of "${key}"`);
+  if (!ran) {
+    if (isDirect) warnOfSkip(call, 'it counts as a tick, and another run has started');
+    void logSkipped(where, key, locks, `another call has run this tick of "${key}"`);
+  }
   return result;
 }
 
 /** Collects the inputs of `findTick`. A mock of the service has no `jobs`. @throws LockConfigError if the schedule cannot be read */
 function factsOf(call: MethodCall, jobs: Jobs | undefined): JobCall & { readonly schedule: Schedule } {
-  const [{ where, property, job }, key, now] = [call.method, call.key as string, scheduleNow()];
-  const method = Reflect.get(Object.getPrototypeOf(call.self) as object, property) as object; // with all decorators applied
+  const { where, property, job } = call.method;
+  const key = call.key as string;
+  const now = scheduleNow();
+
+  const prototype = Object.getPrototypeOf(call.self) as object;
+  const method = Reflect.get(prototype, property) as object; // with all decorators applied
   const schedule = scheduleOf(method, where, job!.period);
-  const timer = !jobs || job!.period ? 'unknown' : schedule.isAligned ? 'cron' : 'interval';
-  const found = jobs?.timersOf?.(method, call.self, job!.period) ?? { count: 1, firedAt: 0 }; // missing in 0.3.0
-  // With `period`, the application may have its own scheduler. In a test, only the timers in a registry count.
-  const timers = { ...found, count: found.count || Number(timer === 'unknown' && !jobs?.isTest) };
-  const isAwaited =
-    Boolean(call.request ?? RequestContext.current()?.isOpen) ||
-    (timer !== 'cron' && jobs?.isBooting === true) ||
-    (timer === 'unknown' && jobs?.isTest === true && found.firedAt < now - TEST_TICK_WINDOW);
+  const timer = timerKindOf(call, jobs, schedule);
+  const timers = findTimers(call, jobs, method, timer);
+  const isAwaited = isCallAwaited(call, jobs, { now, timer, timers });
+
   return { key, now, schedule, timer, timers, isAwaited, bootedAt: jobs?.bootedAt ?? 0, due: jobs?.due.get(key) };
+}
+
+/** Returns the kind of timer that calls the job. */
+function timerKindOf(call: MethodCall, jobs: Jobs | undefined, schedule: Schedule): JobCall['timer'] {
+  if (!jobs || call.method.job!.period) return 'unknown';
+  return schedule.isAligned ? 'cron' : 'interval';
+}
+
+/** Finds the timers that call the job. Assumes one timer if the application may have a scheduler of its own. */
+function findTimers(call: MethodCall, jobs: Jobs | undefined, method: object, timer: JobCall['timer']): Timers {
+  const { period } = call.method.job!;
+  const found = jobs?.timersOf?.(method, call.self, period) ?? { count: 1, firedAt: 0 }; // missing in 0.3.0
+
+  // With `period`, the application may have its own scheduler. In a test, only the timers in a registry count.
+  const mayHaveOwnScheduler = timer === 'unknown' && !jobs?.isTest;
+  const assumedCount = mayHaveOwnScheduler ? 1 : 0;
+  return { ...found, count: found.count || assumedCount };
+}
+
+/** Checks whether a request, the boot or a test waits for the call. */
+function isCallAwaited(
+  call: MethodCall,
+  jobs: Jobs | undefined,
+  { now, timer, timers }: Pick<JobCall, 'now' | 'timer' | 'timers'>,
+): boolean {
+  const isInRequest = Boolean(call.request ?? RequestContext.current()?.isOpen);
+  const isInBoot = timer !== 'cron' && jobs?.isBooting === true;
+  const isFromTest = timer === 'unknown' && jobs?.isTest === true && timers.firedAt < now - TEST_TICK_WINDOW;
+  return isInRequest || isInBoot || isFromTest;
 }
 
 /** Runs a call that belongs to no tick, unless the job's lock is held. */
@@ -97,6 +134,7 @@ async function runManually(call: MethodCall, isTest: boolean): Promise<unknown> 
     loggerOf('DistributedLock').log(
       `${call.method.where} was called outside its schedule, so other instances may run it too. If you reschedule it at run time, set "period".`,
     );
+
   return call.locks.run(call.key, call.body, call.options).catch((error: unknown) => {
     if (error instanceof LockTimeoutError && !call.hasStarted) warnOfSkip(call, 'its lock is held');
     throw error;

@@ -22,22 +22,27 @@ export function compileKey(
   if (typeof key === 'function') {
     return (self, args) => Reflect.apply(key, self, args) as LockKey;
   }
+
   const own = parametersOf(method);
   // Another decorator may have wrapped the method in a proxy or a `(...args)` function. If so, read the names from the class's source.
   const isWrapper = !own?.some(({ rest }) => !rest);
-  const parameters = (isWrapper ? declaredParametersOf(target, property) : undefined) ?? own;
+  const declared = isWrapper ? declaredParametersOf(target, property) : undefined;
+  const parameters = declared ?? own;
+
   const compile = (template: unknown): Template => {
     if (typeof template === 'string') return compileTemplate(template, where, parameters);
     throw new LockConfigError(
       `Expected the key of ${where} to be a string, strings or a function, got ${show(template)}.`,
     );
   };
+
   if (Array.isArray(key)) {
     if (key.length === 0)
       throw new LockKeyError(`Expected the key of ${where} to be a string or a non-empty array of strings, got [].`);
     const templates = key.map(compile);
     return (_, args) => templates.map((template) => template(args));
   }
+
   const template = compile(key);
   return (_, args) => template(args);
 }
@@ -45,7 +50,7 @@ export function compileKey(
 /** Compiles the key for `scope: 'request'`. @throws LockConfigError if the key uses method arguments, which do not exist at that point */
 export function compileRequestKey(key: unknown, where: string): KeyOf {
   const templates = [key].flat().map((template) => {
-    if (typeof template === 'string' && !/\{(?!\s*req\s*[.?[}])/.test(template))
+    if (typeof template === 'string' && !ARGUMENT_PLACEHOLDER.test(template))
       return compileTemplate(template, where, []);
     throw new LockConfigError(
       `Expected the lock key of ${where} to be a string without arguments of the method, since scope: 'request' acquires the lock before ` +
@@ -54,6 +59,9 @@ export function compileRequestKey(key: unknown, where: string): KeyOf {
   });
   return () => templates.map((template) => template([]));
 }
+
+/** Matches the start of any placeholder other than `{req…}`. */
+const ARGUMENT_PLACEHOLDER = /\{(?!\s*req\s*[.?[}])/;
 
 const NAME = /^[\p{L}\p{N}_$-]+$/u;
 
@@ -69,27 +77,35 @@ function compileTemplate(template: string, where: string, parameters: readonly P
     throw new LockKeyError(`The lock key ${show(template)} of ${where} ${what}`);
   };
   if (template === '') fail('is empty.');
+
   const names = parameters?.flatMap(({ name }) => name ?? []) ?? [];
   const foreign = findForeignPlaceholder(template, names);
   if (foreign)
     fail(`contains "${foreign.text}", which is not replaced. For the value of a parameter, write {${foreign.name}}.`);
+
   const unset = failedInterpolationIn(template.replace(/\{[^}]*\}/g, ''));
   if (unset !== undefined)
     warnOfMistake('KEY', `The lock key ${show(template)} of ${where} contains "${unset}". Is a value missing?`);
+
   const [head = '', ...rest] = template.split('{');
   if (head.includes('}')) fail('has a "}" without a "{".');
   const placeholders = rest.map((piece) => {
     const [path = '', literal, more] = piece.split('}');
     if (literal === undefined) fail('has a "{" without a "}".');
     if (more !== undefined) fail('has a "}" without a "{".');
-    const [root = '', ...properties] = path.trim().replace(INDEX, '.$2').replaceAll('?.', '.').split('.');
-    if (!NAME.test(root) || !properties.every((name) => PROPERTY.test(name)))
+
+    const dottedPath = path.trim().replace(INDEX, '.$2').replaceAll('?.', '.');
+    const [root = '', ...properties] = dottedPath.split('.');
+    const isPropertyPath = NAME.test(root) && properties.every((name) => PROPERTY.test(name));
+    if (!isPropertyPath)
       fail(
         `has the placeholder {${path}}, which is not a property path, as in {order.id}. For anything else, use a function as the key.`,
       );
+
     const read = rootReader(root, parameters) ?? fail(unknownRoot(root, parameters));
     return { path, literal, read, properties };
   });
+
   return (args) => {
     let key = head;
     for (const { path, literal, read, properties } of placeholders)
@@ -103,24 +119,34 @@ function rootReader(
   root: string,
   parameters: readonly Parameter[] | undefined,
 ): ((args: readonly unknown[]) => unknown) | undefined {
-  const index = /^\d+$/.test(root) ? Number(root) : (parameters?.findIndex(({ name }) => name === root) ?? -1);
-  if (index >= 0) {
-    return parameters?.[index]?.rest && root === parameters[index].name
-      ? (args) => args.slice(index)
-      : (args) => args[index];
-  }
-  return root === 'req' ? currentRequest : undefined;
+  const index = parameterIndexOf(root, parameters);
+  if (index < 0) return root === 'req' ? currentRequest : undefined;
+
+  const parameter = parameters?.[index];
+  const isRestByName = parameter?.rest && root === parameter.name;
+  if (isRestByName) return (args) => args.slice(index);
+  return (args) => args[index];
+}
+
+/** Returns the position of the parameter that a placeholder names by position or by name, or -1. */
+function parameterIndexOf(root: string, parameters: readonly Parameter[] | undefined): number {
+  if (/^\d+$/.test(root)) return Number(root);
+  return parameters?.findIndex(({ name }) => name === root) ?? -1;
 }
 
 /** Names that probably mean the request or one of its properties, if the method has no such parameter. */
 const REQUEST_NAMES = /^(request|user|params|query|body|headers|session)$/;
 
 function unknownRoot(root: string, parameters: readonly Parameter[] | undefined): string {
-  if (REQUEST_NAMES.test(root))
-    return `uses "${root}". For the current request, write {req.${root === 'request' ? '…' : `${root}.…`}}.`;
+  if (REQUEST_NAMES.test(root)) {
+    const path = root === 'request' ? '…' : `${root}.…`;
+    return `uses "${root}". For the current request, write {req.${path}}.`;
+  }
+
   const byPosition = 'use its position instead: {0}, or {0.customer.id} for a property.';
   if (!parameters)
     return `uses the parameter "${root}", but the method's parameter names are not available here: ${byPosition}`;
+
   const names = parameters.flatMap(({ name }) => name ?? []);
   return (
     `uses "${root}", which is not a parameter of the method. ` +
@@ -139,16 +165,24 @@ function keyPart(root: unknown, properties: readonly string[], path: string, whe
   const isString = typeof value === 'string' && value !== '';
   const isNumber = typeof value === 'bigint' || (typeof value === 'number' && Number.isFinite(value));
   if (isString || isNumber || typeof value === 'boolean') return String(value);
+
   const text = valueObjectToString(value);
   if (text !== undefined) return text;
   throw new LockKeyError(
     `Expected {${path}} in the lock key of ${where} to be a non-empty string, a number or a boolean, got ${show(value)}. ` +
-      (typeof value === 'object' && value !== null
-        ? `Name one of its properties, as in {${path}.id}, or use a function of the arguments as the key.`
-        : root === undefined && !/^\s*req\b/.test(path)
-          ? 'If the parameter has a default value, which is unknown here, use a function of the arguments as the key.'
-          : 'Make sure that it is set before the method runs, for example with a guard or a validation pipe.'),
+      adviceForValue(value, root, path),
   );
+}
+
+/** Returns what to do about a placeholder whose value cannot be part of a key. */
+function adviceForValue(value: unknown, root: unknown, path: string): string {
+  if (typeof value === 'object' && value !== null)
+    return `Name one of its properties, as in {${path}.id}, or use a function of the arguments as the key.`;
+
+  const isMissingArgument = root === undefined && !/^\s*req\b/.test(path);
+  if (isMissingArgument)
+    return 'If the parameter has a default value, which is unknown here, use a function of the arguments as the key.';
+  return 'Make sure that it is set before the method runs, for example with a guard or a validation pipe.';
 }
 
 /**
@@ -156,13 +190,15 @@ function keyPart(root: unknown, properties: readonly string[], path: string, whe
  * a string without a digit may be the class name, which is the same for all instances.
  */
 function valueObjectToString(value: unknown): string | undefined {
-  if (typeof value !== 'object' || value === null || Array.isArray(value) || ArrayBuffer.isView(value))
-    return undefined;
+  if (typeof value !== 'object' || value === null) return undefined;
+  if (Array.isArray(value) || ArrayBuffer.isView(value)) return undefined;
   if (value instanceof Date) return Number.isNaN(value.getTime()) ? undefined : value.toISOString();
+
   const { toString } = value as { toString?: unknown };
   if (typeof toString !== 'function' || toString === Object.prototype.toString) return undefined;
   const text: unknown = Reflect.apply(toString, value, []);
-  return typeof text === 'string' && /^(?=.*\d)[\w.:+-]{1,100}$/.test(text) ? text : undefined;
+  const looksLikeId = typeof text === 'string' && /^(?=.*\d)[\w.:+-]{1,100}$/.test(text);
+  return looksLikeId ? text : undefined;
 }
 
 function currentRequest(): unknown {

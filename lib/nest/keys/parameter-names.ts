@@ -15,8 +15,10 @@ const CLOSING = ')]}';
 export function parametersOf(method: (...args: never[]) => unknown): readonly Parameter[] | undefined {
   const source = Function.prototype.toString.call(method);
   if (/\{\s*\[native code\]\s*\}\s*$/.test(source)) return undefined;
+
   const bare = BARE_ARROW.exec(source)?.[1];
   if (bare !== undefined) return [{ name: bare, rest: false }];
+
   const open = parameterListStart(source);
   return open === undefined ? undefined : parametersIn(source, open);
 }
@@ -24,6 +26,7 @@ export function parametersOf(method: (...args: never[]) => unknown): readonly Pa
 /** Parses a method's parameters from the source of its class. Needed when another decorator has wrapped the method. */
 export function declaredParametersOf(owner: object, name: string | symbol): readonly Parameter[] | undefined {
   const source = typeof owner.constructor === 'function' ? Function.prototype.toString.call(owner.constructor) : '';
+
   let isInBody = false;
   for (let at = 0; at < source.length; at = skip(source, at)) {
     if (source[at] === '{' && !isInBody) {
@@ -31,17 +34,22 @@ export function declaredParametersOf(owner: object, name: string | symbol): read
     } else if (OPENING.includes(source[at]!)) {
       const end = endOfBrackets(source, at);
       const isMethod = isInBody && source[at] === '(' && /^\s*\{/.test(source.slice(end + 1));
-      if (isMethod && /[\p{ID_Continue}$]+(?=\s*$)/u.exec(source.slice(0, at))?.[0] === name)
-        return parametersIn(source, at + 1);
+      if (isMethod && identifierBefore(source, at) === name) return parametersIn(source, at + 1);
       at = end;
     }
   }
   return undefined;
 }
 
+/** Returns the identifier that ends before `at`, apart from whitespace. */
+function identifierBefore(source: string, at: number): string | undefined {
+  return /[\p{ID_Continue}$]+(?=\s*$)/u.exec(source.slice(0, at))?.[0];
+}
+
 /** Parses the parameter list at `start`. Drops single-letter names if the code is minified, that is, if no space follows the list. */
 function parametersIn(source: string, start: number): Parameter[] {
-  const isMinified = /^(?:\{|=>)/.test(source.slice(endOfBrackets(source, start - 1) + 1));
+  const afterList = source.slice(endOfBrackets(source, start - 1) + 1);
+  const isMinified = /^(?:\{|=>)/.test(afterList);
   return splitParameters(source, start).map((text) => {
     const { name, rest } = toParameter(text);
     return { name: isMinified && name?.length === 1 ? undefined : name, rest };
@@ -70,6 +78,7 @@ function splitParameters(source: string, start: number): string[] {
       at++;
       continue;
     }
+
     const next = OPENING.includes(char) ? endOfBrackets(source, at) + 1 : skip(source, at);
     if (!isComment(source, at)) part += source.slice(at, next);
     at = next;
@@ -79,7 +88,8 @@ function splitParameters(source: string, start: number): string[] {
 
 function toParameter(text: string): Parameter {
   const rest = text.startsWith('...');
-  const name = (rest ? text.slice(3) : text).split('=', 1)[0]!.trim();
+  const declaration = rest ? text.slice(3) : text;
+  const name = declaration.split('=', 1)[0]!.trim();
   return { name: IDENTIFIER.test(name) ? name : undefined, rest };
 }
 
@@ -87,8 +97,12 @@ function toParameter(text: string): Parameter {
 function endOfBrackets(source: string, at: number): number {
   let depth = 0;
   for (; at < source.length; at = skip(source, at)) {
-    if (OPENING.includes(source[at]!)) depth++;
-    else if (CLOSING.includes(source[at]!) && --depth === 0) return at;
+    if (OPENING.includes(source[at]!)) {
+      depth++;
+    } else if (CLOSING.includes(source[at]!)) {
+      depth--;
+      if (depth === 0) return at;
+    }
   }
   return source.length;
 }
@@ -97,10 +111,13 @@ function endOfBrackets(source: string, at: number): number {
 function skip(source: string, at: number): number {
   if (source.startsWith('//', at)) return indexAfter(source, '\n', at);
   if (source.startsWith('/*', at)) return indexAfter(source, '*/', at + 2);
-  if (source[at] === '/' && /[=([{,:;?!&|>]\s*$/.test(source.slice(0, at))) {
+
+  const mayBeRegExp = source[at] === '/' && /[=([{,:;?!&|>]\s*$/.test(source.slice(0, at));
+  if (mayBeRegExp) {
     REG_EXP.lastIndex = at;
     if (REG_EXP.test(source)) return REG_EXP.lastIndex; // otherwise it is a division
   }
+
   const quote = source[at]!;
   if (quote !== '"' && quote !== "'" && quote !== '`') return at + 1;
   for (let i = at + 1; i < source.length; i++) {

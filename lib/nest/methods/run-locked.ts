@@ -21,15 +21,15 @@ export function lockMethod(method: AnyMethod, locked: LockedMethod): AnyMethod {
   const proxy = new Proxy(method, {
     apply(_, self: unknown, args: unknown[]) {
       const call = (): unknown => Reflect.apply(method, self, args);
-      return locked.returns === 'observable'
-        ? lockedStream(
-            (body, cancellation) => runLocked(locked, { self, args, cancellation }, body),
-            call,
-            locked.where,
-          )
-        : runPromise(locked, self, args, call);
+      if (locked.returns !== 'observable') return runPromise(locked, self, args, call);
+      return lockedStream(
+        (body, cancellation) => runLocked(locked, { self, args, cancellation }, body),
+        call,
+        locked.where,
+      );
     },
   });
+
   for (const key of Reflect.getOwnMetadataKeys(method)) {
     Reflect.defineMetadata(key, Reflect.getOwnMetadata(key, method), proxy);
   }
@@ -40,23 +40,20 @@ export function lockMethod(method: AnyMethod, locked: LockedMethod): AnyMethod {
 function runPromise(locked: LockedMethod, self: unknown, args: unknown[], call: () => unknown): Promise<unknown> {
   let resolve!: (value: unknown) => void;
   let reject!: (error: unknown) => void;
-  const promise = new Promise((...settle) => ([resolve, reject] = settle));
+  const promise = new Promise((resolvePromise, rejectPromise) => {
+    resolve = resolvePromise;
+    reject = rejectPromise;
+  });
+
   const running = runLocked(locked, { self, args, promise }, async (lock, { locks, request }) => {
     const returned = call();
-    if (isObservable(returned)) {
-      throw new LockConfigError(
-        `${locked.where} returned an Observable that it does not declare. Declare Observable as its return type ` +
-          '(without "import type", which hides it at run time), or pass { returns: \'observable\' }.',
-      );
-    }
+    rejectUndeclaredStream(returned, locked.where);
+
     const result = await returned;
-    if (types.isGeneratorObject(result)) {
-      throw new LockConfigError(
-        `${locked.where} returned a generator, which would run without the lock. Return a promise of a value, or an ` +
-          'Observable.',
-      );
-    }
+    rejectGeneratorResult(result, locked.where);
     if (!isObservable(result)) return result;
+
+    // The caller receives the Observable now, while the critical section continues until `done` settles.
     rejectStream(locked, 'returned');
     request?.handler!.progress?.onStream();
     const { stream, done } = streamOnce(result, {
@@ -70,8 +67,27 @@ function runPromise(locked: LockedMethod, self: unknown, args: unknown[], call: 
     resolve(stream);
     return done;
   });
+
   running.then(resolve, reject);
   return promise;
+}
+
+/** Rejects an Observable from a method that is expected to return a promise. @throws LockConfigError */
+function rejectUndeclaredStream(returned: unknown, where: string): void {
+  if (!isObservable(returned)) return;
+  throw new LockConfigError(
+    `${where} returned an Observable that it does not declare. Declare Observable as its return type ` +
+      '(without "import type", which hides it at run time), or pass { returns: \'observable\' }.',
+  );
+}
+
+/** Rejects a generator as the result of a method. @throws LockConfigError */
+function rejectGeneratorResult(result: unknown, where: string): void {
+  if (!types.isGeneratorObject(result)) return;
+  throw new LockConfigError(
+    `${where} returned a generator, which would run without the lock. Return a promise of a value, or an ` +
+      'Observable.',
+  );
 }
 
 interface Invocation {
@@ -96,13 +112,17 @@ export async function runLocked(
   const call = new MethodCall(method, self as object, () => keyOf(self, args), section);
   if (cancellation) call.options = { ...call.options, signal: cancellation.signal };
   if (isInSection()) joinEnclosingCalls(call, invocation.promise);
+
   const request = requestHandledBy(method);
   const leaveRequest = request && joinRequest(call, request, invocation);
+
   const run = (): Promise<unknown> =>
     call.runOnce?.(call, invocation.promise) ?? call.locks.run(call.key, call.body, call.options);
   try {
-    if (call.options.reentrant || !isCalledByNest(call.self, method.property)) return await run();
-    return await runOutsideSection(run);
+    // Nest does not await an event handler or a job, so such a call is not part of the critical section that caused it.
+    const isIndependent = !call.options.reentrant && isCalledByNest(call.self, method.property);
+    if (isIndependent) return await runOutsideSection(run);
+    return await run();
   } catch (error) {
     // Once the critical section has started, a LockTimeoutError comes from another lock, to which `onBusy` does not apply.
     if (call.hasStarted) throw error;

@@ -23,20 +23,35 @@ export function isEventHandler(handler: object): boolean {
  * @param isLost - whether no client receives the error. Default: whether the message is, or may be, an event
  */
 export function logUnhandled(error: unknown, host: Host, source: object, isLost?: boolean): void {
-  const [type, handler] = [host.getType(), host.getHandler?.()];
-  if (!(error instanceof LockError && 'status' in error) || (!handler && logged.has(error))) return;
+  const type = host.getType();
+  const handler = host.getHandler?.();
+  if (!(error instanceof LockError && 'status' in error)) return;
+  if (!handler && logged.has(error)) return;
+
   const isMessage = type === 'rpc' || type === 'ws';
   const isOutage = error instanceof LockUnavailableError || error instanceof LockShutdownError;
   if (!isMessage && !isOutage) return;
   logged.add(error);
+
   const where = handler ? `${host.getClass!().name}.${handler.name}` : 'A handler';
   const what = isMessage ? `did not handle a message (lock ${JSON.stringify(error.key)})` : `failed with ${error.code}`;
   const text = `${where} ${what}. ${error.message}`;
-  if (isMessage && (isLost || (handler ? isEventHandler(handler) : type === 'rpc')))
+
+  const isMessageLost = isMessage && (isLost || mayBeEvent(type, handler));
+  if (isMessageLost) {
     loggerOf('DistributedLock').error(text + REMEDY);
-  else if (isOutage) logOutage(source, error.message, text);
-  else loggerOf('DistributedLock').warn(text);
+  } else if (isOutage) {
+    logOutage(source, error.message, text);
+  } else {
+    loggerOf('DistributedLock').warn(text);
+  }
+
   if (handler) warnIfUnacknowledged(host as ExecutionContext);
+}
+
+/** Checks whether a message is an event. A filter does not know the handler, so there any RPC message may be one. */
+function mayBeEvent(type: string, handler: object | undefined): boolean {
+  return handler ? isEventHandler(handler) : type === 'rpc';
 }
 
 const REMEDY =
@@ -45,7 +60,9 @@ const REMEDY =
 
 /** Warns once per handler that a RabbitMQ message may never be acknowledged. The context does not say whether `noAck` is set. */
 export function warnIfUnacknowledged(execution: ExecutionContext): void {
-  if (execution.getType() !== 'rpc' || !('getChannelRef' in Object(execution.getArgByIndex(1)))) return;
+  const isRabbitMq = execution.getType() === 'rpc' && 'getChannelRef' in Object(execution.getArgByIndex(1));
+  if (!isRabbitMq) return;
+
   warnOnce(
     execution.getHandler(),
     `${execution.getClass().name}.${execution.getHandler().name} could not acknowledge a RabbitMQ message, because of a lock or ` +

@@ -50,7 +50,11 @@ function addCloseCallback(response: ResponseStream, callback: () => void): void 
 
 function removeCloseCallback(response: ResponseStream, callback: () => void): void {
   const closed = onClosed.get(response);
-  if (!closed?.callbacks.delete(callback) || closed.callbacks.size > 0) return;
+  if (!closed) return;
+
+  const wasRegistered = closed.callbacks.delete(callback);
+  if (!wasRegistered || closed.callbacks.size > 0) return;
+
   onClosed.delete(response);
   response.removeListener('close', closed.listener);
 }
@@ -99,8 +103,12 @@ export class RequestContext implements Requester {
   /** Creates a child context. Cancelling this context also cancels the child, but not the reverse. */
   createInner(): RequestContext {
     const inner = new RequestContext(this.execution, this.handler, false);
-    if (this.#isCancelled) inner.cancel();
-    else (this.#inner ??= []).push(inner);
+    if (this.#isCancelled) {
+      inner.cancel();
+    } else {
+      this.#inner ??= [];
+      this.#inner.push(inner);
+    }
     return inner;
   }
 
@@ -150,24 +158,28 @@ export class RequestContext implements Requester {
 
   /** Whether the response has an error status, which an interceptor may set instead of passing on the error. */
   get hasErrorStatus(): boolean {
-    return ((this.#response ??= responseOf(this.execution))?.statusCode ?? 200) >= 400;
+    this.#response ??= responseOf(this.execution);
+    const status = this.#response?.statusCode ?? 200;
+    return status >= 400;
   }
 
   get #isClosed(): boolean {
-    const response = (this.#response ??= responseOf(this.execution));
-    return (response?.destroyed ?? response?.stream?.destroyed) === true;
+    this.#response ??= responseOf(this.execution);
+    const isDestroyed = this.#response?.destroyed ?? this.#response?.stream?.destroyed;
+    return isDestroyed === true;
   }
 
   /** Aborts when the client disconnects or the request fails. Unlike `waitSignal`, it is never `undefined`. */
   get goneSignal(): AbortSignal {
-    if (!this.#controller) {
-      this.#controller = new AbortController();
-      this.#response ??= responseOf(this.execution);
-      if (this.#isCancelled) this.#abort();
-      if (this.#hasEnded || !this.#response) return this.#controller.signal;
-      if (this.#isClosed) this.#onClose();
-      else addCloseCallback(this.#response, this.#onClose);
-    }
+    if (this.#controller) return this.#controller.signal;
+
+    this.#controller = new AbortController();
+    this.#response ??= responseOf(this.execution);
+    if (this.#isCancelled) this.#abort();
+    if (this.#hasEnded || !this.#response) return this.#controller.signal;
+
+    if (this.#isClosed) this.#onClose();
+    else addCloseCallback(this.#response, this.#onClose);
     return this.#controller.signal;
   }
 
@@ -196,20 +208,25 @@ export class RequestContext implements Requester {
    */
   readonly #onClose = (): void => {
     const isOver = (): boolean => this.hasErrorStatus || hasMetadata(this.execution.getHandler(), 'sse');
-    if (!this.#response!.writableEnded || (!this.handler && isOver())) this.#abort();
+    const hasDisconnected = !this.#response!.writableEnded;
+    if (hasDisconnected || (!this.handler && isOver())) this.#abort();
   };
 }
 
 /** Returns Node's `ServerResponse` behind the response of the HTTP adapter, if there is one. */
 function responseOf(execution: ExecutionContext): ResponseStream | undefined {
-  const type: string = execution.getType();
-  const context = type === 'graphql' ? execution.getArgByIndex<Record<string, unknown> | undefined>(2) : undefined;
-  const response: unknown =
-    type === 'http'
-      ? execution.switchToHttp().getResponse()
-      : (context?.['res'] ?? context?.['reply'] ?? (context?.['req'] as { res?: unknown } | undefined)?.res);
+  const response = adapterResponseOf(execution);
   const stream = (response as { raw?: unknown } | undefined)?.raw ?? response;
-  return typeof (stream as Partial<ResponseStream> | undefined)?.once === 'function'
-    ? (stream as ResponseStream)
-    : undefined;
+  const isStream = typeof (stream as Partial<ResponseStream> | undefined)?.once === 'function';
+  return isStream ? (stream as ResponseStream) : undefined;
+}
+
+/** Returns the response of the HTTP adapter. In GraphQL, its place in the context depends on the driver. */
+function adapterResponseOf(execution: ExecutionContext): unknown {
+  const type: string = execution.getType();
+  if (type === 'http') return execution.switchToHttp().getResponse();
+  if (type !== 'graphql') return undefined;
+
+  const context = execution.getArgByIndex<Record<string, unknown> | undefined>(2);
+  return context?.['res'] ?? context?.['reply'] ?? (context?.['req'] as { res?: unknown } | undefined)?.res;
 }
