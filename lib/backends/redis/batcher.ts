@@ -59,19 +59,24 @@ export class Batcher implements OperationOwner {
     /** Decides which operations may be sent after a failover. If undefined, no operation is blocked. */
     readonly membership?: FailoverGate,
   ) {
-    this.hasSeveralSlots = this.#isCluster = isCluster(client);
+    this.#isCluster = isCluster(client);
+    this.hasSeveralSlots = this.#isCluster;
     if (!settings.notifications) this.#topology = 'unknown'; // the option is meant for proxies
     this.#probe = new ConnectionProbe(client, settings.commandTimeout / PARTS);
-    const requeue = (): void => this.#queue.splice(0).forEach((operation) => this.enqueue(operation));
+
+    const requeue = (): void => {
+      for (const operation of this.#queue.splice(0)) this.enqueue(operation);
+    };
     this.#waits = settings.replicas && new ReplicaWaits(client, settings.replicas, requeue);
-    client.on(
-      'error',
-      (error: unknown) => (this.connectionError = withAddress(explainHost(error, settings.options), addressOf(client))),
-    );
+
+    client.on('error', (error: unknown) => {
+      this.connectionError = withAddress(explainHost(error, settings.options), addressOf(client));
+    });
     client.on('close', () => {
       this.#disconnects++;
       // The address may lead to another server next. An interrupted check is not repeated at once: INFO makes some proxies disconnect.
-      this.#topology = this.#topology === 'single' ? undefined : this.#topology && 'unknown';
+      if (this.#topology === 'single') this.#topology = undefined;
+      else if (this.#topology) this.#topology = 'unknown';
     });
     client.on('ready', () => {
       this.connectionError = undefined;
@@ -81,13 +86,18 @@ export class Batcher implements OperationOwner {
 
   /** Sends the operations that were held back while the client was disconnected, or after a failover. */
   resume(): void {
-    for (const operation of this.#timeouts.pending) if (operation.isWaiting) this.enqueue(operation);
+    for (const operation of this.#timeouts.pending) {
+      if (operation.isWaiting) this.enqueue(operation);
+    }
     this.#grantDropped();
   }
 
   /** A promise that resolves once all pending operations have finished, or `undefined` if no operation is pending. */
   get idle(): Promise<void> | undefined {
-    return this.#timeouts.pending.size === 0 ? undefined : new Promise((resolve) => (this.#onIdle = resolve));
+    if (this.#timeouts.pending.size === 0) return undefined;
+    return new Promise((resolve) => {
+      this.#onIdle = resolve;
+    });
   }
 
   /** Describes, for an error message, why an operation got neither a reply nor an error. */
@@ -110,12 +120,16 @@ export class Batcher implements OperationOwner {
 
   /** Sends an operation like `send`, but returns a promise. @throws LockUnavailableError */
   request(keys: readonly string[], args: readonly string[]): Promise<Operation> {
-    return new Promise((onReply, onError) => void this.send(keys, args, { onReply, onError }));
+    return new Promise((onReply, onError) => {
+      this.send(keys, args, { onReply, onError });
+    });
   }
 
   /** Fails all pending operations except releases, since the backend is being closed. */
   failPending(): void {
-    for (const operation of this.#timeouts.pending) if (!operation.isRelease) operation.fail(backendClosed());
+    for (const operation of this.#timeouts.pending) {
+      if (!operation.isRelease) operation.fail(backendClosed());
+    }
   }
 
   /** Fails all pending and later operations. */
@@ -126,13 +140,22 @@ export class Batcher implements OperationOwner {
 
   /** Queues an operation for the end of this turn of the event loop, or holds it back while the client is disconnected. */
   enqueue(operation: Operation): void {
-    if (this.#isClosed) return nextTick(() => operation.fail(backendClosed()));
+    if (this.#isClosed) {
+      nextTick(() => operation.fail(backendClosed()));
+      return;
+    }
+
     const status = statusOf(this.client);
     const isConnected = status === 'ready' || status === 'wait';
     operation.isWaiting = !isConnected;
     if (operation.isWaiting) return;
+
+    this.#queue.push(operation);
+    if (this.#queue.length > 1) return; // the first operation has scheduled the flush
+
     // Under load, flush with `setImmediate`: each incoming HTTP request runs in its own tick, so `nextTick` would not batch across them.
-    if (this.#queue.push(operation) === 1) (this.#timeouts.pending.size > 1 ? setImmediate : nextTick)(this.#flush);
+    const schedule = this.#timeouts.pending.size > 1 ? setImmediate : nextTick;
+    schedule(this.#flush);
   }
 
   /** Stops the callbacks and retries of an operation. Its last request may still reach the server. */
@@ -150,28 +173,51 @@ export class Batcher implements OperationOwner {
 
   readonly #flush = (): void => {
     if (this.#waits?.isBlocked) return;
+
+    const now = systemClock.now();
+    const mustCheckTopology = !this.#topology && this.#queue.length > 1 && !this.hasSeveralSlots;
+    if (mustCheckTopology) void this.#checkTopology();
+
+    const operations = this.#drainQueue(now);
+    const size = this.#batchSize(operations.length);
+    for (let i = 0; i < operations.length; i += size) this.#send(operations.slice(i, i + size), 'evalsha', now);
+  };
+
+  /** Empties the queue. Returns the operations that may be sent at the local time `now`, and holds back the others. */
+  #drainQueue(now: number): Operation[] {
     const operations: Operation[] = []; // releases first, so that the same command can grant the released locks
     const others: Operation[] = [];
-    const now = systemClock.now();
-    if (!this.#topology && this.#queue.length > 1 && !this.hasSeveralSlots) void this.#checkTopology();
     for (const operation of this.#queue) {
       if (operation.isDone) continue;
       operation.isWaiting = this.#topology === 'checking' || this.membership?.admits(operation.args[0]!, now) === false;
-      if (!operation.isWaiting) (operation.isRelease ? operations : others).push(operation);
+      if (operation.isWaiting) continue;
+
+      if (operation.isRelease) operations.push(operation);
+      else others.push(operation);
     }
+
     operations.push(...others);
     this.#queue = [];
-    const spread = Math.max(MIN_BATCH, Math.ceil(operations.length / BATCHES));
-    const size = this.hasSeveralSlots || this.#topology !== 'single' ? 1 : Math.min(MAX_BATCH, spread);
-    for (let i = 0; i < operations.length; i += size) this.#send(operations.slice(i, i + size), 'evalsha', now);
-  };
+    return operations;
+  }
+
+  /** Returns how many of `count` operations share one command. */
+  #batchSize(count: number): number {
+    if (this.hasSeveralSlots || this.#topology !== 'single') return 1;
+    const spread = Math.max(MIN_BATCH, Math.ceil(count / BATCHES));
+    return Math.min(MAX_BATCH, spread);
+  }
 
   async #checkTopology(): Promise<void> {
     this.#topology = 'checking';
     this.#topology = await topologyOf(this.client, this.#queue[0]!.keys[0]!).catch((error: unknown) => {
-      if (!isPermanent(error)) systemClock.setTimeout(() => (this.#topology = undefined), RECHECK_AFTER).unref?.();
+      const forgetTopology = (): void => {
+        this.#topology = undefined;
+      };
+      if (!isPermanent(error)) systemClock.setTimeout(forgetTopology, RECHECK_AFTER).unref?.();
       return 'unknown' as const;
     });
+
     if (this.#topology === 'sharded') this.#split([]);
     this.resume();
   }
@@ -185,9 +231,14 @@ export class Batcher implements OperationOwner {
       keys.push(...operation.keys);
       // After a failover, a release must not grant the lock to a waiter until all locks are restored: another process may hold the lock.
       const isDropped = operation.isRelease && this.membership?.blockReason !== undefined;
-      args.push(...(isDropped ? ['drop', operation.args[1]!] : operation.args));
-      if (isDropped) dropped.push(operation);
+      if (isDropped) {
+        args.push('drop', operation.args[1]!);
+        dropped.push(operation);
+      } else {
+        args.push(...operation.args);
+      }
     }
+
     const script = command === 'eval' ? SCRIPT : SHA;
     // Skip the wait for replicas if the batch is one two-argument operation, such as `release`: a lost release only prolongs the lock.
     const request =
@@ -198,20 +249,26 @@ export class Batcher implements OperationOwner {
       operation.request = request;
       operation.sentAt = sentAt;
     }
+
     const onReply = (values: unknown): void => {
       this.#probe.onReply(sentAt);
       const wasResent =
         disconnects !== this.#disconnects || (this.#isCluster && systemClock.now() - sentAt >= RESEND_DELAY);
       const replies = Array.isArray(values) ? values : [values]; // the reply to a single operation may not be in a list
       for (let i = 0; i < batch.length; i++) batch[i]!.onReply(replies[i], wasResent);
+
       if (dropped.length === 0) return;
       this.#dropped.push(...dropped);
       this.#grantDropped();
     };
     request.then(onReply, (error: unknown) => {
-      if (messageOf(error).startsWith('NOSCRIPT')) return this.#send(batch, 'eval', sentAt);
-      if (batch.length > 1 && isCrossSlot(error)) return this.#split(batch);
-      for (const operation of batch) operation.onError(error);
+      if (messageOf(error).startsWith('NOSCRIPT')) {
+        this.#send(batch, 'eval', sentAt);
+      } else if (batch.length > 1 && isCrossSlot(error)) {
+        this.#split(batch);
+      } else {
+        for (const operation of batch) operation.onError(error);
+      }
     });
   }
 

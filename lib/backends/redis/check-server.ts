@@ -21,6 +21,7 @@ export async function checkServer(client: OwnRedisClient, settings: RedisSetting
   try {
     const { commandTimeout } = settings;
     await untilReady(client, commandTimeout, timeouts);
+
     const nodes = isCluster(client) ? client.nodes('master') : [client];
     const answers = Promise.all(nodes.map(infoOf)); // the client itself has no timeout
     const infos = await timeouts.limit(
@@ -28,17 +29,22 @@ export async function checkServer(client: OwnRedisClient, settings: RedisSetting
       answers,
       () => new Error(describeTimeout(client, commandTimeout)),
     );
+
     const warnings = infos.flatMap((info) => [...warningsFor(info, client, settings)]);
-    if (settings.grace !== undefined && isCluster(client))
+    if (settings.grace !== undefined && isCluster(client)) {
       warnings.push('"grace" has no effect with a Cluster: a failover can give a held lock to another process.');
+    }
     return warnings.length > 0 ? [...new Set(warnings)].join(' ') : undefined;
   } catch (error) {
     if (error instanceof LockConfigError) throw error;
+
     const message = messageOf(withoutPassword(error));
     const refusal = configAdviceFor(error);
     if (refusal) throw new LockConfigError(`Redis cannot be used (${message}): ${refusal}.`, { cause: error });
-    if (/NOPERM/.test(message))
+    if (/NOPERM/.test(message)) {
       return `Redis could not be checked at boot (${message}). Allow the user to run this command.`;
+    }
+
     const advice = adviceFor(error);
     return notAvailableYet('Redis', message) + (advice ? ` ${advice}.` : '');
   }
@@ -58,12 +64,42 @@ async function infoOf(node: RedisClient): Promise<string> {
 function* warningsFor(info: string, client: RedisClient, { replicas, grace }: RedisSettings): Generator<string> {
   if (info === '') return;
   const field = (name: string): string | undefined => new RegExp(`^${name}:(.*?)\\r?$`, 'm').exec(info)?.[1];
-  const [major = 0, minor = 0] = (field('redis_version') ?? '6.2').split('.').map(Number);
+  assertUsable(field, client);
+
+  if (field('role') === 'slave') yield 'The sentinels named a replica as the primary. A failover may be in progress.';
+
+  const policy = field('maxmemory_policy');
+  if (policy !== undefined && policy !== 'noeviction') {
+    yield `Redis may evict locks when its memory is full: "maxmemory-policy" is ${policy}. Set it to noeviction.`;
+  }
+
+  const connected = Number(field('connected_slaves') ?? 0);
+  const warnFromReplicas = grace === undefined ? 2 : 1;
+  if (connected >= warnFromReplicas && field('min_slaves_good_slaves') === undefined) {
+    yield (
+      'A primary that is cut off from its replicas keeps granting locks while a new primary replaces it. Set "min-replicas-to-write ' +
+      `${majorityOf(connected)}" in redis.conf: then it stops, but it also refuses all writes while fewer replicas are connected.`
+    );
+  }
+
+  if (replicas && connected < replicas.atLeast) {
+    yield (
+      `Expected at least ${replicas.atLeast} connected replicas, got ${connected}: until that changes, every lock fails with ` +
+      'LockUnavailableError. Add replicas, or lower "replicas.atLeast".'
+    );
+  }
+}
+
+/** Checks the version and role of a server. `field` reads its INFO reply. @throws LockConfigError */
+function assertUsable(field: (name: string) => string | undefined, client: RedisClient): void {
+  const version = field('redis_version') ?? '6.2';
+  const [major = 0, minor = 0] = version.split('.').map(Number);
   if (major < 6 || (major === 6 && minor < 2)) {
     throw new LockConfigError(
       `nestlock needs Redis 6.2 or newer, found ${field('redis_version')}. Upgrade the server.`,
     );
   }
+
   if ((field('redis_mode') ?? field('server_mode')) === 'sentinel') {
     throw new LockConfigError(
       `This server is a sentinel. ${adviceText({
@@ -72,34 +108,19 @@ function* warningsFor(info: string, client: RedisClient, { replicas, grace }: Re
       })}`,
     );
   }
+
   if (field('cluster_enabled') === '1' && !isCluster(client)) {
     throw new LockConfigError(
       'This server is a node of a Cluster. Connect with redisBackend({ cluster: [{ host, port }] }), or pass a Cluster client.',
     );
   }
+
   if (field('role') === 'slave') {
-    if (!(client.options as { sentinels?: unknown } | undefined)?.sentinels) {
+    const usesSentinel = (client.options as { sentinels?: unknown } | undefined)?.sentinels;
+    if (!usesSentinel) {
       const primary = `${field('master_host')}:${field('master_port')}`;
       throw new LockConfigError(`This server is a replica of ${primary}. Connect to the primary, or through Sentinel.`);
     }
-    yield 'The sentinels named a replica as the primary. A failover may be in progress.';
-  }
-  const policy = field('maxmemory_policy');
-  if (policy !== undefined && policy !== 'noeviction') {
-    yield `Redis may evict locks when its memory is full: "maxmemory-policy" is ${policy}. Set it to noeviction.`;
-  }
-  const connected = Number(field('connected_slaves') ?? 0);
-  if (connected >= (grace === undefined ? 2 : 1) && field('min_slaves_good_slaves') === undefined) {
-    yield (
-      'A primary that is cut off from its replicas keeps granting locks while a new primary replaces it. Set "min-replicas-to-write ' +
-      `${majorityOf(connected)}" in redis.conf: then it stops, but it also refuses all writes while fewer replicas are connected.`
-    );
-  }
-  if (replicas && connected < replicas.atLeast) {
-    yield (
-      `Expected at least ${replicas.atLeast} connected replicas, got ${connected}: until that changes, every lock fails with ` +
-      'LockUnavailableError. Add replicas, or lower "replicas.atLeast".'
-    );
   }
 }
 
@@ -122,9 +143,11 @@ function untilReady(client: OwnRedisClient, timeout: number, timeouts: Timeouts)
       last = error;
       if (configAdviceFor(error)) failed();
     };
+
     const stop = timeouts.after(timeout, failed);
     client.on('ready', ready);
     client.on('error', onError);
+
     const status = statusOf(client);
     if (status === 'ready') ready();
     else if (status === 'wait') client.connect().catch(() => undefined);
