@@ -46,12 +46,15 @@ export class BackgroundReleases {
 
   /** Releases a claim in the background. @param last - the claim's last request, which may still be in flight */
   add(released: Released, last: Promise<unknown> | undefined): void {
-    void this.#tasks.add(this.#release(released, last).then(() => this.remember(released, this.clock.now())));
+    const task = this.#release(released, last).then(() => this.remember(released, this.clock.now()));
+    void this.#tasks.add(task);
   }
 
   /** Records a completed release for `repeat`. @param at - the time of the release, on the local clock */
   remember({ key, id, ttl, last, isForced }: Released, at: number): void {
-    this.#latest[this.#count++ % MAX_REPEATED] = {
+    const slot = this.#count % MAX_REPEATED;
+    this.#count++;
+    this.#latest[slot] = {
       key,
       id,
       ttl,
@@ -65,9 +68,12 @@ export class BackgroundReleases {
   repeat(): void {
     const newest = this.#latest[(this.#count - 1) % MAX_REPEATED]?.at ?? 0;
     const now = this.clock.now();
-    const due = this.#latest.filter(
-      ({ at, ttl, last }) => newest - at <= MAX_AGE || (last !== undefined && now < at + ttl),
-    );
+    const due = this.#latest.filter(({ at, ttl, last }) => {
+      const isRecent = newest - at <= MAX_AGE;
+      const mayBeRestored = last !== undefined && now < at + ttl;
+      return isRecent || mayBeRestored;
+    });
+
     for (const released of due) void this.#tasks.add(this.#release(released));
   }
 
@@ -83,15 +89,18 @@ export class BackgroundReleases {
   /** Sends a release, and retries after any error until the claim must have expired. */
   async #release({ key, id, ttl, last, isForced }: Released, request?: Promise<unknown>): Promise<void> {
     if (request) await request.catch(() => undefined); // wait, or the release could overtake the acquire request and miss it
+
     // Retry a force-release for longer, because the `grace` option delays it after a failover.
     const until = this.clock.now() + 2 * Math.max(ttl, isForced ? 10_000 : 1_000);
-    for (let delay = FIRST_DELAY; !this.#isClosed && this.clock.now() < until; delay = Math.min(2 * delay, MAX_DELAY)) {
+    let delay = FIRST_DELAY;
+    while (!this.#isClosed && this.clock.now() < until) {
       try {
         if (last !== undefined) await this.batcher.request(keysOf(key), ['outdate', id, String(last)]);
         await this.batcher.request(keysOf(key), [isForced ? 'free' : 'release', id]);
         return;
       } catch {
         await sleepUnref(this.clock, delay);
+        delay = Math.min(2 * delay, MAX_DELAY);
       }
     }
   }

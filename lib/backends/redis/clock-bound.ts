@@ -14,7 +14,9 @@ export class ClockBound {
 
   /** The bound, reduced by 1 % of its age since the clocks may run at different rates. `undefined` if no bound is known. */
   get value(): number | undefined {
-    return this.#best && this.#best.bound - (this.clock.now() - this.#best.at) * 0.01;
+    if (!this.#best) return undefined;
+    const age = this.clock.now() - this.#best.at;
+    return this.#best.bound - age * 0.01;
   }
 
   /** Computes a lower bound of the clock offset from a reply, and keeps it if it is greater (more precise) than the current bound. */

@@ -34,8 +34,14 @@ export function lockKeyIn(name: string): string | undefined {
  * @param before - the client's `keyPrefix`
  */
 export function patternsFor(prefix: string, before: string): readonly string[] {
-  const starts = [...(prefix.startsWith('}') ? [] : ['{']), ...(/^(?!\})./s.test(prefix) ? [] : [FALLBACK_TAG])];
-  return starts.map((start) => `${(before + start + prefix).replace(/[*?[\]\\^-]/g, '\\$&')}*`);
+  const starts: string[] = [];
+  if (!prefix.startsWith('}')) starts.push('{');
+  if (prefix === '' || prefix.startsWith('}')) starts.push(FALLBACK_TAG);
+  return starts.map((start) => `${escapeGlob(before + start + prefix)}*`);
+}
+
+function escapeGlob(text: string): string {
+  return text.replace(/[*?[\]\\^-]/g, '\\$&');
 }
 
 /** The format of nestlock's holder ids: a UUID, and an optional label. */
@@ -54,7 +60,9 @@ export function labelOf(id: string): string | undefined {
 /** Returns a lock request's id in Redis. Whitespace in the label is percent-encoded, since spaces separate a notification's fields. */
 export function idOf({ holder, label }: Claim): string {
   if (label === undefined) return holder;
-  return `${holder}:${label.replace(/\p{Cs}/gu, '\uFFFD').replace(/[\s%]/g, encodeURIComponent)}`;
+  const wellFormed = label.replace(/\p{Cs}/gu, '\uFFFD');
+  const encoded = wellFormed.replace(/[\s%]/g, encodeURIComponent);
+  return `${holder}:${encoded}`;
 }
 
 /** Checks whether a holder id has nestlock's format. Only such ids are known to be unique: other lock libraries may reuse ids. */

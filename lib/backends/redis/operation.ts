@@ -68,21 +68,31 @@ export class Operation implements Timeout {
   }
 
   onTimeout(): void {
-    if (++this.#partsOver < PARTS) return this.batcher.onDelay(this);
+    this.#partsOver++;
+    if (this.#partsOver < PARTS) {
+      this.batcher.onDelay(this);
+      return;
+    }
+
     const { settings, connectionError, membership } = this.batcher;
     const error = this.#lastError ?? connectionError ?? membership?.error;
     const cause = isDriverTimeout(error) ? undefined : error;
-    const ms = settings.commandTimeout;
-    const why = cause
-      ? `${this.#lastError ? 'could not be used' : 'did not answer'} within ${ms} ms`
-      : this.batcher.timeoutReason;
+    const failure = this.#lastError ? 'could not be used' : 'did not answer';
+    const why = cause ? `${failure} within ${settings.commandTimeout} ms` : this.batcher.timeoutReason;
     this.fail(unavailable(`Redis ${why}`, cause));
   }
 
   onReply(value: unknown, wasResent: boolean): void {
-    if (types.isNativeError(value)) return this.onError(value);
+    if (types.isNativeError(value)) {
+      this.onError(value);
+      return;
+    }
     if (this.isDone) return;
-    if (this.unconfirmed && !this.isRelease && Number(value) > 0) return this.fail(this.unconfirmed);
+    if (this.unconfirmed && !this.isRelease && Number(value) > 0) {
+      this.fail(this.unconfirmed);
+      return;
+    }
+
     this.value = value;
     this.mayBeRepeated = wasResent || this.#retries > 0;
     this.batcher.end(this);
@@ -90,13 +100,20 @@ export class Operation implements Timeout {
   }
 
   onError(error: unknown): void {
-    if (isPermanent(error)) return this.fail(unavailable('Redis cannot be used', error));
-    if (!isAbandoned(error)) this.#lastError = error;
-    if (!isAbandoned(error) && !isTemporary(error)) this.batcher.membership?.rejoin();
+    if (isPermanent(error)) {
+      this.fail(unavailable('Redis cannot be used', error));
+      return;
+    }
+    if (!isAbandoned(error)) {
+      this.#lastError = error;
+      if (!isTemporary(error)) this.batcher.membership?.rejoin();
+    }
+
     const retry = (): void => {
       if (!this.isDone) this.batcher.enqueue(this);
     };
-    const delay = 20 * 2 ** Math.min(this.#retries++, 4); // in ms
+    const delay = 20 * 2 ** Math.min(this.#retries, 4); // in ms
+    this.#retries++;
     systemClock.setTimeout(retry, delay + randomInt(delay)).unref?.();
   }
 }

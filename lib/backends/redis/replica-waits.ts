@@ -34,10 +34,15 @@ export class ReplicaWaits {
   async run(command: unknown[]): Promise<{ values: unknown; unconfirmed: Error | undefined }> {
     const { atLeast, timeout } = this.replicas;
     const pipeline = this.#pipeline && !this.#pipeline.isSent ? this.#pipeline : this.#open();
-    const index = pipeline.commands.push(command) - 1;
+    const index = pipeline.commands.length;
+    pipeline.commands.push(command);
+
     const replies = (await pipeline.replies)!;
-    const [[scriptError, values], [waitError, confirmed]] = [replies[index]!, replies.at(-1)!];
-    if (scriptError ?? waitError) throw (scriptError ?? waitError) as Error;
+    const [scriptError, values] = replies[index]!;
+    const [waitError, confirmed] = replies.at(-1)!;
+    const error = scriptError ?? waitError;
+    if (error) throw error as Error;
+
     const what = `Only ${Number(confirmed)} of ${atLeast} replicas confirmed the lock within ${timeout} ms`;
     return { values, unconfirmed: Number(confirmed) < atLeast ? unavailable(what) : undefined };
   }
@@ -49,7 +54,10 @@ export class ReplicaWaits {
       return this.client.pipeline([...pipeline.commands, ['wait', atLeast, timeout]]).exec();
     };
     const pipeline: Pipeline = { commands: [], replies: Promise.resolve().then(send) };
-    const end = (): unknown => this.#pipeline === pipeline && this.#end();
+
+    const end = (): void => {
+      if (this.#pipeline === pipeline) this.#end();
+    };
     pipeline.replies.then(end, end);
     if (!isCluster(this.client)) this.#pipeline = pipeline;
     return pipeline;

@@ -14,6 +14,8 @@ const ECHO = 'return KEYS[1]';
 /** The delay before a retry after a transient error, in ms. */
 const RETRY_AFTER = 50;
 
+type ScanPage = [next: unknown, names: string[]];
+
 /** Yields the keys of all locks with holders or waiters, in batches. May include a few other keys. @throws LockUnavailableError */
 export async function* lockKeys(
   client: OwnRedisClient,
@@ -25,17 +27,20 @@ export async function* lockKeys(
   let echo: unknown;
   while (echo === undefined) echo = await send(() => client.eval(ECHO, 1, known));
   const before = String(echo).slice(0, -known.length);
+
   const seen = new Set<string>();
   for (const node of isCluster(client) ? client.nodes('master') : [client]) {
     for (const pattern of patternsFor(prefix, before)) {
-      for (let cursor = ''; cursor !== '0';) {
-        const page = (await send(() => scan(node, cursor || '0', pattern))) as
-          [next: unknown, names: string[]] | undefined;
+      let cursor = '';
+      while (cursor !== '0') {
+        const page = (await send(() => scan(node, cursor || '0', pattern))) as ScanPage | undefined;
         const [next, names] = page ?? ['', []]; // after an error, restart the scan: the cursor may belong to another server
+
         const keys = names.map((name) => lockKeyIn(name.slice(before.length))).filter((key) => key !== undefined);
         const found = [...new Set(keys)].filter((key) => !seen.has(key));
         for (const key of found) seen.add(key);
         if (found.length > 0) yield found;
+
         cursor = String(next);
       }
     }
@@ -44,7 +49,8 @@ export async function* lockKeys(
 
 /** Sends SCAN directly, not from a script: behind a proxy with several shards, a script would see the keys of only one shard. */
 async function scan(node: RedisClient, cursor: string, pattern: string): Promise<unknown> {
-  const [[error, page] = []] = (await node.pipeline([['scan', cursor, 'MATCH', pattern, 'COUNT', COUNT]]).exec()) ?? [];
+  const replies = await node.pipeline([['scan', cursor, 'MATCH', pattern, 'COUNT', COUNT]]).exec();
+  const [error, page] = replies?.[0] ?? [];
   if (error) throw error as Error;
   return page;
 }
@@ -57,6 +63,7 @@ function createSender(client: OwnRedisClient, commandTimeout: number) {
   const timeouts = new Timeouts(systemClock);
   const late = (): Error => unavailable(`Redis ${describeTimeout(client, commandTimeout)}`);
   let failingSince: number | undefined;
+
   return async (request: () => Promise<unknown>): Promise<unknown> => {
     try {
       const answer = await timeouts.limit(commandTimeout, request(), late);
@@ -64,9 +71,11 @@ function createSender(client: OwnRedisClient, commandTimeout: number) {
       return answer;
     } catch (error) {
       if (error instanceof LockUnavailableError) throw error;
+
       failingSince ??= systemClock.now();
       const canRetry = !isPermanent(error) && systemClock.now() - failingSince < commandTimeout;
       if (!canRetry) throw unavailable('Redis did not list its keys', error);
+
       await sleep(systemClock, RETRY_AFTER);
       return undefined;
     }

@@ -26,13 +26,16 @@ export class Subscriber {
 
   constructor(private readonly settings: SubscriberSettings) {
     const { client, timeout, hasWaiters, onChange } = settings;
-    const line: NotificationTransport = {
-      ...{ store: 'Redis', times: { timeout, afterSuccess: 5_000, afterFailure: 1_000 }, hasWaiters, onChange },
+    const transport: NotificationTransport = {
+      store: 'Redis',
+      times: { timeout, afterSuccess: 5_000, afterFailure: 1_000 },
+      hasWaiters,
+      onChange,
       listen: (isRetry) => this.#subscribe(isRetry),
       send: (text) => this.#publish(text),
       onFailure: (error, isRepeated) => this.#onFailure(error, isRepeated),
     };
-    this.notifications = new Notifications(line, systemClock, new Timeouts(systemClock));
+    this.notifications = new Notifications(transport, systemClock, new Timeouts(systemClock));
     this.#follow(client); // retest when the main client reconnects: after a failover, the subscription may still be on the old primary
   }
 
@@ -43,12 +46,15 @@ export class Subscriber {
 
   #follow(client: RedisClient): void {
     client.on('close', () => this.notifications.onDisconnect());
-    client.on('ready', () => void (this.#client && this.notifications.test()));
+    client.on('ready', () => {
+      if (this.#client) void this.notifications.test();
+    });
   }
 
   #open(): OwnRedisClient {
     const client = createSubscriber(this.settings.client);
     this.#probe = new ConnectionProbe(client, this.settings.timeout);
+
     client.on('error', () => undefined); // the client reconnects by itself, and waiters poll until then
     client.on('message', (channel: string, text: string) => {
       if (channel === this.channel && !this.notifications.isEcho(text)) this.settings.onMessage(text);
@@ -58,9 +64,11 @@ export class Subscriber {
   }
 
   async #subscribe(isRetry: boolean): Promise<boolean> {
-    const client = (this.#client ??= this.#open());
+    this.#client ??= this.#open();
+    const client = this.#client;
     if (isRetry) this.#probe!.check();
     if (statusOf(client) !== 'ready') return false;
+
     await client.subscribe(this.channel);
     return statusOf(this.settings.client) === 'ready'; // otherwise the main client would queue the test notification
   }
@@ -75,7 +83,9 @@ export class Subscriber {
   #onFailure(error: unknown, isRepeated: boolean): string | undefined {
     const isSilent = error instanceof NoResponseError;
     if (isSilent) this.#client!.disconnect(true); // after a failover, the subscriber may be on the wrong server
-    if ((isSilent && !isRepeated) || statusOf(this.settings.client) !== 'ready') return undefined;
+
+    const isFirstSilence = isSilent && !isRepeated;
+    if (isFirstSilence || statusOf(this.settings.client) !== 'ready') return undefined;
     return `Allow the user to SUBSCRIBE and PUBLISH to "nestlock:wake:*". Behind a proxy without pub/sub, ${adviceText(WITHOUT)}`;
   }
 }

@@ -15,7 +15,11 @@ const SAMPLES = 32;
  */
 export async function topologyOf(client: RedisClient, key: string): Promise<Topology> {
   const sample = (): Promise<unknown> => client.eval(RUN_ID, 1, key.replace('}', `${randomInt(2 ** 47)}}`));
-  const [id, ...others] = new Set(await Promise.all(Array.from({ length: SAMPLES }, sample)));
+  const runIds = await Promise.all(Array.from({ length: SAMPLES }, sample));
+  const [id, ...others] = new Set(runIds);
   if (others.length > 0) return 'sharded';
-  return typeof id === 'string' && (await client.info()).includes(id) ? 'single' : 'unknown';
+  if (typeof id !== 'string') return 'unknown';
+
+  const info = await client.info();
+  return info.includes(id) ? 'single' : 'unknown';
 }

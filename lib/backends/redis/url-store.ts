@@ -13,8 +13,10 @@ import { RedisStore } from './store';
 /** Creates the CLI's backend from a URL. Unlike in `redisBackend`, the URL may name a Cluster node. @throws LockConfigError */
 export function redisAt(url: string): LockBackend {
   const settings = resolveRedisOptions(url);
-  const [, misspelt = 'keyPrefix'] = /[?&]((?:key[-_]?)?prefix)=/i.exec(url) ?? []; // ioredis would silently ignore a misspelt name
-  if (misspelt !== 'keyPrefix') throw new LockConfigError(`Expected "keyPrefix" in the URL, got "${misspelt}".`);
+  // ioredis would silently ignore a misspelt name.
+  const spelling = /[?&]((?:key[-_]?)?prefix)=/i.exec(url)?.[1] ?? 'keyPrefix';
+  if (spelling !== 'keyPrefix') throw new LockConfigError(`Expected "keyPrefix" in the URL, got "${spelling}".`);
+
   const features = ['inspect', 'list', 'free', 'recall', 'remember', 'forget'] as const;
   return new ConnectingBackend('redis', () => new UrlStore(settings), features);
 }
@@ -37,7 +39,8 @@ class UrlStore implements LockStore {
 
   async check(): Promise<string | undefined> {
     try {
-      return await (await this.#find('nestlock:')).check();
+      const store = await this.#find('nestlock:');
+      return await store.check();
     } catch (error) {
       if (error instanceof LockUnavailableError) return error.message;
       throw error;
@@ -83,10 +86,11 @@ class UrlStore implements LockStore {
   }
 
   #find(key: string): Promise<RedisStore> {
-    return (this.#found ??= this.#detectCluster(key).catch((error: unknown) => {
+    this.#found ??= this.#detectCluster(key).catch((error: unknown) => {
       this.#found = undefined; // the next call repeats the detection
       throw error;
-    }));
+    });
+    return this.#found;
   }
 
   /**
@@ -103,11 +107,14 @@ class UrlStore implements LockStore {
       // slot: the node then replies MOVED, or owns the slot and can be used like a single server.
       await single.batcher.request([doneKeyOf(`${key}1`), doneKeyOf(`${key}2`)], [...recall, ...recall]);
     } catch (error) {
-      ({ cause } = error as Error);
+      cause = (error as Error).cause;
       if (!isPermanent(cause)) throw error; // the caller's own operation will report a permanent error
     }
+
     single.batcher.hasSeveralSlots = isCrossSlot(cause);
-    if (!isMoved(cause) && (!isCrossSlot(cause) || (await this.#hidesShards()))) return single;
+    const isClusterNode = isMoved(cause) || (isCrossSlot(cause) && !(await this.#hidesShards()));
+    if (!isClusterNode) return single;
+
     this.#store = new RedisStore(createClusterClient(this.#client, this.settings), this.settings);
     void single.close();
     return this.#store;

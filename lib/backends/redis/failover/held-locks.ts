@@ -22,15 +22,19 @@ export class HeldLocks {
 
   add(attempt: Attempt, fence: number, validUntil: number): RedisGrant {
     // `detach` sets a new ttl for the same holder. Keep tracking that holder's grant, which is renewed again if `detach` fails.
-    for (const each of attempt.resumes ? this.#grants : []) {
-      if (each.attempt.id !== attempt.id) continue;
-      each.heldUntil = validUntil;
-      each.hasTicket = true;
-      return new RedisGrant(attempt, fence, validUntil);
+    if (attempt.resumes) {
+      for (const each of this.#grants) {
+        if (each.attempt.id !== attempt.id) continue;
+        each.heldUntil = validUntil;
+        each.hasTicket = true;
+        return new RedisGrant(attempt, fence, validUntil);
+      }
     }
+
     const grant = new HeldGrant(attempt, fence, validUntil, this.#grants);
     this.#grants.add(grant);
-    if (++this.#added % 1_000 === 0) this.#valid();
+    this.#added++;
+    if (this.#added % 1_000 === 0) this.#valid(); // removes the expired grants
     return grant;
   }
 
@@ -53,6 +57,7 @@ export class HeldLocks {
     const all = this.#valid().filter(({ hasTicket }) => hasTicket);
     const from = this.#nextToInspect < all.length ? this.#nextToInspect : 0;
     this.#nextToInspect = from + MAX_INSPECTIONS;
+
     const forget = async (grant: HeldGrant): Promise<void> => {
       const { isHeld, last } = await inspect(grant.attempt.key);
       if (!isHeld || last > grant.last) this.#grants.delete(grant);
@@ -63,7 +68,9 @@ export class HeldLocks {
   /** Removes the expired grants, and returns the remaining grants. */
   #valid(): HeldGrant[] {
     const now = systemClock.now();
-    for (const grant of this.#grants) if (grant.heldUntil <= now) this.#grants.delete(grant);
+    for (const grant of this.#grants) {
+      if (grant.heldUntil <= now) this.#grants.delete(grant);
+    }
     return [...this.#grants];
   }
 }
@@ -107,6 +114,7 @@ class HeldGrant extends RedisGrant implements Indexed {
     const { id, keys, claim } = this.attempt;
     const left = (this.heldUntil - systemClock.now()) * 1.02 + 5; // the server's clock may be faster
     const permits = claim.mode === 'exclusive' ? '-' : String(limitOf(claim));
+
     let cause: unknown;
     try {
       const { value } = await batcher.request(keys, ['reclaim', id, wholeMs(left), String(this.last), permits]);
@@ -115,6 +123,7 @@ class HeldGrant extends RedisGrant implements Indexed {
       cause = error;
       if (!isPermanent((error as Error).cause)) throw error;
     }
+
     this.all.delete(this);
     this.#onLoss?.({ reason: 'stolen', cause });
   }

@@ -100,6 +100,7 @@ export class Membership implements FailoverGate {
       this.#round = undefined;
       this.#stage = 'unjoined';
     });
+
     const status = statusOf(client);
     if (status === 'ready') void this.#join();
     else if (status === 'wait') client.connect().catch(() => undefined);
@@ -123,9 +124,11 @@ export class Membership implements FailoverGate {
     if (operation === 'reclaim') return true;
     if (!this.#stopWaitingForExit) void this.#join(); // this process left the registry in order to exit, but is still running
     if (this.#stage === 'unjoined') return false;
+
     if (HARMLESS.has(operation)) return true;
     if (this.#stage === 'contested' && operation.startsWith('renew')) return false;
-    return now < this.#primaryUntil && (this.#stage === 'open' || !NEEDS_ALL_LOCKS.has(operation));
+    const isAllowedInStage = this.#stage === 'open' || !NEEDS_ALL_LOCKS.has(operation);
+    return now < this.#primaryUntil && isAllowedInStage;
   }
 
   /** Warns once if a lock's TTL is longer than `grace`, which is how long a new primary waits for the holder to restore the lock. */
@@ -158,6 +161,7 @@ export class Membership implements FailoverGate {
     this.#stopWaitingForExit?.();
     this.#stopWaitingForExit = undefined;
     if (this.#stage === 'unjoined') return;
+
     this.#stage = 'unjoined';
     const countsFor = this.settings.holdsNothing() ? 0 : DATA_LOSS_WINDOW;
     await this.client.eval(LEAVE, 1, KEYS[1]!, this.#member, String(countsFor)).catch(() => undefined);
@@ -165,15 +169,19 @@ export class Membership implements FailoverGate {
 
   /** Restores the locks, joins the registry, and then sends heartbeats until the connection is lost. */
   async #join(): Promise<void> {
-    const round = (this.#round = { server: '', attempts: 0, refusals: 0 });
+    const round: Round = { server: '', attempts: 0, refusals: 0 };
+    this.#round = round;
     this.#stopWaitingForExit ??= atExit(() => void this.leave());
     this.#stage = 'unjoined';
     this.#primaryUntil = 0;
     this.#confirmations.reset();
+
     while (round === this.#round) {
-      const backoff = Math.min(10 * ++round.attempts, MAX_DELAY);
+      round.attempts++;
+      const backoff = Math.min(10 * round.attempts, MAX_DELAY);
       const wait = await this.#heartbeat(round).catch((error: unknown) => this.#onError(round, error));
       if (round !== this.#round) return;
+
       const delay = round.attempts === 0 ? HEARTBEAT_INTERVAL : Math.min(backoff, wait || backoff);
       await sleepUnref(systemClock, delay + randomInt(20));
     }
@@ -183,23 +191,41 @@ export class Membership implements FailoverGate {
   async #heartbeat(round: Round): Promise<number | void> {
     if (round.server === '') await this.settings.restoreLocks();
     if (round !== this.#round) return;
+
     const sentAt = systemClock.now();
     const reply = await this.#runJoinScript(round.server);
     if (round !== this.#round) return;
-    if (reply.length === 0) return this.#giveUp('INFO does not name the server');
+    if (reply.length === 0) {
+      this.#giveUp('INFO does not name the server');
+      return;
+    }
+
     const [server, wait, time, isNew, needsReplicas, written, applied] = reply;
-    if (round.server !== '' && round.server !== server) return void this.#join(); // a failover behind a proxy: start again
+    const hasServerChanged = round.server !== '' && round.server !== server;
+    if (hasServerChanged) {
+      void this.#join(); // a failover behind a proxy: start again
+      return;
+    }
     this.#onJoined(round, server, sentAt, isNew === 1);
+
     const lasts = needsReplicas ? CONFIRMATION_TTL : MEMBER_TIMEOUT; // how long the server is trusted to stay primary, in ms
     this.#primaryUntil = Math.min(this.#primaryUntil, sentAt + lasts);
-    const [wasPrimary, heartbeat] = [this.isPrimary, { sentAt, time }];
+    const wasPrimary = this.isPrimary;
+
+    const heartbeat = { sentAt, time };
     const needsNoConfirmation = !needsReplicas && (applied.length === 0 || sentAt >= this.#newUntil);
     let confirmed = this.#confirmations.onHeartbeat(heartbeat, written, applied);
-    if (needsNoConfirmation || (!wasPrimary && (await this.#askReplicas(applied, needsReplicas === 1))))
+    if (needsNoConfirmation) {
       confirmed = heartbeat;
+    } else if (!wasPrimary) {
+      const isFollowed = await this.#askReplicas(applied, needsReplicas === 1);
+      if (isFollowed) confirmed = heartbeat;
+    }
     if (round !== this.#round) return;
+
     if (confirmed) this.#confirm(confirmed, lasts, needsReplicas === 1);
-    return this.#advance(round, wait, needsReplicas === 1 && sentAt < this.#joined.contestedUntil, wasPrimary);
+    const isContested = needsReplicas === 1 && sentAt < this.#joined.contestedUntil;
+    return this.#advance(round, wait, isContested, wasPrimary);
   }
 
   /**
@@ -220,9 +246,13 @@ export class Membership implements FailoverGate {
 
   #onJoined(round: Round, server: string, sentAt: number, isNew: boolean): void {
     round.server = server;
-    if (server !== this.#joined.server)
+    if (server !== this.#joined.server) {
       this.#joined = { server, contestedUntil: systemClock.now() + OLD_PRIMARY_OVERLAP + CONFIRMATION_TTL };
-    if (isNew) [this.#newUntil, this.#primaryUntil] = [sentAt + OLD_PRIMARY_OVERLAP, 0];
+    }
+    if (isNew) {
+      this.#newUntil = sentAt + OLD_PRIMARY_OVERLAP;
+      this.#primaryUntil = 0;
+    }
   }
 
   /** Enters the stage that a heartbeat allows. Returns the server's remaining `wait` for missing members, in ms, if there is one. */
@@ -230,9 +260,15 @@ export class Membership implements FailoverGate {
     this.error = undefined;
     round.refusals = 0;
     this.#report();
+
     const isOpen = wait <= 0 && this.isPrimary;
-    this.#enter(isOpen ? 'open' : wait > 0 && isContested ? 'contested' : 'joined', !wasPrimary && this.isPrimary);
-    if (!isOpen) return Math.max(0, wait);
+    const isReconfirmed = !wasPrimary && this.isPrimary;
+    if (!isOpen) {
+      this.#enter(wait > 0 && isContested ? 'contested' : 'joined', isReconfirmed);
+      return Math.max(0, wait);
+    }
+
+    this.#enter('open', isReconfirmed);
     round.attempts = 0;
     this.settings.onHeartbeat();
   }
@@ -242,7 +278,10 @@ export class Membership implements FailoverGate {
     if (round !== this.#round) return;
     this.error = error;
     if (isTemporary(error) || error instanceof LockUnavailableError) return;
-    [this.#stage, round.server] = ['unjoined', '']; // a proxy may route the next command to another server
+
+    // A proxy may route the next command to another server.
+    this.#stage = 'unjoined';
+    round.server = '';
     if (!isRefusal(error)) return;
 
     round.refusals++;
@@ -252,7 +291,9 @@ export class Membership implements FailoverGate {
   /** Trusts the server for `lasts` ms from a heartbeat, which counts as durable once it is replicated, or older than `DATA_LOSS_WINDOW`. */
   #confirm({ sentAt, time }: Heartbeat, lasts: number, isReplicated: boolean): void {
     this.#primaryUntil = Math.max(this.#primaryUntil, sentAt + lasts);
-    const [, last] = (this.#heartbeatTimes ??= [time, time]);
+
+    this.#heartbeatTimes ??= [time, time];
+    const [, last] = this.#heartbeatTimes;
     if (isReplicated) this.#heartbeatTimes = [time, time];
     else if (time >= last + DATA_LOSS_WINDOW) this.#heartbeatTimes = [last, time];
   }
@@ -261,10 +302,8 @@ export class Membership implements FailoverGate {
     const { grace } = this.settings;
     const counts = MEMBER_TIMEOUT + grace;
     const countedUntil = this.#heartbeatTimes ? this.#heartbeatTimes[0] + counts : 0;
-    const args = [this.#member, server, grace + OLD_PRIMARY_OVERLAP, CONFIRMATION_TTL, counts, countedUntil].map(
-      (each) => String(each),
-    );
-    return this.client.eval(JOIN, KEYS.length, ...KEYS, ...args) as Promise<JoinReply>;
+    const args = [this.#member, server, grace + OLD_PRIMARY_OVERLAP, CONFIRMATION_TTL, counts, countedUntil];
+    return this.client.eval(JOIN, KEYS.length, ...KEYS, ...args.map(String)) as Promise<JoinReply>;
   }
 
   /** Disables the `grace` protection until the next connection, and warns about it. */
@@ -273,7 +312,9 @@ export class Membership implements FailoverGate {
       `"grace" has no effect, so a failover can give a held lock to another process: ${reason}. Let the user run INFO and WAIT, and ` +
         `access the keys "${KEYS[0]!.replace('server', '*')}".`,
     );
-    [this.#round, this.#primaryUntil] = [undefined, Infinity];
+
+    this.#round = undefined;
+    this.#primaryUntil = Infinity;
     this.#enter('open');
   }
 

@@ -41,6 +41,7 @@ export class Confirmations {
     const byProgress = applied.map(Number).sort((a, b) => b - a);
     const known = byProgress[majorityOf(applied.length) - 1] ?? 0;
     const confirmed = this.#heartbeats.filter((each) => each.written < known);
+
     const others = this.#heartbeats.slice(confirmed.length).slice(-MAX_HEARTBEATS);
     this.#heartbeats = [...others, { ...heartbeat, written: Number(written) }];
     return confirmed.at(-1);
@@ -49,8 +50,9 @@ export class Confirmations {
   /** Checks with WAIT whether enough replicas have received the last heartbeat. */
   async ask(applied: readonly string[]): Promise<boolean> {
     const needed = majorityOf(applied.length);
-    const [answer] = (await this.client.pipeline([['wait', needed, WAIT]]).exec()) ?? [];
-    if (answer?.[0]) throw answer[0] as Error;
-    return Number(answer?.[1]) >= needed;
+    const replies = await this.client.pipeline([['wait', needed, WAIT]]).exec();
+    const [error, confirmed] = replies?.[0] ?? [];
+    if (error) throw error as Error;
+    return Number(confirmed) >= needed;
   }
 }
