@@ -38,38 +38,56 @@ export function withoutPassword(value: unknown): unknown {
 export function connectionUrl(format: UrlFormat): Check<string> {
   return (name, value) => {
     const severalHosts = format.severalHosts && adviceText(format.severalHosts);
-    const fail = (why: string): never => {
-      throw new LockConfigError(`The URL in "${name}" ${why}`);
-    };
-    const { scheme, authority, rest } = partsOf(typeof value === 'string' || value instanceof URL ? String(value) : '');
+    const text = typeof value === 'string' || value instanceof URL ? String(value) : '';
+    const { scheme, authority, rest } = partsOf(text);
+
     const known = Object.entries(format.schemes).find(([each]) => each === scheme.toLowerCase())?.[1];
     if (known === undefined) {
       const { message } = expected(name, format.what, withoutPassword(value));
       const isSeveral = /sentinel|cluster/i.test(scheme) && severalHosts !== undefined;
       throw new LockConfigError(isSeveral ? `${message} ${severalHosts}` : message);
     }
+
     const credentials = authority.slice(0, authority.lastIndexOf('@') + 1);
-    if (UNSET.test(credentials)) fail('has a user or password without a value. Is an environment variable unset?');
     const host = authority.slice(credentials.length);
-    const unset = (PLACEHOLDER.exec(host) ?? UNSET.exec(host + rest.replace(/[?#].*/s, '')))?.[0];
-    if (unset !== undefined) fail(`contains "${unset}". Is an environment variable unset?`);
-    if (authority + rest === '') fail('has no host. Is an environment variable unset?');
-    if (hasUnencodedDelimiter(rest)) {
-      fail(
-        'has a user, password or database that must be encoded: # as %23, / as %2F, ? as %3F, @ as %40 and % as %25.',
-      );
-    }
+    checkParts(name, { credentials, host, rest });
+
     const url = `${known}://${authority}${rest}`.replace(/%(?![\da-f]{2})/gi, '%25');
     // Encode "@" in a password. Otherwise the MongoDB driver treats the rest of the password as the host, and shows it in errors.
     if (format.allowsSeveralHosts) return url.replace(/(?<=^[^/]*\/\/[^/?]*)@(?=[^/?]*@)/g, '%40');
-    const isSeveral = host.includes(',');
-    if (!isSeveral && URL.canParse(format.hasSockets ? url.replace(/@(?=[/?]|$)/, '@localhost') : url)) return url;
-    return fail(
-      isSeveral
-        ? `has several hosts. ${severalHosts ?? 'Use the host of the primary, or of a proxy.'}`
-        : `has no valid host and port. Expected ${format.what}.`,
-    );
+
+    if (host.includes(',')) {
+      const advice = severalHosts ?? 'Use the host of the primary, or of a proxy.';
+      throw invalidUrl(name, `has several hosts. ${advice}`);
+    }
+
+    const withHost = format.hasSockets ? url.replace(/@(?=[/?]|$)/, '@localhost') : url;
+    if (!URL.canParse(withHost)) throw invalidUrl(name, `has no valid host and port. Expected ${format.what}.`);
+    return url;
   };
+}
+
+/** Checks the parts of a URL for missing values and unencoded delimiters. @throws LockConfigError */
+function checkParts(name: string, { credentials, host, rest }: Record<'credentials' | 'host' | 'rest', string>): void {
+  if (UNSET.test(credentials)) {
+    throw invalidUrl(name, 'has a user or password without a value. Is an environment variable unset?');
+  }
+
+  const path = rest.replace(/[?#].*/s, '');
+  const unset = PLACEHOLDER.exec(host) ?? UNSET.exec(host + path);
+  if (unset) throw invalidUrl(name, `contains "${unset[0]}". Is an environment variable unset?`);
+  if (credentials + host + rest === '') throw invalidUrl(name, 'has no host. Is an environment variable unset?');
+
+  if (hasUnencodedDelimiter(rest)) {
+    throw invalidUrl(
+      name,
+      'has a user, password or database that must be encoded: # as %23, / as %2F, ? as %3F, @ as %40 and % as %25.',
+    );
+  }
+}
+
+function invalidUrl(name: string, why: string): LockConfigError {
+  return new LockConfigError(`The URL in "${name}" ${why}`);
 }
 
 function partsOf(text: string): { readonly scheme: string; readonly authority: string; readonly rest: string } {

@@ -44,32 +44,54 @@ export function versionedUpdate(
 ): { readonly sql: string; readonly values: readonly unknown[] } {
   checkNames('updateVersioned', update, NAMES);
   const { table, id, version, set } = update;
-  const name = (text: string): string => {
-    if (text !== '' && !text.includes('\0')) return `${quote}${text.replaceAll(quote, quote + quote)}${quote}`;
-    throw new LockConfigError(`Expected the name of a column or table for updateVersioned(), got ${show(text)}.`);
-  };
   if (typeof table !== 'string' || table === '') throw expected('table', 'the name of a table', table);
   const ids = columnsOf('id', id);
   const versions = columnsOf('version', version);
   const [versionColumn] = versions[0]!;
   if (versions.length > 1) throw expected('version', 'a single column', version);
+  checkSet(set, versionColumn);
+
+  const matched = [...ids, ...versions];
+  const values = [...Object.values(set), ...matched.map(([, value]) => value)];
+
+  const name = (text: string): string => quotedName(text, quote);
+  let position = 0;
+  const equals = (column: string): string => {
+    position++;
+    return `${name(column)} = ${parameter(position)}`;
+  };
+
+  const assignments = Object.keys(set).map(equals);
+  const conditions = matched.map(([column]) => equals(column));
+  const tableName = table.split('.').map(name).join('.');
+  assignments.push(`${name(versionColumn)} = ${name(versionColumn)} + 1`);
+
+  const sql = `UPDATE ${tableName} SET ${assignments.join(', ')} WHERE ${conditions.join(' AND ')}`;
+  return { sql, values };
+}
+
+/** Validates the new values of an update. @throws LockConfigError */
+function checkSet(set: VersionedUpdate['set'], versionColumn: string): void {
   if (typeof set !== 'object' || set === null || Array.isArray(set)) throw expected('set', 'values by column', set);
-  if (Object.hasOwn(set, versionColumn))
+  if (Object.hasOwn(set, versionColumn)) {
     throw new LockConfigError(
       `Expected "set" without the column "${versionColumn}", which is incremented automatically.`,
     );
-  for (const [column, value] of Object.entries(set))
+  }
+
+  for (const [column, value] of Object.entries(set)) {
     if (value === undefined) throw expected(`set.${column}`, 'a value, or null', value);
-  const values = [...Object.values(set), ...[...ids, ...versions].map(([, value]) => value)];
-  let position = 0;
-  const equals = (column: string): string => `${name(column)} = ${parameter(++position)}`;
-  const assignments = Object.keys(set).map(equals);
-  const conditions = [...ids, ...versions].map(([column]) => equals(column));
-  const sql =
-    `UPDATE ${table.split('.').map(name).join('.')} ` +
-    `SET ${[...assignments, `${name(versionColumn)} = ${name(versionColumn)} + 1`].join(', ')} ` +
-    `WHERE ${conditions.join(' AND ')}`;
-  return { sql, values };
+  }
+}
+
+/** Quotes the name of a column, table or schema. @throws LockConfigError */
+function quotedName(text: string, quote: string): string {
+  if (text === '' || text.includes('\0')) {
+    throw new LockConfigError(`Expected the name of a column or table for updateVersioned(), got ${show(text)}.`);
+  }
+
+  const escaped = text.replaceAll(quote, quote + quote);
+  return `${quote}${escaped}${quote}`;
 }
 
 /** @throws LockConflictError if no row was updated; LockConfigError if several were */
