@@ -69,8 +69,10 @@ function prepare(database: Database, file: string): void {
     throw new LockConfigError(`A newer release of nestlock uses the file ${file}. Update this one.`);
 
   // A reboot resets the monotonic clock, so entries with a time in the future predate it. Delete them.
-  const times = ['holders[0].since', 'open'].map((name) => `coalesce(entry ->> '$.${name}', 0)`);
-  database.prepare(`DELETE FROM lock WHERE key <> '' AND max(${times.join()}) > ?`).run(machineNow());
+  const deleteFromBeforeReboot =
+    "DELETE FROM lock WHERE key <> '' " +
+    "AND max(coalesce(entry ->> '$.holders[0].since', 0),coalesce(entry ->> '$.open', 0)) > ?";
+  database.prepare(deleteFromBeforeReboot).run(machineNow());
 
   // Locks need not survive a power failure, so commits do not wait for the disk. The file itself stays consistent.
   database.exec('COMMIT; PRAGMA synchronous = NORMAL; PRAGMA wal_autocheckpoint = 2000');

@@ -198,10 +198,13 @@ export class SqliteStore implements LockStore {
       if (isLost) throw new LockLostError(key, { reason: 'stolen' });
 
       const now = epochMicros() / 1_000;
-      const expired = `SELECT key FROM done WHERE until < ? LIMIT ${PURGE}`;
-      this.#file.sql(`DELETE FROM done WHERE key IN (${expired})`).run(now);
-      const latest = 'DO UPDATE SET began = max(began, excluded.began), until = excluded.until';
-      this.#file.sql(`INSERT INTO done VALUES (?, ?, ?) ON CONFLICT ${latest}`).run(nameOf(key), began, now + ms);
+      const purge = `DELETE FROM done WHERE key IN (SELECT key FROM done WHERE until < ? LIMIT ${PURGE})`;
+      this.#file.sql(purge).run(now);
+
+      const upsert =
+        'INSERT INTO done VALUES (?, ?, ?) ' +
+        'ON CONFLICT DO UPDATE SET began = max(began, excluded.began), until = excluded.until';
+      this.#file.sql(upsert).run(nameOf(key), began, now + ms);
     });
     await this.#file.sync();
   }
