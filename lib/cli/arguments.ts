@@ -8,6 +8,12 @@ import { type CliBackend, storeOf } from './store';
 import { rejectUnknownArguments } from './unknown-arguments';
 import { RUN_OPTIONS, OPTIONS } from './usage';
 
+/** Matches the start of a store's URL. */
+const STORE_URL = /^(redis|postgres|mysql|mongodb|sqlite|zk)[\w+]*:/i;
+
+/** The options as the user has typed them. */
+type OptionValues = ReturnType<typeof parseArgs<{ options: typeof OPTIONS }>>['values'];
+
 /** The parsed command line. Durations are in ms. */
 export interface CliOptions {
   readonly name: 'run' | 'list' | 'free' | 'forget';
@@ -38,38 +44,30 @@ export function readArguments(args: readonly string[], env: NodeJS.ProcessEnv): 
   const end = args.includes('--') ? args.indexOf('--') : args.length;
   const own = args.slice(0, end);
   rejectUnknownArguments(own, args.slice(end));
+
   const { values, positionals } = parseArgs({ args: own, options: OPTIONS, allowPositionals: true });
   if (values.version) return 'version';
   if (values.help || args.length === 0 || args[0] === 'help') return 'help';
+
   const { words, command } = splitAtDashes(positionals, args.slice(end + 1), values.command !== undefined);
-  const [name, key = '', ...rest] = words;
-  if (name !== 'run' && name !== 'list' && name !== 'free' && name !== 'forget')
-    throw new LockConfigError(`Expected run, list, free or forget, ${butGot(name ?? '')}`);
-  if (key === '' && name !== 'list') throw new LockConfigError(`Expected a key: nestlock ${name} <key>.`);
-  if (rest.length > 0) throw new LockConfigError(`Expected nothing after the key of ${name}, ${butGot(rest[0])}`);
-  const runOnlyOption =
-    name === 'run' ? undefined : Object.keys(RUN_OPTIONS).find((option) => Object.hasOwn(values, option));
-  if (runOnlyOption !== undefined)
-    warnOfMistake('ARGUMENT', `--${runOnlyOption} has no effect with ${name}, only with run.`);
-  if (name === 'list' && /^(redis|postgres|mysql|mongodb|sqlite|zk)[\w+]*:/i.test(key))
+  const { name, key } = subcommandOf(words);
+  if (name !== 'run') warnOfRunOnlyOption(name, values);
+  if (name === 'list' && STORE_URL.test(key))
     throw new LockConfigError('Expected the start of a key, got a URL. Write --url before it.');
-  const { wait, once, ttl, skip = false, shared = false, permits, quiet = false, json = false, table } = values;
-  const { prefix = env['NESTLOCK_PREFIX'] } = values;
-  if (skip && wait !== undefined) throw new LockConfigError('Expected --skip or --wait, got both.');
-  if (once !== undefined && (shared || permits !== undefined))
-    throw new LockConfigError('Expected --once without --shared and --permits: --once needs an exclusive lock.');
+
+  rejectConflicts(values);
+
+  const { skip = false, quiet = false, json = false, prefix = env['NESTLOCK_PREFIX'], table } = values;
   return {
-    ...{ name, key, skip, quiet, json, prefix, table },
+    name,
+    key,
+    skip,
+    quiet,
+    json,
+    prefix,
+    table,
     command: commandOf(command, values.command, name),
-    wait: skip ? 0 : duration(0, Infinity)('--wait', wait ?? Infinity),
-    waitsForStore: wait !== undefined,
-    ttl: SERVICE_OPTIONS.ttl.check('--ttl', ttl ?? SERVICE_OPTIONS.ttl.otherwise),
-    once: once === undefined ? undefined : oncePeriod('--once', once),
-    mode: shared || permits !== undefined ? 'shared' : 'exclusive',
-    permits:
-      permits === undefined
-        ? undefined
-        : CALL_OPTIONS.run.permits.check('--permits', /^[\s\d.]*\d\s*$/.test(permits) ? Number(permits) : permits),
+    ...lockOptionsOf(values),
     backend: storeOf(values.url ?? env['NESTLOCK_URL'], { table, createTable: name === 'run' }),
   };
 }
@@ -84,20 +82,69 @@ function splitAtDashes(
   hasScript: boolean,
 ): { words: readonly string[]; command: readonly string[] } {
   if (before[0] !== 'run') return { words: [...before, ...after], command: [] };
-  const isKeyAfterDashes = before.length === 1 && (after[1] === '--' || (hasScript && after.length === 1));
+
   // Users write "--" twice because npm exec removes the first one. If it was not removed, skip the duplicate.
   if (before.length > 1 && after[0] === '--') return { words: before, command: after.slice(1) };
+
+  const isKeyAfterDashes = before.length === 1 && (after[1] === '--' || (hasScript && after.length === 1));
   return isKeyAfterDashes ? { words: ['run', after[0]!], command: after.slice(2) } : { words: before, command: after };
 }
 
+/** Reads the name of the subcommand and its key from the CLI's own words. */
+function subcommandOf(words: readonly string[]): Pick<CliOptions, 'name' | 'key'> {
+  const [name, key = '', ...rest] = words;
+  if (name !== 'run' && name !== 'list' && name !== 'free' && name !== 'forget')
+    throw new LockConfigError(`Expected run, list, free or forget, ${butGot(name ?? '')}`);
+  if (key === '' && name !== 'list') throw new LockConfigError(`Expected a key: nestlock ${name} <key>.`);
+  if (rest.length > 0) throw new LockConfigError(`Expected nothing after the key of ${name}, ${butGot(rest[0])}`);
+  return { name, key };
+}
+
+function warnOfRunOnlyOption(name: CliOptions['name'], values: OptionValues): void {
+  const runOnlyOption = Object.keys(RUN_OPTIONS).find((option) => Object.hasOwn(values, option));
+  if (runOnlyOption !== undefined)
+    warnOfMistake('ARGUMENT', `--${runOnlyOption} has no effect with ${name}, only with run.`);
+}
+
+function rejectConflicts({ skip, wait, once, shared, permits }: OptionValues): void {
+  if (skip && wait !== undefined) throw new LockConfigError('Expected --skip or --wait, got both.');
+  if (once !== undefined && (shared || permits !== undefined))
+    throw new LockConfigError('Expected --once without --shared and --permits: --once needs an exclusive lock.');
+}
+
+/** Validates the options that control how the lock is acquired, and applies their defaults. */
+function lockOptionsOf(
+  values: OptionValues,
+): Pick<CliOptions, 'wait' | 'waitsForStore' | 'ttl' | 'once' | 'mode' | 'permits'> {
+  const { skip, wait, ttl, once, shared, permits } = values;
+  return {
+    wait: skip ? 0 : duration(0, Infinity)('--wait', wait ?? Infinity),
+    waitsForStore: wait !== undefined,
+    ttl: SERVICE_OPTIONS.ttl.check('--ttl', ttl ?? SERVICE_OPTIONS.ttl.otherwise),
+    once: once === undefined ? undefined : oncePeriod('--once', once),
+    mode: shared || permits !== undefined ? 'shared' : 'exclusive',
+    permits: permitsOf(permits),
+  };
+}
+
+function permitsOf(given: string | undefined): number | undefined {
+  if (given === undefined) return undefined;
+  const isNumeric = /^[\s\d.]*\d\s*$/.test(given);
+  return CALL_OPTIONS.run.permits.check('--permits', isNumeric ? Number(given) : given);
+}
+
 function commandOf(words: readonly string[], script: string | undefined, name: CliOptions['name']): Command {
-  if (name === 'run' && (script === undefined) === (words.length === 0))
-    throw new LockConfigError(
-      `Expected a command after "--", or after -c, got ${script === undefined ? 'none' : 'both'}.`,
-    );
-  const [first] = script === undefined ? words : [script];
-  if (script === undefined && first?.startsWith('--'))
+  const hasScript = script !== undefined;
+  const hasWords = words.length > 0;
+  if (name === 'run' && hasScript === hasWords) {
+    const given = hasScript ? 'both' : 'none';
+    throw new LockConfigError(`Expected a command after "--", or after -c, got ${given}.`);
+  }
+
+  const first = script ?? words[0];
+  if (!hasScript && first?.startsWith('--'))
     throw new LockConfigError(`Expected options before "--", got ${first.replace(/=.*/s, '')} after it.`);
   if (first?.trim() === '') throw new LockConfigError('Expected a command, got an empty string. Is a variable unset?');
-  return script === undefined ? { words, isScript: false } : { words: [script], isScript: true };
+
+  return hasScript ? { words: [script], isScript: true } : { words, isScript: false };
 }

@@ -11,28 +11,27 @@ export async function list(locks: LockService, { key, json }: CliOptions): Promi
       print(jsonOf(lock));
       continue;
     }
+
     const holders = lock.holders.length > 0 ? lock.holders : [undefined];
     for (const [i, holder] of holders.entries()) {
       const time = holder?.remainingTime === undefined ? '' : ms(Math.round(holder.remainingTime));
-      rows.push([
-        i === 0 ? visible(lock.key) : '',
-        visible(labelOf(holder)),
-        time,
-        i === 0 ? String(lock.waiters) : '',
-      ]);
+      const shownKey = i === 0 ? visible(lock.key) : '';
+      const waiters = i === 0 ? String(lock.waiters) : '';
+      rows.push([shownKey, visible(labelOf(holder)), time, waiters]);
     }
   }
-  if (json) return 0;
-  const all = [['KEY', 'HOLDER', 'ENDS IN', 'WAITING'], ...rows];
-  const widths = all[0]!.map((_, i) => Math.max(...all.map((row) => row[i]!.length)));
-  for (const row of all)
-    print(
-      row
-        .map((text, i) => text.padEnd(widths[i]!))
-        .join('  ')
-        .trimEnd(),
-    );
+
+  if (!json) printTable([['KEY', 'HOLDER', 'ENDS IN', 'WAITING'], ...rows]);
   return 0;
+}
+
+/** Prints the rows with aligned columns. */
+function printTable(rows: readonly (readonly string[])[]): void {
+  const widths = rows[0]!.map((_, column) => Math.max(...rows.map((row) => row[column]!.length)));
+  for (const row of rows) {
+    const cells = row.map((text, column) => text.padEnd(widths[column]!));
+    print(cells.join('  ').trimEnd());
+  }
 }
 
 export async function free(locks: LockService, { key }: CliOptions, log: Log): Promise<number> {
@@ -47,8 +46,7 @@ export async function free(locks: LockService, { key }: CliOptions, log: Log): P
 export async function forget(locks: LockService, { key }: CliOptions, log: Log): Promise<number> {
   const wasDone = await locks.forget(key);
   const shown = JSON.stringify(key);
-  log('forget', wasDone ? `forgot that ${shown} was done. It can be done again` : `${shown} was not done before`, {
-    wasDone,
-  });
+  const text = wasDone ? `forgot that ${shown} was done. It can be done again` : `${shown} was not done before`;
+  log('forget', text, { wasDone });
   return 0;
 }

@@ -39,12 +39,14 @@ export function run(locks: LockService, args: CliOptions, log: Log): Promise<num
  */
 function countFromFirstAttempt(backend: LockBackend): void {
   const recall = backend.recall?.bind(backend);
+  if (!recall) return;
+
   let first: number | undefined;
-  if (recall)
-    backend.recall = async (...call) => {
-      const { now, began } = await recall(...call);
-      return { now: (first ??= now), began };
-    };
+  backend.recall = async (...call) => {
+    const { now, began } = await recall(...call);
+    first ??= now;
+    return { now: first, began };
+  };
 }
 
 class Run {
@@ -84,6 +86,7 @@ class Run {
     this.#hasAnswered = true;
     void this.#guard?.end();
     this.#guard = undefined;
+
     if (this.args.skip || this.#isRunning) return;
     const holder = await this.locks.whoHolds(this.args.key);
     const label = labelOf(holder ?? { label: undefined });
@@ -94,10 +97,13 @@ class Run {
   async #runOnceAvailable(): Promise<number> {
     const { wait, waitsForStore, backend } = this.args;
     const until = systemClock.now() + wait;
+
     const file = backend.newFile;
     if (file) this.#info('new file', `creating the lock file ${file}`, { file });
     this.#guard = this.#startGuard();
-    for (let lastMessage = ''; ;) {
+
+    let lastMessage = '';
+    for (;;) {
       try {
         return await this.#run(Math.max(0, until - systemClock.now()));
       } catch (error) {
@@ -105,23 +111,28 @@ class Run {
         if (!mayWait || !(error instanceof LockUnavailableError)) throw error;
         if (!this.#hasAnswered) await backend.open?.(); // rejects if the error is permanent
         if (systemClock.now() >= until) throw error;
+
         const { message } = error;
         if (message !== lastMessage) this.log('waiting', `waiting for the store. ${message}`, { message });
         lastMessage = message;
       }
+
       await sleep(RETRY_DELAY, undefined, { signal: signals.waiting });
     }
   }
 
   async #run(waitTimeout: number): Promise<number> {
     const { key, command, once, ttl, mode, permits, prefix, table } = this.args;
-    const label = `${hostname()}/${process.pid}/${command.isScript ? 'sh' : command.words[0]!}`.slice(0, 256);
+    const program = command.isScript ? 'sh' : command.words[0]!;
+    const label = `${hostname()}/${process.pid}/${program}`.slice(0, 256);
     const options = { waitTimeout, ttl, label, signal: signals.waiting };
     const work = (lock: Lock): Promise<void> => this.#work(lock);
+
     if (once === undefined) {
       await this.locks.run(key, work, { ...options, mode, permits });
       return 0;
     }
+
     const { ran } = await this.locks.once(key, work, { ...options, remember: once });
     const again = forgetCommand(key, { prefix, table });
     if (!ran)
@@ -132,14 +143,18 @@ class Run {
   async #work(lock: Lock): Promise<void> {
     this.#hasAnswered = true;
     this.#info('acquired', `has the lock ${this.#quotedKey}`);
+
     const guard = this.#guard ?? this.#startGuard();
     this.#guard = undefined; // from now on, only this method terminates the watchdog process
+
     try {
       await guard.ready(signals.waiting);
       signals.waiting.throwIfAborted(); // a signal may have arrived since the lock was granted
       if (!lock.held) throw new LockUnavailableError('The lock ended before the command began: the store is too slow.');
+
       this.#isRunning = true;
-      this.#finish(await runCommand(this.args.command, lock, guard, (left) => this.#onRemaining(left), this.log));
+      const code = await runCommand(this.args.command, lock, guard, (left) => this.#onRemaining(left), this.log);
+      this.#finish(code);
     } finally {
       await guard.end();
     }
@@ -156,6 +171,7 @@ class Run {
     const { wasInterrupted } = signals;
     if (wasInterrupted && code === 0 && this.args.once !== undefined)
       this.#info('interrupted', `not remembered as done, since the command was told to end: ${this.#quotedKey}`);
+
     if (wasInterrupted || code !== 0) throw new CommandError(code);
     this.#hasSucceeded = true;
   }
@@ -169,40 +185,59 @@ class Run {
 
   /** Logs the error and returns its exit code. Rethrows errors that are unrelated to running the command. */
   #exitCodeOf(error: unknown): number {
-    const { command, once, skip } = this.args;
     if (error instanceof CommandError) return error.code;
     if (signals.code !== undefined && !this.#isRunning) return signals.code;
-    if (error instanceof LockTimeoutError) {
-      const { holder } = error;
-      const text = `not run: ${holder ?? 'another process'} holds the lock ${this.#quotedKey}`;
-      if (skip) this.#info('busy', text, { holder });
-      else this.log('busy', text, { holder });
-      return skip ? 0 : ExitCode.notRun;
-    }
+    if (error instanceof LockTimeoutError) return this.#reportBusy(error);
+
     if (error instanceof StoppedError) {
       this.log('lost', `stopped the command. ${error.message}`, { reason: error.reason });
       return ExitCode.lost;
     }
     if (this.#hasSucceeded && (error instanceof LockLostError || error instanceof LockUnavailableError)) {
-      const isKnown = error instanceof LockUnavailableError; // its message already says that the work was done
-      const message = isKnown
-        ? error.message
-        : `The work was done${once === undefined ? '' : ', but may be repeated'}. ${error.message}`;
-      this.log('warning', message, { message });
+      this.#warnAfterSuccess(error);
       return 0;
     }
     if (error instanceof GuardError) {
       this.log('error', error.message, { message: error.message });
       return ExitCode.notRun;
     }
+
     const { code } = error as NodeJS.ErrnoException;
-    if (!this.#isRunning || code === undefined || error instanceof LockError) throw error;
+    const isSpawnError = this.#isRunning && code !== undefined && !(error instanceof LockError);
+    if (!isSpawnError) throw error;
+    return this.#reportSpawnError(code);
+  }
+
+  /** Logs who holds the lock, and returns the exit code. */
+  #reportBusy({ holder }: LockTimeoutError): number {
+    const text = `not run: ${holder ?? 'another process'} holds the lock ${this.#quotedKey}`;
+    if (this.args.skip) {
+      this.#info('busy', text, { holder });
+      return 0;
+    }
+
+    this.log('busy', text, { holder });
+    return ExitCode.notRun;
+  }
+
+  /** Logs a lock error that occurred although the command has succeeded. */
+  #warnAfterSuccess(error: LockLostError | LockUnavailableError): void {
+    const isKnown = error instanceof LockUnavailableError; // its message already says that the work was done
+    const caveat = this.args.once === undefined ? '' : ', but may be repeated';
+    const message = isKnown ? error.message : `The work was done${caveat}. ${error.message}`;
+    this.log('warning', message, { message });
+  }
+
+  /** Logs why the command could not be started, and returns the exit code. */
+  #reportSpawnError(code: string): number {
+    const { command } = this.args;
     const shown = JSON.stringify(command.words[0]);
     const reasons: Readonly<Record<string, string>> = {
       ENOENT: `. There is no such program. To run a shell command line, quote it and pass it with -c, as in -c '${command.words[0]} …'`,
       EACCES: '. The file is not a program, or is not executable',
     };
     const advice = reasons[code] ?? '';
+
     this.log('error', `cannot run ${shown} (${code})${advice}`, { code });
     return code === 'ENOENT' ? ExitCode.notFound : ExitCode.notExecutable;
   }
