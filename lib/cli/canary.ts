@@ -13,6 +13,7 @@ export class Canary {
   async hasDiedOf(name: NodeJS.Signals): Promise<boolean> {
     const old = this.#process;
     this.#process = start();
+
     // `cat` could not be started. Assume that SIGINT and SIGQUIT came from the keyboard, which signals the whole process group.
     if (old.pid === undefined) return name === 'SIGINT' || name === 'SIGQUIT';
     return (await stop(old)) === name;

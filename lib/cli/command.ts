@@ -43,6 +43,7 @@ export async function runCommand(
       const text = `${reason} ${signal}, so these child processes are terminated: ${processes.join(', ')}`;
       if (processes.length > 0) log('terminated', text, { signal, processes });
     });
+
   let canary: Canary | undefined;
   try {
     const runs = [process.env[RUNS], guard.run].filter(Boolean).join();
@@ -51,22 +52,28 @@ export async function runCommand(
     const child = spawn(file!, args, { stdio, detached, shell: isScript, env });
     guard.send({ first: child.pid });
     canary = detached || IS_WINDOWS ? undefined : new Canary();
+
     let interruptedAt = Infinity;
     signals.onSignal = (name) => {
       void forwardSignal(name, guard, canary);
       if (name !== 'SIGINT') return;
+
       // A script's background commands ignore SIGINT. While the command itself runs, it decides what Ctrl+C means.
       interruptedAt = Math.min(interruptedAt, machineNow());
       const hasExited = (child.exitCode ?? child.signalCode) !== null;
       if (hasExited && machineNow() > interruptedAt + DUPLICATE_WINDOW) terminate(name, 'received another');
     };
+
     const [code, signal] = (await once(child, 'exit')) as [number | null, NodeJS.Signals | null];
-    if (signal === 'SIGKILL' || (IS_WINDOWS && code === 1)) deadline.onKill();
+    const mayHaveBeenKilled = signal === 'SIGKILL' || (IS_WINDOWS && code === 1);
+    if (mayHaveBeenKilled) deadline.onKill();
     process.on('beforeExit', () => leaveTerminal(signal === 'SIGKILL'));
+
     // Read before the next await, because a lock that is lost after the exit has not stopped the command.
     const hasEndedByItself = signal === null && !deadline.stopped;
     await collectLateSignals(canary);
     if (hasEndedByItself && !signals.mayHaveEnded) return code!;
+
     if (signal !== null && !signals.received.has(signal)) terminate(signal, 'the command died of');
     await guard.allEnded(onRemaining);
     if (deadline.stopped) throw deadline.stopped;
@@ -100,5 +107,6 @@ const ASSUME_GROUP_RECEIVED: { readonly [name in NodeJS.Signals]?: boolean } = {
 };
 
 async function forwardSignal(name: NodeJS.Signals, guard: Guard, canary?: Canary): Promise<void> {
-  guard.send({ pass: name, hasGroupHeard: ASSUME_GROUP_RECEIVED[name] ?? (await canary?.hasDiedOf(name)) ?? false });
+  const hasGroupHeard = ASSUME_GROUP_RECEIVED[name] ?? (await canary?.hasDiedOf(name)) ?? false;
+  guard.send({ pass: name, hasGroupHeard });
 }

@@ -47,6 +47,7 @@ export class Deadline {
 
   readonly #onRenewal = (): void => {
     if (this.stopped || machineNow() >= this.#killAt) return;
+
     const left = this.lock.remainingTime();
     this.#killAt = machineNow() + left - Math.min(MARGIN, left / 6);
     this.guard.send({ until: Math.min(this.#killAt, this.#limit) });
@@ -61,6 +62,7 @@ export class Deadline {
   readonly #onRenewalOverdue = (notice: number): void => {
     const left = this.lock.remainingTime();
     if (this.isClosed || left === 0) return;
+
     // A late timer suggests that the CLI was suspended and could not renew, so give the renewal more time.
     if (left < notice / 2) this.#expectRenewal(left, left / 2);
     else this.#stop(new StoppedError(RENEWAL_OVERDUE, 'expired'));

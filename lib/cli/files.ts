@@ -44,37 +44,47 @@ function isSocket(fd: number): boolean {
 /** Lists the file descriptors that are open at startup, except those that Node opened for itself. */
 function inheritedFds(): readonly number[] {
   if (process.platform !== 'linux') return [];
+
   const own = targetsOf('self');
   const parent = new Set(targetsOf(process.ppid).values());
+
   /** Detects Node's internal pipes: this process has both ends, and its parent has neither. */
   const isOwnPipe = (fd: number, target: string): boolean =>
     !parent.has(target) && [...own].some(([other, same]) => same === target && modeOf(other) !== modeOf(fd));
-  const isInherited = (fd: number, target: string): boolean =>
-    fd > 2 && !target.startsWith('anon_inode:') && !(target.startsWith('pipe:') && isOwnPipe(fd, target));
+  const isInherited = (fd: number, target: string): boolean => {
+    if (fd <= 2 || target.startsWith('anon_inode:')) return false;
+    return !(target.startsWith('pipe:') && isOwnPipe(fd, target));
+  };
+
   return [...own].filter(([fd, target]) => isInherited(fd, target)).map(([fd]) => fd);
 }
 
 function targetsOf(process: number | 'self'): ReadonlyMap<number, string> {
   const folder = `/proc/${process}/fd`;
   try {
-    return new Map(
-      readdirSync(folder).flatMap((fd) => targetOf(`${folder}/${fd}`).map((target) => [Number(fd), target])),
-    );
+    const targets = new Map<number, string>();
+    for (const fd of readdirSync(folder)) {
+      const target = targetOf(`${folder}/${fd}`);
+      if (target !== undefined) targets.set(Number(fd), target);
+    }
+    return targets;
   } catch {
     return new Map(); // the process belongs to another user
   }
 }
 
-/** Returns the target of a file descriptor, or `[]` if it is closed. The descriptor that listed /proc/self/fd is closed by now. */
-function targetOf(path: string): [string] | [] {
+/** Returns the target of a file descriptor, or `undefined` if it is closed. The descriptor that listed /proc/self/fd is closed by now. */
+function targetOf(path: string): string | undefined {
   try {
-    return [readlinkSync(path)];
+    return readlinkSync(path);
   } catch {
-    return [];
+    return undefined;
   }
 }
 
 /** Returns the access mode of a file descriptor: read, write or both. */
 function modeOf(fd: number): number {
-  return Number(/^flags:\s*(\d+)/m.exec(readFileSync(`/proc/self/fdinfo/${fd}`, 'utf8'))?.[1]) % 4;
+  const info = readFileSync(`/proc/self/fdinfo/${fd}`, 'utf8');
+  const flags = /^flags:\s*(\d+)/m.exec(info)?.[1];
+  return Number(flags) % 4;
 }

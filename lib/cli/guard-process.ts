@@ -37,8 +37,12 @@ async function forwardSignal(name: NodeJS.Signals, hasGroupHeard: boolean): Prom
   if (isStop || name === 'SIGCONT') isStopping = isStop;
   await sleep(isStop ? 100 : 10);
   if (isStop && !isStopping) return; // SIGCONT arrived during the delay
+
   const now = machineNow();
-  if (name !== 'SIGCONT' && now - (lastSignalAt.get(name) ?? -Infinity) < DUPLICATE_WINDOW) return;
+  const sinceLast = now - (lastSignalAt.get(name) ?? -Infinity);
+  const isDuplicate = name !== 'SIGCONT' && sinceLast < DUPLICATE_WINDOW;
+  if (isDuplicate) return;
+
   lastSignalAt.set(name, now);
   tree.signal(isStop ? 'SIGSTOP' : name, hasGroupHeard ? process.ppid : undefined); // SIGSTOP, as detached processes ignore SIGTSTP
 }
@@ -81,14 +85,18 @@ async function onCliKilled(): Promise<void> {
   tree.signal('SIGTERM');
   killAt(Math.min(until, machineNow() + GRACE_PERIOD));
   await reportUntilExited();
+
   if (wasRunning) printError(killedMessage); // logged last, because writing to a terminal can block
   process.kill(process.pid, 'SIGKILL'); // on a normal exit, Node would reset the terminal modes
 }
 
 process.title = 'lock-guard'; // so that `pkill -f nestlock` does not also kill this watchdog process
-signals.onSignal = (name) => void lastSignalAt.set(name, machineNow());
+signals.onSignal = (name) => {
+  lastSignalAt.set(name, machineNow());
+};
 process.on('message', onInstruction);
 process.on('disconnect', () => void onCliKilled());
+
 try {
   checkProcessList();
   sendReport({ now: machineNow() });

@@ -65,10 +65,12 @@ export class Guard {
 
   #start(): void {
     if (this.#isClosed) return;
+
     const args = [...process.execArgv, require.resolve('./guard-process'), this.run, this.killedMessage];
     const stdio = stdioFor(['ignore', 'ignore', 'inherit', 'ipc'], []);
     // The watchdog gets its own session, so that it outlives the CLI's process group.
     this.#process = spawn(process.execPath, args, { stdio, detached: true, windowsHide: true });
+
     this.#process.on('message', (report: Report) => this.#onReport(report));
     this.#process.on('error', (error) => this.#fail(error));
     this.#process.on('close', (code) => {
@@ -84,9 +86,19 @@ export class Guard {
   }
 
   #onReport({ left, told, now, failure }: Report): void {
-    if (told) return this.onTold?.(told);
-    if (left) return this.#onRemaining?.(left);
-    if (now === undefined) return this.#fail(new Error(failure));
+    if (told) {
+      this.onTold?.(told);
+      return;
+    }
+    if (left) {
+      this.#onRemaining?.(left);
+      return;
+    }
+    if (now === undefined) {
+      this.#fail(new Error(failure));
+      return;
+    }
+
     if (!HAS_MACHINE_CLOCK) this.#offset = now - machineNow();
     this.#isReady = true;
     this.#deliver(this.#state);
@@ -96,6 +108,7 @@ export class Guard {
   /** Resolves when the watchdog is ready to terminate a command. @throws GuardError, or the abort reason of `signal` */
   async ready(signal: AbortSignal): Promise<void> {
     signal.throwIfAborted();
+
     const started = new Promise<void>((resolve, reject) => {
       this.#onReady = resolve;
       this.#onFailure = ({ message }) =>
@@ -104,6 +117,7 @@ export class Guard {
       if (this.#isReady) resolve();
       else if (this.#failure) this.#onFailure(this.#failure);
     });
+
     const timer = setTimeout(
       () => this.#fail(new Error(`it did not answer within ${START_TIMEOUT} ms`)),
       START_TIMEOUT,
@@ -118,8 +132,12 @@ export class Guard {
 
   #deliver(instruction: Instruction): void {
     // If sending fails, the watchdog process has just died. Keep the instruction and resend it after the restart.
+    const onSent = (error: Error | null): void => {
+      if (error) this.#state = { ...instruction, ...this.#state };
+    };
     const message = { ...instruction, until: instruction.until && instruction.until + this.#offset };
-    this.#process.send(message, (error) => error && (this.#state = { ...instruction, ...this.#state }));
+    this.#process.send(message, onSent);
+
     const { first, until, report } = this.#state;
     this.#state = { first, until, report };
   }
@@ -128,13 +146,19 @@ export class Guard {
   allEnded(onRemaining: (left: readonly string[]) => void): Promise<void> {
     return new Promise((resolve) => {
       this.#onFailure = () => resolve(); // the watchdog cannot restart: the command may have deleted nestlock's files
-      this.#onRemaining = (left) => (left.length === 0 ? resolve() : onRemaining(left));
+      this.#onRemaining = (left) => {
+        if (left.length === 0) resolve();
+        else onRemaining(left);
+      };
       this.send({ report: true });
     });
   }
 
   async end(): Promise<void> {
     this.#isClosed = true;
-    if (this.#process.pid !== undefined && this.#process.kill('SIGKILL')) await once(this.#process, 'exit');
+    if (this.#process.pid === undefined) return;
+
+    const wasRunning = this.#process.kill('SIGKILL');
+    if (wasRunning) await once(this.#process, 'exit');
   }
 }

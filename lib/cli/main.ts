@@ -13,6 +13,7 @@ import { USAGE } from './usage';
 
 async function main(args: readonly string[]): Promise<number> {
   replaceStreams();
+
   let options: ReturnType<typeof readArguments>;
   try {
     options = readArguments(args, process.env);
@@ -20,6 +21,7 @@ async function main(args: readonly string[]): Promise<number> {
     printError(`nestlock: ${visible((error as Error).message)}\nRun "nestlock --help" for all options.`);
     return ExitCode.usage;
   }
+
   if (options === 'help') return print(USAGE);
   if (options === 'version') return print(versionOf(join(__dirname, '../../package.json')));
   return execute(options);
@@ -29,12 +31,15 @@ async function execute(options: CliOptions): Promise<number> {
   if (options.name !== 'run') signals.restoreDefaults();
   const { backend, prefix, name } = options;
   const log = createLog(options);
+
   try {
     const warn = (message: string): void => log('warning', message, { message });
     onWarnings(warn, options.json);
     const locks = new LockService({ backend, warn, ...(prefix !== undefined && { prefix }) });
+
     try {
-      return await { run, list, free, forget }[name](locks, options, log);
+      const subcommand = { run, list, free, forget }[name];
+      return await subcommand(locks, options, log);
     } finally {
       await locks.close();
     }
@@ -56,8 +61,13 @@ function onWarnings(warn: (message: string) => void, json: boolean): void {
   process.removeAllListeners('warning');
   process.on('warning', (warning) => {
     if (warning.name === 'ExperimentalWarning' && warning.message.includes('SQLite')) return; // cron would email it on every run
-    if (warning.name === 'NestlockWarning' || (json && nodeListeners.length > 0)) warn(warning.message);
-    else for (const listener of nodeListeners) listener(warning);
+
+    const belongsInLog = warning.name === 'NestlockWarning' || (json && nodeListeners.length > 0);
+    if (belongsInLog) {
+      warn(warning.message);
+    } else {
+      for (const listener of nodeListeners) listener(warning);
+    }
   });
 }
 

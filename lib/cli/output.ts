@@ -8,13 +8,16 @@ const RETRY_DELAY = 10;
 
 /** Writes synchronously. Node's streams would make a pipe non-blocking, and writes by other processes would then fail on a full pipe. */
 function write(fd: number, data: Buffer): void {
-  for (let rest = data; rest.length > 0;)
+  let rest = data;
+  while (rest.length > 0) {
     try {
-      rest = rest.subarray(writeSync(fd, rest));
+      const written = writeSync(fd, rest);
+      rest = rest.subarray(written);
     } catch (error) {
       if ((error as NodeJS.ErrnoException).code !== 'EAGAIN') throw error;
-      Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, RETRY_DELAY);
+      Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, RETRY_DELAY); // sleeps synchronously
     }
+  }
 }
 
 /** Replaces `process.stdout` and `process.stderr`. Node's own streams make their pipe non-blocking as soon as a driver accesses them. */

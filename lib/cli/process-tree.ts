@@ -40,10 +40,17 @@ export class ProcessTree {
     const all = processes();
     const known = new Set(this.#members.map(idOf));
     const members = new Set(all.filter((each) => known.has(idOf(each)) || this.#isMember(each)));
+
     // A child can be listed before its parent. The outer loop also visits the members that it adds.
-    for (const { pid } of members) for (const each of all) if (each.parent === pid) members.add(each);
+    for (const { pid } of members) {
+      for (const each of all) {
+        if (each.parent === pid) members.add(each);
+      }
+    }
     this.#members = [...members];
-    if (!IS_WINDOWS && !this.#members.some(({ session }) => session === this.#rootPid)) this.#rootPid = undefined; // the pid can be reused
+
+    const isSessionEmpty = !IS_WINDOWS && !this.#members.some(({ session }) => session === this.#rootPid);
+    if (isSessionEmpty) this.#rootPid = undefined; // the pid can be reused
     return this.#members;
   }
 
@@ -58,6 +65,7 @@ export class ProcessTree {
   #isMember(each: Process): boolean {
     if (each.session === this.#rootPid) return true;
     if (this.#unrelated.has(idOf(each))) return false;
+
     const environment = environmentOf(each.pid);
     const isMember = environment.includes(this.run);
     if (!isMember && environment.length > 0) this.#unrelated.add(idOf(each)); // the environment is empty during exec
@@ -67,17 +75,23 @@ export class ProcessTree {
   /** Signals the tree, and returns the recipients. @param exceptGroupOf - the pid of a process whose group already has the signal */
   signal(name: NodeJS.Signals, exceptGroupOf?: number): readonly Process[] {
     if (IS_WINDOWS && (name === 'SIGTERM' || name === 'SIGKILL')) this.#terminateOnWindows();
+
     const members = this.find();
-    const known = exceptGroupOf === undefined ? undefined : processes().find(({ pid }) => pid === exceptGroupOf)?.group;
-    const left = members.filter(({ group }) => group !== known);
+    const skippedGroup =
+      exceptGroupOf === undefined ? undefined : processes().find(({ pid }) => pid === exceptGroupOf)?.group;
+    const recipients = members.filter(({ group }) => group !== skippedGroup);
+
     // Signal whole groups where possible, so that no member can spawn a child between two signals.
-    const groups = new Set(left.map(({ group }) => group).filter((group) => members.some(({ pid }) => pid === group)));
+    const isLedByMember = (group: number): boolean => members.some(({ pid }) => pid === group);
+    const groups = new Set(recipients.map(({ group }) => group).filter(isLedByMember));
     const names = TERMINATING.includes(name) ? [name, 'SIGCONT' as const] : [name]; // stopped processes need SIGCONT to react
     for (const each of names) {
       for (const group of groups) kill(-group, each);
-      for (const { pid, group } of left) if (!groups.has(group)) kill(pid, each);
+      for (const { pid, group } of recipients) {
+        if (!groups.has(group)) kill(pid, each);
+      }
     }
-    return left;
+    return recipients;
   }
 
   /** Terminates the process tree at once. Windows has no signals to forward: its console sends Ctrl+C to every attached process. */
@@ -120,11 +134,22 @@ export function processOf(pid: number | string): [Process] | [] {
   const stat = read(`/proc/${pid}/stat`).toString('latin1');
   const end = stat.lastIndexOf(')'); // the process name can contain any character, including ")"
   const [state, parent, group, session, , foreground, ...others] = stat.slice(end + 2).split(' ');
-  const hasExited = /[ZX]/.test(state!) && Number(others[11]) < 2; // a zombie counts as running while it has other threads
+  const threads = Number(others[11]);
+  const started = others[13]!;
+
+  const hasExited = /[ZX]/.test(state!) && threads < 2; // a zombie counts as running while it has other threads
   if (stat === '' || hasExited) return [];
-  const ids = { pid: Number(pid), parent: Number(parent), group: Number(group), session: Number(session) };
+
   return [
-    { ...ids, foreground: Number(foreground), started: others[13]!, name: stat.slice(stat.indexOf('(') + 1, end) },
+    {
+      pid: Number(pid),
+      parent: Number(parent),
+      group: Number(group),
+      session: Number(session),
+      foreground: Number(foreground),
+      started,
+      name: stat.slice(stat.indexOf('(') + 1, end),
+    },
   ];
 }
 
@@ -133,10 +158,15 @@ export function processesOfPs(): Process[] {
   const env = { ...process.env, LC_ALL: 'C' }; // the locale decides how many words `lstart` has
   const lines = execFileSync('ps', ['-A', '-o', 'pid=,ppid=,pgid=,stat=,lstart=,comm='], { encoding: 'utf8', env });
   const all = lines.matchAll(/^ *(\d+) +(\d+) +(\d+) +([^Z\s]\S*) +(\S+ +\S+ +\S+ +\S+ +\S+) +(.*)$/gm);
-  return [...all].map(([, pid, parent, group, , started, name]) => {
-    const ids = { pid: Number(pid), parent: Number(parent), group: Number(group), session: Number(group) };
-    return { ...ids, started: started!, name: name! };
-  });
+
+  return [...all].map(([, pid, parent, group, , started, name]) => ({
+    pid: Number(pid),
+    parent: Number(parent),
+    group: Number(group),
+    session: Number(group),
+    started: started!,
+    name: name!,
+  }));
 }
 
 /** Reads the environment of a process. Returns an empty buffer if the process has exited or belongs to another user. */

@@ -7,8 +7,14 @@ export const IS_WINDOWS = process.platform === 'win32';
 export const TERMINATING: readonly NodeJS.Signals[] = ['SIGINT', 'SIGTERM', 'SIGHUP', 'SIGQUIT'];
 /** Other signals that terminate a program unless it handles them. */
 const FATAL_BY_DEFAULT: readonly NodeJS.Signals[] = [
-  ...(['SIGUSR1', 'SIGUSR2', 'SIGALRM', 'SIGVTALRM', 'SIGXCPU'] as const),
-  ...(['SIGIO', 'SIGPWR', 'SIGSTKFLT'] as const),
+  'SIGUSR1',
+  'SIGUSR2',
+  'SIGALRM',
+  'SIGVTALRM',
+  'SIGXCPU',
+  'SIGIO',
+  'SIGPWR',
+  'SIGSTKFLT',
 ];
 const HARMLESS: readonly NodeJS.Signals[] = ['SIGCONT', 'SIGWINCH'];
 
@@ -52,7 +58,11 @@ class Signals {
 
   readonly #receive = (name: NodeJS.Signals): void => {
     this.received.add(name);
-    if (this.onSignal) return this.onSignal(name);
+    if (this.onSignal) {
+      this.onSignal(name);
+      return;
+    }
+
     if (HARMLESS.includes(name)) return;
     this.code = exitCodeOf(name);
     this.#waiting.abort(new Error(`Stopped by ${name}`));
@@ -75,7 +85,9 @@ class Signals {
 
   /** Re-raises SIGINT if Ctrl+C terminated the command. A shell only breaks out of a loop if its child dies from the signal. */
   finish(code: number): void {
-    if (code !== exitCodeOf('SIGINT') || !this.received.has('SIGINT') || IS_WINDOWS) return;
+    const hasDiedOfSigint = code === exitCodeOf('SIGINT') && this.received.has('SIGINT');
+    if (!hasDiedOfSigint || IS_WINDOWS) return;
+
     this.restoreDefaults();
     process.kill(process.pid, 'SIGINT');
   }

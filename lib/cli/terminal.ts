@@ -19,5 +19,8 @@ export function hasTerminal(): boolean {
 export function leaveTerminal(wasKilled: boolean): void {
   const [own] = process.platform === 'linux' ? processOf(process.pid) : [];
   if (wasKilled && own?.group === own?.foreground) return;
-  for (const fd of [0, 1, 2]) if (isatty(fd)) closeSync(fd);
+
+  for (const fd of [0, 1, 2]) {
+    if (isatty(fd)) closeSync(fd);
+  }
 }

@@ -26,12 +26,18 @@ export function rejectUnknownArguments(args: readonly string[], afterDashes: rea
     throw new LockConfigError(
       `Expected two hyphens, as in "--wait", got "${dash.value}" with a dash. Type them again.`,
     );
+
   const options = tokens.filter((token) => token.kind === 'option');
   const unknown = options.find(({ name }) => !Object.hasOwn(OPTIONS, name));
   const [name, key, next] = words;
-  if (name?.value === 'run' && next && (!unknown || next.index < unknown.index))
-    throw extraWordError(tokens[tokens.indexOf(next) - 1]!, key!.value, next.value, afterDashes.length > 0);
-  options.slice(0, unknown && options.indexOf(unknown)).forEach(checkValue);
+  const isExtraWordFirst = name?.value === 'run' && next && (!unknown || next.index < unknown.index);
+  if (isExtraWordFirst) {
+    const before = tokens[tokens.indexOf(next) - 1]!;
+    throw extraWordError(before, key!.value, next.value, afterDashes.length > 0);
+  }
+
+  const beforeUnknown = unknown ? options.slice(0, options.indexOf(unknown)) : options;
+  for (const option of beforeUnknown) checkValue(option);
   if (unknown) throw unknownOptionError(args[unknown.index]!);
 }
 
@@ -45,6 +51,7 @@ function extraWordError(before: Token, key: string, word: string, hasCommand: bo
         ? `Expected no value after ${before.rawName}, ${butGot(word)}`
         : `Expected one word after ${before.rawName}, got ${show(before.value)} and ${show(word)}. Put them in quotes.`,
     );
+
   return new LockConfigError(
     hasCommand
       ? `Expected one key before "--", got ${show(key)} and ${show(word)}. A key with spaces needs quotes.`
@@ -62,12 +69,13 @@ function checkValue({ name, rawName, value, inlineValue }: OptionToken): void {
       `Expected ${rawName} without a value, ${butGot(value)} Write ${rawName}, or leave it out.`,
     );
   }
+
   const isMissing = value === undefined || (value.startsWith('-') && !inlineValue);
   const isInvalidDuration = /^\d+[a-z]$/.test(example) && !/\d/.test(value ?? '');
-  if (isMissing || isInvalidDuration)
-    throw new LockConfigError(
-      `Expected ${rawName} ${example} or the like, ${value === undefined ? 'got no value.' : butGot(value)}`,
-    );
+  if (isMissing || isInvalidDuration) {
+    const got = value === undefined ? 'got no value.' : butGot(value);
+    throw new LockConfigError(`Expected ${rawName} ${example} or the like, ${got}`);
+  }
 }
 
 function unknownOptionError(word: string): LockConfigError {
