@@ -83,7 +83,10 @@ export function allowProcessExit(client: OwnRedisClient): void {
     client.stream?.on?.('error', () => undefined);
     disconnect(reconnect);
   };
-  const unref = (): void => void client.stream?.unref?.();
+
+  const unref = (): void => {
+    client.stream?.unref?.();
+  };
   unref();
   client.on('connect', unref);
   client.on('reconnecting', () => (client as { reconnectTimeout?: NodeJS.Timeout | null }).reconnectTimeout?.unref());

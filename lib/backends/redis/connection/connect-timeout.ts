@@ -12,7 +12,9 @@ const FAILURES_PER_STEP = 4;
  * that a slow host is reached eventually: a DNS lookup may need longer, and so may the TLS handshakes of many clients at once.
  */
 export function connectTimeoutAfter(failures: number, timeout: number): number {
-  return Math.max(timeout, Math.min(timeout * (1 + Math.floor(failures / FAILURES_PER_STEP)), MAX_CONNECT_TIMEOUT));
+  const steps = Math.floor(failures / FAILURES_PER_STEP);
+  const grown = Math.min(timeout * (1 + steps), MAX_CONNECT_TIMEOUT);
+  return Math.max(timeout, grown);
 }
 
 type Timeouts = Partial<Record<'connectTimeout' | 'sentinelCommandTimeout', number>>;
@@ -23,13 +25,16 @@ export function connectTimeoutAdjuster(): (client: OwnRedisClient) => void {
   return (client) => {
     const options = (client.options ?? {}) as Timeouts;
     const { connectTimeout, sentinelCommandTimeout } = options;
-    const count = (sum: number): void => {
-      failures = sum;
-      if (connectTimeout) options.connectTimeout = connectTimeoutAfter(sum, connectTimeout);
-      if (sentinelCommandTimeout) options.sentinelCommandTimeout = connectTimeoutAfter(sum, sentinelCommandTimeout);
+    const setFailures = (count: number): void => {
+      failures = count;
+      if (connectTimeout) options.connectTimeout = connectTimeoutAfter(count, connectTimeout);
+      if (sentinelCommandTimeout) options.sentinelCommandTimeout = connectTimeoutAfter(count, sentinelCommandTimeout);
     };
-    count(failures);
-    client.on('error', (error) => /timed ?out/i.test(messageOf(error)) && count(failures + 1));
-    client.on('ready', () => count(0));
+
+    setFailures(failures);
+    client.on('error', (error) => {
+      if (/timed ?out/i.test(messageOf(error))) setFailures(failures + 1);
+    });
+    client.on('ready', () => setFailures(0));
   };
 }

@@ -76,11 +76,37 @@ export function createClient({
   const retries = grace === undefined ? {} : { maxRetriesPerRequest: 0, disableClientInfo: true };
   const timeout = Math.max(commandTimeout, 1_000); // connecting takes several round trips
   const timeouts = { connectTimeout: timeout, sentinelCommandTimeout: timeout };
+
   if (client) {
     if (isNodeRedis(client)) return connectLike(client, timeout);
     return duplicate(client, timeouts, { failoverDetector: true, ...retries });
   }
-  const { default: Redis, Cluster } = loadDriver<Driver>({
+
+  const { default: Redis, Cluster } = loadIoredis();
+  if (typeof Redis !== 'function') {
+    throw new LockConfigError(
+      'ioredis has no default export. If a test mocks it, use ioredis-mock, or LockTestingModule of nestlock/testing.',
+    );
+  }
+
+  const lazyConnect = true;
+  if (cluster) {
+    const redisOptions = { ...timeouts, ...(options as { redisOptions?: object }).redisOptions };
+    return configureCluster(
+      new Cluster(cluster, { clusterRetryStrategy: retryStrategy, ...options, redisOptions, lazyConnect }),
+    );
+  }
+
+  warnOfUnknown(Object.keys({ ...takeParameters(url ?? '').taken, ...options }), Redis);
+  const tls = sentinels && url?.startsWith('rediss:') && tlsOfSentinels(options);
+  const all = { ...DEFAULTS, ...timeouts, failoverDetector: true, ...tls, ...options, lazyConnect, ...retries };
+  const create = (rest: object): OwnRedisClient => (url === undefined ? new Redis(rest) : new Redis(url, rest));
+  const created = followNewestPrimary(create, sentinels ? { ...all, sentinels, name } : all);
+  return keepReconnecting(created);
+}
+
+function loadIoredis(): Driver {
+  return loadDriver<Driver>({
     caller: 'redisBackend',
     name: 'ioredis',
     versions: ['5', '6'],
@@ -93,23 +119,6 @@ export function createClient({
       }
     },
   });
-  if (typeof Redis !== 'function') {
-    throw new LockConfigError(
-      'ioredis has no default export. If a test mocks it, use ioredis-mock, or LockTestingModule of nestlock/testing.',
-    );
-  }
-  const lazyConnect = true;
-  if (cluster) {
-    const redisOptions = { ...timeouts, ...(options as { redisOptions?: object }).redisOptions };
-    return configureCluster(
-      new Cluster(cluster, { clusterRetryStrategy: retryStrategy, ...options, redisOptions, lazyConnect }),
-    );
-  }
-  warnOfUnknown(Object.keys({ ...takeParameters(url ?? '').taken, ...options }), Redis);
-  const tls = sentinels && url?.startsWith('rediss:') && tlsOfSentinels(options);
-  const all = { ...DEFAULTS, ...timeouts, failoverDetector: true, ...tls, ...options, lazyConnect, ...retries };
-  const create = (rest: object): OwnRedisClient => (url === undefined ? new Redis(rest) : new Redis(url, rest));
-  return keepReconnecting(followNewestPrimary(create, sentinels ? { ...all, sentinels, name } : all));
 }
 
 /** Matches the valid ioredis options that have no default value, and are therefore missing from `defaultOptions`. */
@@ -117,9 +126,12 @@ const WITHOUT_DEFAULT = /^(path|tls|Connector|scripts|monitor|preferredSlaves|hi
 
 /** Warns of unknown options, which ioredis silently ignores. A misspelt option may put the locks on another server or under other keys. */
 function warnOfUnknown(names: readonly string[], { defaultOptions: known }: Partial<Driver['default']>): void {
-  for (const name of known ? names : [])
-    if (!Object.hasOwn(known!, name) && !WITHOUT_DEFAULT.test(name))
-      warnOfMistake('ARGUMENT', `ioredis has no option "${name}", and ignores it. ${adviceOn(name, known!)}`.trimEnd());
+  if (!known) return;
+
+  for (const name of names) {
+    if (Object.hasOwn(known, name) || WITHOUT_DEFAULT.test(name)) continue;
+    warnOfMistake('ARGUMENT', `ioredis has no option "${name}", and ignores it. ${adviceOn(name, known)}`.trimEnd());
+  }
 }
 
 /** Creates a client for the Cluster that a node belongs to, with the connection settings of that node's client. */
@@ -147,6 +159,7 @@ function duplicate(client: RedisClient, nodeOptions: object, rest: object = {}):
   const create = client.duplicate.bind(client) as (...args: unknown[]) => OwnRedisClient;
   const options = { lazyConnect: true, ...nodeOptions, ...rest };
   if (!('status' in client)) return create(); // ioredis-mock: pass no options, since `undefined` values would override its defaults
+
   if (!isCluster(client)) {
     const all = { ...without(NOT_COPIED, client.options), ...DEFAULTS, ...options, ...databaseOf(client) };
     const copy = keepReconnecting(followNewestPrimary(create, all));
@@ -156,6 +169,7 @@ function duplicate(client: RedisClient, nodeOptions: object, rest: object = {}):
     });
     return copy;
   }
+
   const redisOptions = { ...without(NOT_COPIED, client.options?.redisOptions), ...nodeOptions }; // ioredis 5 does not merge `redisOptions`
   const copyOptions = {
     ...without(NOT_COPIED, client.options),
@@ -175,6 +189,7 @@ function databaseOf(client: RedisClient): { readonly db?: number } {
   const { prevCondition, condition } = client as { prevCondition?: Selection | null; condition?: Selection | null };
   const db = (prevCondition ?? condition)?.select;
   if (db !== undefined) return { db };
+
   const hasConnected = ['connecting', 'connect', 'ready'].includes(client.status);
   // Only a real client has the `isCluster` property, so a mock does not cause this error.
   if (hasConnected && 'isCluster' in client) throw unsupportedDriver('ioredis or iovalkey', 'the selected database');
@@ -189,19 +204,24 @@ function keepReconnecting(client: OwnRedisClient): OwnRedisClient {
   const disconnect = client.disconnect.bind(client);
   let isClosed = false;
   let attempts = 0;
+
   client.disconnect = (reconnect = false) => {
     isClosed ||= !reconnect;
     disconnect(reconnect);
   };
   allowProcessExit(client);
   connectTimeoutAdjuster()(client);
-  client.on('ready', () => (attempts = 0));
+
+  client.on('ready', () => {
+    attempts = 0;
+  });
   client.on('end', () => {
     if (isClosed) return;
     const connect = (): void => {
       if (!isClosed) client.connect().catch(() => undefined); // a failure emits `end` again
     };
-    setTimeout(connect, retryStrategy(++attempts)).unref();
+    attempts++;
+    setTimeout(connect, retryStrategy(attempts)).unref();
   });
   return client;
 }
@@ -210,6 +230,7 @@ function keepReconnecting(client: OwnRedisClient): OwnRedisClient {
 function configureCluster(client: OwnRedisClient): OwnRedisClient {
   client.on('+node', allowProcessExit);
   client.on('+node', connectTimeoutAdjuster());
+
   const subscribe = client.subscribe.bind(client);
   client.subscribe = async (...channels) => {
     const answer = await subscribe(...channels);

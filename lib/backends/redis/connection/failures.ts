@@ -92,7 +92,8 @@ function knownErrorOf(error: unknown): (typeof KNOWN_ERRORS)[number] | undefined
 
 /** Checks whether an error is known to be permanent, so that a retry would fail too. */
 export function isPermanent(error: unknown): boolean {
-  return (knownErrorOf(error)?.[1] ?? 'retry') !== 'retry';
+  const reaction = knownErrorOf(error)?.[1];
+  return reaction !== undefined && reaction !== 'retry';
 }
 
 /** Checks for a permanent error, an error that the server attributes to a script, or a command that a provider has disabled. */
@@ -105,7 +106,8 @@ export function isRefusal(error: unknown): boolean {
 
 /** Checks whether an error is known to be temporary, such as LOADING or OOM. */
 export function isTemporary(error: unknown): boolean {
-  return knownErrorOf(error)?.[1] === 'retry' || /\b(LOADING|BUSY|MASTERDOWN)\b/.test(messageOf(error));
+  const reaction = knownErrorOf(error)?.[1];
+  return reaction === 'retry' || /\b(LOADING|BUSY|MASTERDOWN)\b/.test(messageOf(error));
 }
 
 /** Checks whether the primary has become a replica. Reconnecting may reach the new primary. */

@@ -22,9 +22,10 @@ export function addressOf(client: Pick<RedisClient, 'options'>): string {
 export function locationOf(client: RedisClient, { client: application }: Pick<RedisSettings, 'client'>): string {
   const options = { ...(application as RedisClient | undefined)?.options, ...client.options } as Address;
   const { sentinels, name = 'mymaster', db, database = db ?? 0, socket = options } = options;
+
   if (isCluster(client)) {
     const nodes = client.nodes('master').map((node) => hostOf((node.options ?? {}) as Address));
-    return `a Redis Cluster${nodes.length > 0 ? ` of ${nodes.join(', ')}` : ''}`;
+    return nodes.length > 0 ? `a Redis Cluster of ${nodes.join(', ')}` : 'a Redis Cluster';
   }
   if (Array.isArray(sentinels)) return `Redis, "${name}" of the sentinels ${sentinels.map(hostOf).join(', ')}`;
   if (sentinels) return 'Redis with Sentinel';

@@ -99,7 +99,8 @@ const OTHER_CLIENTS: readonly (readonly [property: string, advice: string])[] = 
 
 function adviceFor(value: unknown): string {
   if (typeof value !== 'object' || value === null) return '';
-  return ` ${OTHER_CLIENTS.find(([property]) => property === '' || property in value)![1]}`;
+  const [, advice] = OTHER_CLIENTS.find(([property]) => property === '' || property in value)!;
+  return ` ${advice}`;
 }
 
 const address: Check<RedisAddress> = (name, value) => {
@@ -110,7 +111,7 @@ const address: Check<RedisAddress> = (name, value) => {
 };
 
 const node: Check<string | RedisAddress> = (name, value) =>
-  (typeof value === 'string' ? plainUrl : address)(name, value);
+  typeof value === 'string' ? plainUrl(name, value) : address(name, value);
 
 function list<T>(check: Check<T>): Check<readonly T[]> {
   return (name, value) => {
@@ -153,18 +154,23 @@ export function resolveRedisOptions(
 ): RedisSettings {
   if (typeof target === 'string' || target instanceof URL) return resolveRedisOptions({ url: String(target) });
   if (isClient(target)) return resolveRedisOptions({ client: target });
-  if (typeof target !== 'object' || target === null || ['on', 'get', 'then'].some((method) => method in target)) {
+
+  const isOptions =
+    typeof target === 'object' && target !== null && !['on', 'get', 'then'].some((method) => method in target);
+  if (!isOptions) {
     throw new LockConfigError(
       `Expected the argument of redisBackend() to be a URL such as "redis://localhost:6379", ${CLIENTS}, or options, ` +
         `${butGot(target)}${adviceFor(target)}`,
     );
   }
+
   const given = resolveOptions('redisBackend', target, OPTIONS);
   const { options, name, commandTimeout } = given;
   checkSources('redisBackend', target, ['client', 'url', 'cluster', 'sentinels']);
   if (name !== undefined && !given.sentinels) throw new LockConfigError('"name" can only be used with "sentinels".');
-  for (const { db } of [takeParameters(given.url?.url ?? '').taken, (options ?? {}) as { db?: unknown }])
-    if (Number.isNaN(Number.parseInt(String(db ?? 0), 10))) throw expected('db', 'the number of a database', db); // NaN would crash ioredis
+  checkDatabase(takeParameters(given.url?.url ?? '').taken);
+  checkDatabase(options ?? {});
+
   const { grace = given.url?.grace } = given;
   const wholeGrace = grace === undefined ? undefined : Math.ceil(grace); // Redis only accepts whole ms
   return {
@@ -177,8 +183,15 @@ export function resolveRedisOptions(
   };
 }
 
+/** Rejects a `db` that is not a number, because NaN would crash ioredis. */
+function checkDatabase({ db }: { readonly db?: unknown }): void {
+  const parsed = Number.parseInt(String(db ?? 0), 10);
+  if (Number.isNaN(parsed)) throw expected('db', 'the number of a database', db);
+}
+
 function resolveReplicas(replicas: unknown, commandTimeout: number): Replicas | undefined {
   if (replicas === undefined) return undefined;
+
   const given = replicas as NonNullable<RedisBackendOptions['replicas']>;
   const { atLeast, timeout } = checkNames('"replicas"', given, { atLeast: 0, timeout: 0 });
   const ms = duration(1)('replicas.timeout', timeout ?? commandTimeout / 2);

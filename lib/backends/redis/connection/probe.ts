@@ -24,14 +24,22 @@ export class ConnectionProbe {
   /** Checks all connections, unless a check is already running. */
   check(): void {
     if (this.#startedAt > -Infinity) return;
-    this.#startedAt = this.#repliedAt = systemClock.now();
+    const now = systemClock.now();
+    this.#repliedAt = now;
+    this.#startedAt = now;
+
     const { client } = this;
     const nodes = (isCluster(client) ? client.nodes('all') : [client]) as OwnRedisClient[];
     const reconnects = nodes.map(ping);
+
     const finish = (): void => {
       const left = this.#repliedAt + this.timeout - systemClock.now();
-      // `setImmediate` lets the client first read the replies that arrived while the event loop was blocked.
-      if (left > 0) return void systemClock.setTimeout(() => setImmediate(finish), left).unref?.();
+      if (left > 0) {
+        // `setImmediate` lets the client first read the replies that arrived while the event loop was blocked.
+        systemClock.setTimeout(() => setImmediate(finish), left).unref?.();
+        return;
+      }
+
       this.#startedAt = -Infinity;
       for (const reconnectIfDead of reconnects) reconnectIfDead();
     };
@@ -43,8 +51,11 @@ export class ConnectionProbe {
 function ping(node: OwnRedisClient): () => void {
   const { status } = node;
   let isAlive = status !== 'ready' && status !== 'connect'; // a node that is not connected needs no forced reconnection
-  const onAnswer = (): void => void (isAlive = true);
+  const onAnswer = (): void => {
+    isAlive = true;
+  };
   if (status === 'ready') node.info().then(onAnswer, onAnswer);
+
   return () => {
     if (!isAlive && node.status === status) node.disconnect(true);
   };

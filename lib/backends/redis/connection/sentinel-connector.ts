@@ -31,6 +31,7 @@ export function followNewestPrimary(create: (options: object) => OwnRedisClient,
       'ARGUMENT',
       'With a custom "Connector", nestlock cannot detect a sentinel that names an old primary.',
     );
+
   let connectedAt = 0;
   const client = create({
     ...options,
@@ -39,7 +40,9 @@ export function followNewestPrimary(create: (options: object) => OwnRedisClient,
     reconnectOnError: (error: Error) =>
       mayBeReplaced(error, connectedAt) || (options.reconnectOnError?.(error) ?? false),
   });
-  client.on('ready', () => (connectedAt = systemClock.now()));
+  client.on('ready', () => {
+    connectedAt = systemClock.now();
+  });
   return client;
 }
 
@@ -53,6 +56,7 @@ class SentinelConnector {
     const { name, sentinels, natMap } = options;
     if (!name || !sentinels?.length)
       throw new LockConfigError('Sentinel needs a "name" and at least one address in "sentinels".');
+
     this.#sentinels = new Sentinels({
       name,
       addresses: sentinels.map((each) => ({ ...each, host: each.host ?? 'localhost', port: each.port ?? 26_379 })),
@@ -69,7 +73,11 @@ class SentinelConnector {
     try {
       const address = await this.#sentinels.findPrimary();
       this.#socket = enableTLSForSentinelMode && tls ? connectTls({ ...address, ...tls }) : connect(address);
-      return this.#socket.on('error', (error) => (this.firstError = error)).on('close', () => this.#sentinels.close());
+      this.#socket.on('error', (error) => {
+        this.firstError = error;
+      });
+      this.#socket.on('close', () => this.#sentinels.close());
+      return this.#socket;
     } catch (error) {
       this.firstError = new Error(`No sentinel named a primary. Last error: ${messageOf(error)}`); // no `cause`: it may hold a password
       return new Socket().destroy();
@@ -95,20 +103,37 @@ class SentinelConnector {
       sentinelCommandTimeout: commandTimeout,
     } = this.options;
     const client = createSentinelClient!({
-      ...{ family, ...address, username, password, tls, protocol, connectTimeout, commandTimeout, disconnectTimeout },
-      ...{ retryStrategy: null, enableReadyCheck: false, disableClientInfo: true, maintNotifications: 'disabled' },
+      family,
+      ...address,
+      username,
+      password,
+      tls,
+      protocol,
+      connectTimeout,
+      commandTimeout,
+      disconnectTimeout,
+      retryStrategy: null,
+      enableReadyCheck: false,
+      disableClientInfo: true,
+      maintNotifications: 'disabled',
     });
+
     let reason: Error | undefined; // the underlying error: a failed command only says that the connection is closed
-    client.on('error', (error: Error) => (reason ??= error));
+    client.on('error', (error: Error) => {
+      reason ??= error;
+    });
     client.on('end', onClose);
     allowProcessExit(client);
+
     return {
       ask: (...words) => client.call('sentinel', ...words).catch((error: Error) => Promise.reject(reason ?? error)),
       subscribe(channel, listener) {
         client.on('message', (_, text: string) => listener(text));
         return client.subscribe(channel);
       },
-      close: () => void (client.status === 'end' || client.disconnect()),
+      close: () => {
+        if (client.status !== 'end') client.disconnect();
+      },
     };
   }
 }

@@ -42,13 +42,15 @@ export async function newestOf<T extends PrimaryAddress>(asked: readonly Promise
   });
   const pause = (): Promise<void> => sleepUnref(systemClock, EXTRA_REPLY_WAIT + systemClock.now() - since);
   await Promise.race([Promise.allSettled(asked), first.then(pause)]);
+
   const votes = ({ host, port }: T): number =>
     answers.filter((each) => each.host === host && each.port === port).length;
-  const isChosen = (each: T): boolean => votes(each) > asked.length / 2;
-  const isDecided = answers.some(isChosen);
-  const [newest] = answers
-    .filter((each) => !each.isDown || !isDecided || isChosen(each))
-    .sort((a, b) => b.epoch - a.epoch || votes(b) - votes(a));
+  const hasMajority = (each: T): boolean => votes(each) > asked.length / 2;
+  const isDecided = answers.some(hasMajority);
+  const isStale = (each: T): boolean => Boolean(each.isDown) && isDecided && !hasMajority(each);
+
+  const candidates = answers.filter((each) => !isStale(each));
+  const [newest] = candidates.sort((a, b) => b.epoch - a.epoch || votes(b) - votes(a));
   return newest ?? asked.at(-1)!;
 }
 
@@ -75,13 +77,18 @@ interface SentinelSettings {
 export type AddressMap = Readonly<Record<string, RedisAddress>> | ((address: string) => RedisAddress | undefined);
 
 export function mapAddress({ host, port }: RedisAddress, map: AddressMap | undefined): RedisAddress {
-  return (typeof map === 'function' ? map(`${host}:${port}`) : map?.[`${host}:${port}`]) ?? { host, port };
+  const address = `${host}:${port}`;
+  const mapped = typeof map === 'function' ? map(address) : map?.[address];
+  return mapped ?? { host, port };
 }
 
 const isSame = (a: RedisAddress, b?: RedisAddress): boolean => a.host === b?.host && Number(a.port) === Number(b.port);
 
 /** Reads a field from a reply that is a flat list of names and values. */
-const fieldOf = (reply: unknown, name: string): string => (reply as string[])[(reply as string[]).indexOf(name) + 1]!;
+function fieldOf(reply: unknown, name: string): string {
+  const list = reply as string[];
+  return list[list.indexOf(name) + 1]!;
+}
 
 /** The state of one search for the primary. It is kept until the next search or `close`. */
 interface Search {
@@ -102,11 +109,14 @@ export class Sentinels {
   /** Asks all sentinels in parallel. Rejects with the last sentinel's error if none names a primary. */
   async findPrimary(): Promise<RedisAddress> {
     this.close();
-    const search: Search = (this.#search = { connections: new Set() });
+    const search: Search = { connections: new Set() };
+    this.#search = search;
+
     try {
       const { host, port } = await newestOf(this.#addresses.map((address) => this.#query(address, search)));
       if (search.isOutdated || search !== this.#search) throw new Error('The search for the primary was interrupted');
-      return (search.primary = { host, port });
+      search.primary = { host, port };
+      return search.primary;
     } catch (error) {
       if (search === this.#search) this.close();
       throw error;
@@ -122,14 +132,17 @@ export class Sentinels {
   async #query(address: RedisAddress, search: Search, delay: number = RECONNECT_DELAY[0]): Promise<PrimaryAddress> {
     const { name, discovers, connect, onSwitch } = this.settings;
     const close = (): void => {
-      if (!search.connections.delete(connection)) return;
+      const wasOpen = search.connections.delete(connection);
+      if (!wasOpen) return;
       connection.close();
+
       const next = Math.min(2 * delay, RECONNECT_DELAY[1]);
       if (onSwitch && search === this.#search)
         systemClock.setTimeout(() => this.#watch(address, search, next), delay).unref?.();
     };
     const connection = connect(address, close);
     search.connections.add(connection);
+
     try {
       // Take the address from `get-master-addr-by-name`. `SENTINEL MASTER` reports the new epoch with the old address during a failover,
       // and the Redis user may not be allowed to run it.
@@ -140,10 +153,16 @@ export class Sentinels {
       ]);
       if (!primary) throw new Error('No such master with that name');
       for (const other of others) this.#add(other, search);
-      const onSubscribed = (): void => void (delay = RECONNECT_DELAY[0]);
-      if (onSwitch)
+
+      if (onSwitch) {
+        const onSubscribed = (): void => {
+          delay = RECONNECT_DELAY[0];
+        };
         connection.subscribe('+switch-master', (text) => this.#onSwitch(text, search)).then(onSubscribed, close);
-      else close();
+      } else {
+        close();
+      }
+
       const epoch = state ? Number(fieldOf(state, 'config-epoch')) : -1;
       const isDown = Boolean(state) && /\b[so]_down\b/.test(fieldOf(state, 'flags'));
       return { ...this.#mapAddress(...primary), epoch, isDown };
@@ -168,8 +187,9 @@ export class Sentinels {
   /** Handles a `+switch-master` message: the primary's name, its old host and port, and its new host and port. */
   #onSwitch(text: string, search: Search): void {
     const [, name, host = '', port = ''] = /^(.*) \S+ \S+ (\S+) (\S+)$/.exec(text) ?? [];
-    if (name !== this.settings.name || search !== this.#search || isSame(this.#mapAddress(host, port), search.primary))
-      return;
+    if (name !== this.settings.name || search !== this.#search) return;
+    if (isSame(this.#mapAddress(host, port), search.primary)) return;
+
     search.isOutdated = true;
     this.settings.onSwitch!();
   }

@@ -33,11 +33,14 @@ const SOCKET_SCHEME = /^(?:\w+[+-])?(?:unix|socket):\/\/(?=\/)/i;
 export const plainUrl: Check<string> = (name, value) => {
   const path = typeof value === 'string' ? unwrapped(value).replace(SOCKET_SCHEME, '') : '';
   if (path.startsWith('/')) return path;
+
   const { url: clean, mode } = takeTls(networkUrl(name, value));
-  if (mode !== undefined && mode !== 'off' && clean.startsWith('redis:'))
+  const asksForTls = mode !== undefined && mode !== 'off';
+  if (asksForTls && clean.startsWith('redis:'))
     throw new LockConfigError(
       `The URL in "${name}" asks for TLS. Then it begins with "rediss://", not with "redis://".`,
     );
+
   const { pathname } = new URL(clean);
   if (/^\/?\d*$/.test(pathname)) return clean;
   throw new LockConfigError(`The URL in "${name}" must end with the number of a database, got ${show(pathname)}.`); // ioredis would use 0
@@ -54,9 +57,11 @@ const DEFAULT_SENTINEL_PORT = 26_379;
 /** Parses a URL that may list several sentinels: `redis://s1,s2:26380/0?sentinel=mymaster&grace=30s`. */
 export const redisUrl: Check<RedisUrl> = (name, value) => {
   if (typeof value !== 'string' && !(value instanceof URL)) return { url: plainUrl(name, value) };
+
   const { url, taken } = takeParameters(unwrapped(String(value)), (parameter) => OWN_PARAMETER.test(parameter));
   const { sentinel, grace } = resolveOptions(`the URL in "${name}"`, taken, PARAMETERS);
   if (sentinel === undefined) return { url: plainUrl(name, url), grace };
+
   const [, before = '', hosts = '', after = ''] = /^([^/?]*\/\/(?:[^/?]*@)?)([^/?]*)(.*)$/s.exec(url) ?? [];
   const urls = hosts.split(',').map((host) => plainUrl(name, before + host.trim() + after));
   const sentinels = urls.map((each) => {

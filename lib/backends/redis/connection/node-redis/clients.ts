@@ -88,7 +88,9 @@ export function copyOf(client: SingleClient, socket: object = {}): SingleClient 
     ...without(NOT_COPIED, client.options),
     socket: {
       ...client.options?.socket, // includes the TLS options
-      ...{ reconnectStrategy: false, socketTimeout: undefined, keepAlive: undefined },
+      reconnectStrategy: false,
+      socketTimeout: undefined,
+      keepAlive: undefined,
       ...socket,
     },
     commandOptions: { timeout: undefined }, // disables node-redis's default timeout for each command
@@ -102,21 +104,25 @@ export function copyOf(client: SingleClient, socket: object = {}): SingleClient 
 export function discoveryClientOf(cluster: ClusterClient, connectTimeout: number): ClusterClient {
   const { defaults } = cluster._options;
   const socket = { ...defaults?.socket, reconnectStrategy: false, socketTimeout: SEARCH_TIMEOUT / 2, connectTimeout };
-  const map = cluster.duplicate({
+
+  const client = cluster.duplicate({
     defaults: { ...defaults, socket },
     minimizeConnections: true,
     useReplicas: false,
     clientSideCache: undefined,
   });
-  map.on('error', ignore);
-  return map;
+  client.on('error', ignore);
+  return client;
 }
 
 /** Connects a client. Rejects with the underlying error, which node-redis only reports in an `error` event. */
 export async function connected(search: Client, timeout = SEARCH_TIMEOUT): Promise<void> {
   let reason: unknown;
-  const onError = (error: unknown): void => void (reason = error);
+  const onError = (error: unknown): void => {
+    reason = error;
+  };
   search.on('error', onError);
+
   try {
     await timeouts.limit(timeout, search.connect(), () => new Error(`no answer within ${timeout} ms`));
   } catch (error) {

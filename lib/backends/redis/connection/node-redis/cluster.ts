@@ -35,7 +35,10 @@ export class NodeRedisCluster extends NodeRedisCommands implements RedisClusterC
 
   /** Discovers the nodes. Never rejects. */
   connect(): Promise<void> {
-    return (this.#refreshing ??= this.#refresh().finally(() => (this.#refreshing = undefined)));
+    this.#refreshing ??= this.#refresh().finally(() => {
+      this.#refreshing = undefined;
+    });
+    return this.#refreshing;
   }
 
   nodes(): NodeRedisConnection[] {
@@ -72,15 +75,10 @@ export class NodeRedisCluster extends NodeRedisCommands implements RedisClusterC
         this.#discoveryClient = discoveryClientOf(this.client, connectTimeoutAfter(this.#attempts, this.timeout));
       await connected(this.#discoveryClient);
       if (this.#isClosed) return;
+
       this.#attempts = 0;
-      this.#slots = this.#discoveryClient.slots.map(({ master }) => master.address);
-      const addresses = new Set(this.#discoveryClient.masters.map(({ address }) => address));
-      for (const address of addresses) this.#node(address);
-      for (const [address, node] of this.#nodes) {
-        if (addresses.has(address)) continue;
-        this.#nodes.delete(address);
-        node.disconnect();
-      }
+      this.#adoptDiscoveredNodes();
+
       if (this.status === 'ready') return;
       this.status = 'ready';
       this.emit('ready');
@@ -88,7 +86,26 @@ export class NodeRedisCluster extends NodeRedisCommands implements RedisClusterC
       if (this.#isClosed) return;
       this.emit('error', error);
       if (this.status === 'ready') return; // the next lost connection triggers another refresh
-      systemClock.setTimeout(() => this.#isClosed || void this.connect(), retryStrategy(++this.#attempts)).unref?.();
+
+      const retry = (): void => {
+        if (!this.#isClosed) void this.connect();
+      };
+      this.#attempts++;
+      systemClock.setTimeout(retry, retryStrategy(this.#attempts)).unref?.();
+    }
+  }
+
+  /** Updates the slots, connects to new primaries, and disconnects from all other nodes. */
+  #adoptDiscoveredNodes(): void {
+    this.#slots = this.#discoveryClient.slots.map(({ master }) => master.address);
+
+    const addresses = new Set(this.#discoveryClient.masters.map(({ address }) => address));
+    for (const address of addresses) this.#node(address);
+
+    for (const [address, node] of this.#nodes) {
+      if (addresses.has(address)) continue;
+      this.#nodes.delete(address);
+      node.disconnect();
     }
   }
 
@@ -99,16 +116,18 @@ export class NodeRedisCluster extends NodeRedisCommands implements RedisClusterC
   #node(address: string): NodeRedisConnection {
     const known = this.#nodes.get(address);
     if (known) return known;
-    const source = async (client: SingleClient | undefined, failures: number): Promise<SingleClient> =>
-      copyOf(client ?? (await this.#clientFor(address)), {
-        connectTimeout: connectTimeoutAfter(failures, this.timeout),
-      });
+
+    const source = async (last: SingleClient | undefined, failures: number): Promise<SingleClient> => {
+      const original = last ?? (await this.#clientFor(address));
+      return copyOf(original, { connectTimeout: connectTimeoutAfter(failures, this.timeout) });
+    };
     const node = new NodeRedisConnection(source, this.keyPrefix);
     node.on('error', (error) => this.emit('error', error));
     node.on('close', () => {
       this.emit('-node');
       void this.connect(); // another node may have replaced this node
     });
+
     this.#nodes.set(address, node);
     return node;
   }
@@ -133,6 +152,7 @@ export class NodeRedisCluster extends NodeRedisCommands implements RedisClusterC
     const slot = slotOf(`${this.keyPrefix}${String(script[3])}`);
     const address = this.#slots[slot];
     let node = address === undefined ? this.#anyNode() : this.#node(address);
+
     for (let redirections = 0; ; redirections++) {
       try {
         return await run(node);
@@ -140,6 +160,7 @@ export class NodeRedisCluster extends NodeRedisCommands implements RedisClusterC
         const [, kind, other] = /^(MOVED|ASK) \d+ (\S+)/.exec(messageOf(error)) ?? [];
         if (other === undefined) throw error;
         if (redirections === MAX_REDIRECTIONS) throw new Error(`Too many Cluster redirections: ${messageOf(error)}`);
+
         node = this.#node(other);
         if (kind === 'ASK') {
           node.call(['asking']).catch(() => undefined); // ASKING applies to the next command only
@@ -158,7 +179,9 @@ function slotOf(key: string): number {
   let crc = 0;
   for (const byte of Buffer.from(tag)) {
     crc ^= byte << 8;
-    for (let bit = 0; bit < 8; bit++) crc = crc & 0x8000 ? (crc << 1) ^ 0x1021 : crc << 1;
+    for (let bit = 0; bit < 8; bit++) {
+      crc = crc & 0x8000 ? (crc << 1) ^ 0x1021 : crc << 1;
+    }
   }
   return crc & 0x3fff;
 }

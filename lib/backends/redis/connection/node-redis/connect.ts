@@ -12,18 +12,21 @@ export function connectLike(client: NodeRedisClient, timeout: number): OwnRedisC
     if (!Array.isArray(client._options?.rootNodes)) throw unsupportedDriver('node-redis', 'the Cluster options');
     return new NodeRedisCluster(client, keyPrefixOf(client, client._options), timeout);
   }
+
   if (!isSentinel(client)) {
     const single = client as SingleClient;
     const copy = (failures: number): SingleClient =>
       copyOf(single, { connectTimeout: connectTimeoutAfter(failures, timeout) });
     return new NodeRedisConnection(async (_, failures) => copy(failures), keyPrefixOf(single, single.options));
   }
+
   const sentinels = new NodeRedisSentinels(client, timeout, () => connection.disconnect(true));
   const keyPrefix = keyPrefixOf(client, sentinels.options);
   const connection = new NodeRedisConnection((_, failures) => sentinels.primary(failures), keyPrefix, {
     sentinels: true,
   });
-  return connection.on('end', () => sentinels.close());
+  connection.on('end', () => sentinels.close());
+  return connection;
 }
 
 /** Reads the key prefix from the private `_keyPrefix` field, because node-redis before 6.1 ignores the `keyPrefix` option. */

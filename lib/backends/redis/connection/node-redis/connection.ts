@@ -83,6 +83,7 @@ export class NodeRedisConnection extends NodeRedisCommands implements OwnRedisCl
   disconnect(reconnect = false): void {
     const { status } = this;
     if (status === 'end') return;
+
     const isConnected = status === 'ready' || status === 'connect';
     if (reconnect && isConnected) this.#retry();
     if (!reconnect) this.#end();
@@ -96,9 +97,12 @@ export class NodeRedisConnection extends NodeRedisCommands implements OwnRedisCl
 
   #send(command: readonly unknown[]): Promise<unknown> {
     if (this.status !== 'ready') return Promise.reject(this.#lastError ?? new Error('Not connected'));
+
     const args = command.map(String);
-    const keys = this.keyPrefix !== '' && args[0]!.startsWith('eval') ? Number(args[2]) : 0;
-    for (let i = 3; i < 3 + keys; i++) args[i] = this.keyPrefix + args[i];
+    const needsPrefix = this.keyPrefix !== '' && args[0]!.startsWith('eval');
+    const keyCount = needsPrefix ? Number(args[2]) : 0;
+    for (let i = 3; i < 3 + keyCount; i++) args[i] = this.keyPrefix + args[i];
+
     const reply = this.#client!.sendCommand(args);
     reply.catch(this.#onCommandError);
     return reply;
@@ -110,7 +114,9 @@ export class NodeRedisConnection extends NodeRedisCommands implements OwnRedisCl
   };
 
   /** The listener that all subscriptions share, so that node-redis calls it only once per message. */
-  readonly #onMessage = (text: string, channel: string): void => void this.emit('message', channel, text);
+  readonly #onMessage = (text: string, channel: string): void => {
+    this.emit('message', channel, text);
+  };
 
   async #connect(): Promise<void> {
     this.status = 'connecting';
@@ -118,11 +124,14 @@ export class NodeRedisConnection extends NodeRedisCommands implements OwnRedisCl
       const client = await this.source(this.#client, this.#failures);
       if (client !== this.#client) this.#use(client);
       if (client.isOpen) client.destroy();
+
       if (!this.#isClosed) await client.connect();
       if (this.#isClosed) {
         if (client.isOpen) client.destroy();
-        return this.#end();
+        this.#end();
+        return;
       }
+
       this.status = 'ready';
       this.#failures = 0;
       this.#connectedAt = systemClock.now();
@@ -136,6 +145,7 @@ export class NodeRedisConnection extends NodeRedisCommands implements OwnRedisCl
   #use(client: SingleClient): void {
     if (this.#client?.isOpen) this.#client.destroy();
     this.#client = client;
+
     client.on('connect', () => {
       if (this.status === 'connecting') this.status = 'connect';
     });
@@ -163,10 +173,12 @@ export class NodeRedisConnection extends NodeRedisCommands implements OwnRedisCl
   #retry(): void {
     this.status = 'reconnecting';
     this.emit('close');
+
     const connect = (): void => {
       if (!this.#isClosed) this.#attempt = this.#connect();
     };
     const delayFactor = 'sentinels' in this.options ? 4 : 1; // retry less often: node-redis needs 0.1 s of CPU time to query sentinels
-    systemClock.setTimeout(connect, retryStrategy(delayFactor * ++this.#failures)).unref?.();
+    this.#failures++;
+    systemClock.setTimeout(connect, retryStrategy(delayFactor * this.#failures)).unref?.();
   }
 }

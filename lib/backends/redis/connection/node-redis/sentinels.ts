@@ -25,6 +25,7 @@ function optionsOf({ duplicate, _self, _execute }: SentinelClient): SentinelOpti
     readonly _self = _self;
     constructor(readonly options?: SentinelOptions) {}
   }
+
   try {
     const { options } = duplicate.call(new Duplicate() as never, {}) as unknown as Duplicate;
     if (options?.name && Array.isArray(options.sentinelRootNodes) && typeof _execute === 'function') return options;
@@ -48,7 +49,8 @@ export class NodeRedisSentinels {
     private readonly timeout: number,
     onSwitch: () => void,
   ) {
-    const { name, sentinelRootNodes: addresses, nodeAddressMap: addressMap } = (this.options = optionsOf(sentinel));
+    this.options = optionsOf(sentinel);
+    const { name, sentinelRootNodes: addresses, nodeAddressMap: addressMap } = this.options;
     const connect = this.#connect.bind(this);
     this.#sentinels = new Sentinels({ name, addresses, addressMap, discovers: false, connect, onSwitch });
   }
@@ -69,6 +71,7 @@ export class NodeRedisSentinels {
     const { sentinelRootNodes: nodes, sentinelClientOptions, nodeClientOptions } = this.options;
     const first = failures % nodes.length; // rotates the sentinels, since the first may name an unreachable primary
     const within = (options?: ClientOptions): object => ({ ...options, socket: { ...options?.socket, ...socket } });
+
     const search = this.sentinel.duplicate({
       sentinelRootNodes: [...nodes.slice(first), ...nodes.slice(0, first)],
       sentinelClientOptions: within(sentinelClientOptions),
@@ -81,6 +84,7 @@ export class NodeRedisSentinels {
       clientSideCache: undefined,
     });
     search.on('error', ignore);
+
     try {
       await connected(search, socket.connectTimeout);
       return await search._execute(false, (primary) => Promise.resolve(copyOf(primary)));
@@ -101,11 +105,14 @@ export class NodeRedisSentinels {
     });
     client.unref();
     client.on('error', onClose);
+
     const ready = connected(client, timeout); // node-redis has no timeout for the first reply
     return {
       ask: (...words) => ready.then(() => client.sendCommand(['sentinel', ...words])),
       subscribe: (channel, listener) => client.subscribe(channel, listener),
-      close: () => void (client.isOpen && client.destroy()),
+      close: () => {
+        if (client.isOpen) client.destroy();
+      },
     };
   }
 }
