@@ -21,6 +21,7 @@ export function attachLocks<T extends object>(object: T, locks: Locks, instance?
   if (typeof (locks as Partial<Locks> | undefined)?.run !== 'function')
     throw expected('locks', 'a LockService, or a mock with run()', locks);
   checkInstance(instance);
+
   attachRef(object, new LockServiceRef(instance, locks));
   const backend = jobsOf.get(locks)?.backend;
   if (backend?.name === 'memory') testBackends.add(backend); // any other store may be shared with other processes

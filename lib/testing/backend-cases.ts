@@ -49,7 +49,14 @@ const ALL_CASES = [
 export function lockBackendCases(capabilities: readonly LockBackendCapability[]): readonly LockBackendCase[] {
   const has = new Set(capabilities);
   if (has.has('fifo')) has.add('fair');
-  return ALL_CASES.filter(
-    ({ needs = [], lacks }) => needs.every((each) => has.has(each)) && !(lacks && has.has(lacks)),
-  ).map(({ run, ...rest }) => ({ needs: [], ...rest, run: (harness) => CaseContext.run(harness, run) }));
+
+  const applicable = ALL_CASES.filter(({ needs = [], lacks }) => {
+    if (lacks && has.has(lacks)) return false;
+    return needs.every((each) => has.has(each));
+  });
+  return applicable.map(({ run, ...rest }) => ({
+    needs: [],
+    ...rest,
+    run: (harness) => CaseContext.run(harness, run),
+  }));
 }

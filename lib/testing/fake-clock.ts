@@ -39,12 +39,14 @@ export class FakeClock implements Clock {
   async advance(ms: number): Promise<void> {
     const until = this.#now + toMs(ms);
     await settle();
+
     for (let timer = this.#next(until); timer; timer = this.#next(until)) {
       this.#now = Math.max(this.#now, timer.at);
       this.#timers.delete(timer);
       timer.callback();
       await settle();
     }
+
     this.#now = Math.max(this.#now, until); // a callback may have moved the clock past `until` with stall()
   }
 
@@ -56,7 +58,8 @@ export class FakeClock implements Clock {
   #next(until: number): FakeTimer | undefined {
     let next: FakeTimer | undefined;
     for (const timer of this.#timers) {
-      if (timer.at <= until && (!next || timer.at < next.at)) next = timer;
+      const isDue = timer.at <= until;
+      if (isDue && (!next || timer.at < next.at)) next = timer;
     }
     return next;
   }

@@ -76,10 +76,12 @@ class FaultyBackend implements LockBackend {
     this.clock = inner.clock ?? systemClock;
     this.attempts = inner.attempts;
     this.transactional = inner.transactional === true;
+
     if (inner.inspect) this.inspect = (key) => this.#withFault(faults.inspect, () => inner.inspect!(key));
     if (inner.list) this.list = (prefix) => this.#list(prefix);
     if (inner.free) this.free = (key) => this.#withFault(faults.inspect, () => inner.free!(key));
     if (inner.resume) this.resume = (claim) => this.#withFault(faults.acquire, () => this.#wrap(inner.resume!(claim)));
+
     if (inner.recall) {
       this.recall = (key, holding) =>
         this.#withFault(faults.remember, () => inner.recall!(key, holding && unwrap(holding)));
@@ -89,6 +91,7 @@ class FaultyBackend implements LockBackend {
         this.#withFault(faults.remember, () => inner.remember!(key, work, unwrap(holding)));
     }
     if (inner.forget) this.forget = (key) => this.#withFault(faults.remember, () => inner.forget!(key));
+
     if (inner.open) this.open = () => inner.open!();
     if (inner.close) this.close = () => inner.close!();
   }
@@ -100,6 +103,7 @@ class FaultyBackend implements LockBackend {
 
   async acquire(claim: Claim): Promise<Grant | null> {
     claim.signal.throwIfAborted();
+
     const fault = this.faults.acquire;
     const contended = (): void => {
       if (!fault?.lose) claim.contended();
@@ -119,9 +123,8 @@ class FaultyBackend implements LockBackend {
 
   async #wrap(acquiring: Promise<Grant | null>): Promise<Grant | null> {
     const grant = await acquiring;
-    return (
-      grant && new FaultyGrant(grant, (outcome) => this.#withFault(this.faults.release, () => grant.release(outcome)))
-    );
+    if (!grant) return grant;
+    return new FaultyGrant(grant, (outcome) => this.#withFault(this.faults.release, () => grant.release(outcome)));
   }
 
   async *#list(prefix: string): ReturnType<NonNullable<LockBackend['list']>> {
@@ -130,8 +133,10 @@ class FaultyBackend implements LockBackend {
 
   async #withFault<T>(fault: Fault = {}, request: () => Promise<T>): Promise<T> {
     if ('reject' in fault) throw fault.reject;
+
     await this.#delay(fault.delayRequest);
     if (fault.lose === 'request') throw new LockUnavailableError('the request was lost on purpose');
+
     const reply = await request();
     await this.#delay(fault.delayReply);
     if (fault.lose === 'reply') throw new LockUnavailableError('the reply was lost on purpose');
@@ -153,7 +158,9 @@ class FaultyGrant implements Grant {
     readonly inner: Grant,
     private readonly onRelease: (outcome: Outcome) => Promise<ReleaseAnswer>,
   ) {
-    ({ fence: this.fence, fences: this.fences, validUntil: this.validUntil } = inner);
+    this.fence = inner.fence;
+    this.fences = inner.fences;
+    this.validUntil = inner.validUntil;
   }
 
   whenLost(listener: (loss: Loss) => void): void {

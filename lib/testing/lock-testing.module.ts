@@ -32,8 +32,10 @@ export class LockTestingModule {
     warnOfExtraArguments('LockTestingModule.forRoot()', arguments, 1);
     const { clock, ...options } = checkNames('LockTestingModule.forRoot()', input, { clock: 1, ...FOR_ROOT });
     const { prefix, isGlobal = true } = options;
+
     const backend = new TestLockBackend({ ...(clock && { clock }), ...(prefix !== undefined && { prefix }) });
     const locks = LockModule.forRoot({ ...options, backend });
+
     return {
       module: LockTestingModule,
       global: isGlobal,

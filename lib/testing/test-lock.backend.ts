@@ -91,6 +91,7 @@ export class TestLockBackend implements LockBackend {
   async holdElsewhere(key: string, options: OrUndefined<ElsewhereOptions> = {}): Promise<() => Promise<void>> {
     const { mode, permits, ttl } = resolveOptions('holdElsewhere()', options, ELSEWHERE);
     const isShared = mode === 'shared' || permits !== undefined;
+
     const grant = await this.#acquire({
       ...claimOf(this.#prefix + checkKey(key)),
       label: 'elsewhere',
@@ -99,6 +100,7 @@ export class TestLockBackend implements LockBackend {
       ttl,
     });
     this.#elsewhere.add(grant!);
+
     return async () => {
       this.#elsewhere.delete(grant!);
       await grant!.inner.release({ ok: true });
@@ -147,10 +149,12 @@ export class TestLockBackend implements LockBackend {
   async acquire(claim: Claim): Promise<Grant | null> {
     claim.signal.throwIfAborted();
     this.#asked.push(claim);
+
     const signal = AbortSignal.any([claim.signal, this.#down.signal]);
     signal.throwIfAborted();
     const grant = await this.#acquire(deriveClaim(claim, { signal }));
     if (!grant) return null;
+
     this.#local.add(grant);
     this.#acquired.push(claim);
     return grant;
@@ -169,7 +173,8 @@ export class TestLockBackend implements LockBackend {
       tokens.push(grant.fence);
       await grant.release({ ok: true });
     }
-    return tokens.reduce((a, b) => (a > b ? a : b));
+
+    return tokens.reduce((highest, token) => (highest > token ? highest : token));
   }
 
   async inspect(key: string): Promise<LockState> {
@@ -221,6 +226,7 @@ export class TestLockBackend implements LockBackend {
   async #wrap(claim: Claim, acquiring: Promise<Grant | null>): Promise<TestGrant | null> {
     const inner = await acquiring;
     if (!inner) return null;
+
     const grant = new TestGrant(claim.key, inner, this.#store, () => {
       this.#down.signal.throwIfAborted();
       this.#local.delete(grant);

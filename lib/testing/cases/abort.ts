@@ -38,8 +38,10 @@ export const abortCases: readonly CaseDefinition[] = [
       const grant = await t.acquire(a!);
       const many = Array.from({ length: Math.min(20, t.harness.maxHolds ?? 20) }, () => t.claim(b!));
       await t.expectQueued(many[0]!);
+
       for (const claim of many) claim.abort(new Error('cancelled'));
       for (const claim of many) await assert.rejects(t.settle(claim.result), /cancelled/);
+
       const next = await t.enqueue(c!);
       await t.release(grant, next);
     },
@@ -70,9 +72,11 @@ export const abortCases: readonly CaseDefinition[] = [
         const grant = await t.granted(t.claim(a!));
         const waiting = t.claim(b!);
         await t.until(() => waiting.contended > 0, 'contended() to be called');
+
         const release = grant.release({ ok: true });
         for (let i = 0; i < pauses; i++) await t.pause();
         await abortOrRelease(t, waiting);
+
         assert.equal(await t.settle(release), 'released');
         await t.release(t.claim(c!));
       }
@@ -85,10 +89,13 @@ export const abortCases: readonly CaseDefinition[] = [
       const [a, b, c] = await t.connectAll(3);
       for (let pauses = 0; pauses < 4; pauses++) {
         const grant = await t.granted(t.claim(a!));
-        const [first, second] = [await t.enqueue(b!), await t.enqueue(c!)];
+        const first = await t.enqueue(b!);
+        const second = await t.enqueue(c!);
+
         const release = grant.release({ ok: true });
         for (let i = 0; i < pauses; i++) await t.pause();
         await abortOrRelease(t, first);
+
         assert.equal(await t.settle(release), 'released');
         await t.release(second);
       }
@@ -101,9 +108,11 @@ export const abortCases: readonly CaseDefinition[] = [
     async run(t) {
       const [a, b, c] = await t.connectAll(3);
       const grant = await t.acquire(a!);
+
       const claim = t.claim(b!, {}, (contended) => contended.abort('aborted within contended()'));
       const caught = claim.result.catch((error: unknown) => error);
       assert.equal(await t.settle(caught, `${claim}, aborted,`), 'aborted within contended()');
+
       await t.expectRefused(c!);
       const next = await t.enqueue(b!);
       await t.release(grant, next);
@@ -130,10 +139,12 @@ export const abortCases: readonly CaseDefinition[] = [
       const holder = await t.connect();
       const service = await t.service();
       const grant = await t.acquire(holder);
+
       const controller = new AbortController();
       const call = service.acquire(t.key, { signal: controller.signal });
       const caught = call.catch((error: unknown) => error);
       await t.harness.advance(t.ttl / 10);
+
       controller.abort('the client has gone');
       assert.equal(await t.settle(caught, 'the aborted call', 1), 'the client has gone');
       await t.release(grant);

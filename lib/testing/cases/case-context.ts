@@ -82,6 +82,7 @@ export class CaseContext extends TimedExpectations {
   async service(options: Partial<LockServiceInit> = {}): Promise<LockService> {
     const { backend = await this.connect(), ...others } = options;
     const { name, clock, attempts } = backend;
+
     const service = new LockService({
       // This wrapper omits `close()`, because the backend must stay open until the case has checked what is left in the store.
       backend: {
@@ -98,6 +99,7 @@ export class CaseContext extends TimedExpectations {
       shutdownTimeout: 0,
       ...others,
     });
+
     this.#services.push(service);
     return service;
   }
@@ -119,6 +121,7 @@ export class CaseContext extends TimedExpectations {
       wait: true,
       ...options,
     };
+
     this.#keys.add(terms.key);
     const claim = new ObservedClaim(backend, terms, onContended);
     this.#claims.push(claim);
@@ -187,8 +190,10 @@ export class CaseContext extends TimedExpectations {
   async renew(backend: LockBackend, grants: readonly Grant[], waited = 0): Promise<readonly (number | null)[]> {
     const answers = await this.settle(backend.renew(grants), 'renew()');
     assert.equal(answers.length, grants.length, 'expected one answer for each grant that is renewed');
+
     const unknown = grants.filter((_, i) => answers[i] === undefined);
     if (unknown.length === 0) return answers as readonly (number | null)[];
+
     assert.ok(waited < MAX_WAIT, `expected a renewal to be answered with a number or null within ${MAX_WAIT} ttls`);
     await this.harness.advance(this.ttl / 10);
     const late = [...(await this.renew(backend, unknown, waited + 1 / 10))];
@@ -208,17 +213,23 @@ export class CaseContext extends TimedExpectations {
    * renewal. The scenario is then retried with twice the TTL, up to three attempts in total.
    */
   async renewing(scenario: (ttl: number) => Promise<boolean>): Promise<void> {
-    for (const times of [1, 2, 4]) if (await scenario(this.renewedTtl * times)) return;
+    for (const times of [1, 2, 4]) {
+      if (await scenario(this.renewedTtl * times)) return;
+    }
     assert.fail('expected renewals to prolong the lock');
   }
 
   async #assertNothingLeft(): Promise<void> {
     await this.settle(Promise.all(this.#services.map((service) => service.close())), 'close()');
+
     const backend = await this.connect();
     const keys = [...this.#keys];
     await Promise.all(keys.map(async (key) => this.release(await this.#acquireAtEnd(backend, key))));
+
     let residue: readonly string[] = ['not read yet'];
-    const read = async (): Promise<void> => void (residue = await this.harness.residue());
+    const read = async (): Promise<void> => {
+      residue = await this.harness.residue();
+    };
     for (let waited = 0; residue.length > 0 && waited < MAX_WAIT; waited += 1 / 10) {
       await this.settle(read(), 'residue()');
       if (residue.length > 0) await this.harness.advance(this.ttl / 10);

@@ -97,9 +97,11 @@ export const exclusionCases: readonly CaseDefinition[] = [
     needs: ['acquire'],
     async run(t) {
       const [a, b] = await t.connectAll(2);
-      const [first, second] = [await t.acquire(a!, { key: t.keyOf('1') }), await t.acquire(b!, { key: t.keyOf('2') })];
+      const first = await t.acquire(a!, { key: t.keyOf('1') });
+      const second = await t.acquire(b!, { key: t.keyOf('2') });
       const waiting = await t.enqueue(b!, { key: t.keyOf('1') });
       const third = await t.acquire(a!, { key: t.keyOf('3') });
+
       await t.release(second, third);
       await t.expectPending(waiting);
       await t.release(first, waiting);
@@ -149,6 +151,7 @@ export const exclusionCases: readonly CaseDefinition[] = [
         throw failure;
       });
       assert.equal(await t.settle(run.catch((error: unknown) => error)), failure);
+
       const lock = await t.settle(b!.tryAcquire(t.key));
       assert.ok(lock?.held, 'expected the lock to be free after the section has thrown');
       await t.settle(lock.release());
@@ -170,6 +173,7 @@ async function countTogether(
     await t.pause();
     count = seen + 1;
   };
+
   const calls = services.flatMap((service) => Array.from({ length: callers }, (_, i) => lock(service, body, i)));
   await t.settleAll(calls, `${calls.length} callers`);
   assert.equal(count, calls.length, 'expected no update to be lost');

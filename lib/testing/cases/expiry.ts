@@ -14,6 +14,7 @@ export const expiryCases: readonly CaseDefinition[] = [
       const since = t.now(a!);
       const lapsed = await t.acquire(a!, { ttl: t.ttl });
       const next = await t.granted(t.claim(b!));
+
       const now = t.now(a!);
       assert.ok(now - since > t.ttl * 0.95, `expected the lock to be held for ${t.ttl} ms, got ${now - since}`);
       assert.ok(
@@ -42,9 +43,11 @@ export const expiryCases: readonly CaseDefinition[] = [
       const claim = t.claim(a!, { wait: false });
       await t.granted(claim);
       const waiting = await t.enqueue(b!);
+
       const since = t.now(b!);
       await t.acquire(a!, { holder: claim.holder, ttl: t.ttl });
       const next = await t.granted(waiting);
+
       const held = t.now(b!) - since;
       assert.ok(held > t.ttl * 0.95, `expected the lock to be held for ${t.ttl} ms, got ${held}`);
       await t.release(next);
@@ -58,10 +61,12 @@ export const expiryCases: readonly CaseDefinition[] = [
       const [a, b, c] = await t.connectAll(3);
       const old = await t.acquire(a!, { ttl: t.ttl });
       const current = await t.granted(t.claim(b!));
+
       for (let i = 0; i < 2; i++) {
         await t.expectLost(a!, old);
         await t.expectRefused(c!);
       }
+
       await t.release(current);
       await t.release(await t.acquire(c!));
     },
@@ -90,6 +95,7 @@ export const expiryCases: readonly CaseDefinition[] = [
         await t.harness.advance(ttl * 1.1);
         const [answer] = await t.renew(a!, [late]);
         if (answer === null) return t.release(await t.acquire(b!)).then(() => true);
+
         assert.equal(typeof answer, 'number');
         const other = await t.expectRefusedUntil(answer!, a!, b!);
         await t.release(other ?? late);
@@ -135,6 +141,7 @@ export const expiryCases: readonly CaseDefinition[] = [
       await t.open(backend);
       const dying = await t.enqueue(backend, { ttl: t.ttl });
       const waiting = await t.enqueue(b!);
+
       await cut();
       await t.harness.advance(t.ttl / 10);
       await t.release(grant);
@@ -147,9 +154,11 @@ export const expiryCases: readonly CaseDefinition[] = [
     needs: ['acquire'],
     async run(t) {
       const { backend, cut } = await t.harness.connectCuttable();
-      const [cutOff, other] = [await t.service({ backend: await t.open(backend), ttl: t.ttl }), await t.service()];
+      const cutOff = await t.service({ backend: await t.open(backend), ttl: t.ttl });
+      const other = await t.service();
       const lock = await acquireInTime(t, cutOff);
       const { signal } = lock;
+
       await cut();
       let wasLost: boolean | undefined;
       const taken = other.acquire(t.key).then((theirs) => {
@@ -157,6 +166,7 @@ export const expiryCases: readonly CaseDefinition[] = [
         return theirs.release();
       });
       await t.settle(taken, 'the other process');
+
       assert.equal(wasLost, true, 'expected the old holder to have lost the lock when the new one acquired it');
       assert.ok(signal.aborted, 'expected the signal to have aborted');
       await t.settle(lock.release(), 'the release of a lost lock');
@@ -171,11 +181,13 @@ export const expiryCases: readonly CaseDefinition[] = [
       const [a, b] = await t.connectAll(2);
       const grant = await t.acquire(a!, { ttl: t.renewedTtl });
       const waiting = await t.enqueue(b!);
+
       for (let i = 0; i < 8; i++) {
         await t.harness.advance(t.renewedTtl / 4);
         const [answer] = await t.renew(a!, [grant]);
         assert.equal(typeof answer, 'number', `expected the renewal to confirm the session, got ${answer}`);
       }
+
       await t.expectPending(waiting);
       await t.release(grant, waiting);
     },

@@ -10,22 +10,26 @@ export const inspectCases: readonly CaseDefinition[] = [
       const [a, b] = await t.connectAll(2);
       if (!b!.inspect) return;
       assert.deepEqual(await t.settle(b!.inspect(t.key), 'inspect()'), { holders: [], waiters: 0 });
+
       const grant = await t.acquire(a!, { label: 'first' });
       const waiting = await t.enqueue(a!, { label: 'second' });
+
       let { holders, waiters } = await t.settle(b!.inspect(t.key), 'inspect()');
       // A waiter's entry can expire while the store stalls, until the waiter writes it again.
       for (let i = 0; waiters === 0 && i < 10; i++) {
         await t.harness.advance(t.ttl / 10);
         ({ holders, waiters } = await t.settle(b!.inspect(t.key), 'inspect()'));
       }
+
       assert.deepEqual(
         holders.map(({ label, mode }) => [label, mode]),
         [['first', 'exclusive']],
       );
       assert.equal(waiters, 1);
-      const [{ fencingToken = grant.fence, remainingTime = 1 }] = holders as [(typeof holders)[0]];
+      const { fencingToken = grant.fence, remainingTime = 1 } = holders[0]!;
       assert.ok(fencingToken >= grant.fence && fencingToken < grant.fence + BigInt(grant.fences), 'another token');
       assert.ok(remainingTime > 0, `expected some time to remain, got ${remainingTime} ms`);
+
       await t.release(grant);
       await t.release(await t.granted(waiting));
       assert.deepEqual(await t.settle(b!.inspect(t.key), 'inspect()'), { holders: [], waiters: 0 });
@@ -37,10 +41,12 @@ export const inspectCases: readonly CaseDefinition[] = [
     async run(t) {
       const [a, b] = await t.connectAll(2);
       if (!b!.inspect) return;
+
       const grants = [
         await t.acquire(a!, { mode: 'shared', permits: Infinity, label: 'one' }),
         await t.acquire(b!, { mode: 'shared', permits: Infinity, label: 'two' }),
       ];
+
       const { holders } = await t.settle(b!.inspect(t.key), 'inspect()');
       assert.deepEqual(holders.map(({ label, mode }) => `${mode} ${label}`).sort(), ['shared one', 'shared two']);
       await Promise.all(grants.map((grant) => t.release(grant)));

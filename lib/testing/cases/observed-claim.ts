@@ -22,6 +22,7 @@ export class ObservedClaim {
       onContended?.(this);
     };
     this.#claim = { ...terms, signal: this.#controller.signal, contended };
+
     this.result = backend.acquire(this.#claim);
     this.result.then(
       (grant) => (this.outcome = grant ? 'was granted' : 'was refused'),

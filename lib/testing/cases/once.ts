@@ -22,6 +22,7 @@ export const onceCases: readonly CaseDefinition[] = [
     async run(t) {
       const backend = await t.connect();
       if (!backend.recall) return;
+
       const [a, b] = await warmedUpServices(t);
       const options = { remember: t.renewedTtl };
       const once = (service = a!): Promise<unknown> =>
@@ -29,12 +30,15 @@ export const onceCases: readonly CaseDefinition[] = [
           service.once(t.key, () => 'done', options),
           'once()',
         );
+
       const end = t.now(backend) + options.remember;
       assert.deepEqual(await once(), { ran: true, result: 'done' });
       const repeated = await once(b);
       if (t.now(backend) < end) assert.deepEqual(repeated, { ran: false }); // a stall can outlast the period
+
       const other = b!.once(t.keyOf('another'), () => 'done too', options);
       assert.deepEqual(await t.settle(other, 'once()'), { ran: true, result: 'done too' });
+
       await t.harness.advance(t.renewedTtl + 10);
       assert.deepEqual(await once(b), { ran: true, result: 'done' });
     },
@@ -45,16 +49,20 @@ export const onceCases: readonly CaseDefinition[] = [
     needs: ['acquire'],
     async run(t) {
       if (!(await t.connect()).recall) return;
+
       const services = await t.services(3);
       let attempts = 0;
       const work = async (): Promise<string> => {
-        if (++attempts === 1) throw new Error('the first one fails');
+        attempts++;
+        if (attempts === 1) throw new Error('the first one fails');
         return 'done';
       };
+
       const calls = services.flatMap((service) =>
         [1, 2, 3].map(() => service.once(t.key, work, { remember: t.longTtl }).catch((error: Error) => error.message)),
       );
       const answers = await t.settleAll(calls, 'calls of once()');
+
       const results = answers.map((answer) => (typeof answer === 'string' ? answer : String(answer.result)));
       assert.deepEqual(results.sort(), ['done', 'the first one fails', ...Array<string>(7).fill('undefined')]);
       assert.equal(attempts, 2);
@@ -66,14 +74,20 @@ export const onceCases: readonly CaseDefinition[] = [
     needs: ['acquire'],
     async run(t) {
       if (!(await t.connect()).recall) return;
+
       const [a, b] = await warmedUpServices(t);
       const remember = t.renewedTtl / 2; // the second call must start within this period
       let finish!: () => void;
       const begun = new Promise<void>((begin) => {
-        const work = (): Promise<void> => new Promise((resolve) => [(finish = resolve), begin()]);
+        const work = (): Promise<void> =>
+          new Promise((resolve) => {
+            finish = resolve;
+            begin();
+          });
         void a!.once(t.key, work, { remember });
       });
       await t.settle(begun, 'the first call to begin');
+
       const waiting = b!.once(t.key, () => assert.fail('expected the work not to be repeated'), { remember });
       await t.harness.advance(2 * remember);
       finish();
@@ -87,12 +101,14 @@ export const onceCases: readonly CaseDefinition[] = [
     async run(t) {
       const { recall, free } = await t.connect();
       if (!recall || !free) return;
+
       const operator = await t.connect();
       const [a, b] = await t.services(2);
       const work = async (): Promise<string> => {
         assert.equal(await operator.free!(t.key), true);
         return 'half of it';
       };
+
       await t.rejects(a!.once(t.key, work, { remember: t.longTtl }), LockLostError, 'once() whose lock was ended');
       const next = b!.once(t.key, () => 'all of it', { remember: t.longTtl });
       assert.deepEqual(await t.settle(next, 'the next call'), { ran: true, result: 'all of it' });
@@ -103,12 +119,14 @@ export const onceCases: readonly CaseDefinition[] = [
     needs: ['acquire'],
     async run(t) {
       if (!(await t.connect()).forget) return;
+
       const [a, b] = await t.services(2);
       const once = (): Promise<unknown> =>
         t.settle(
           a!.once(t.key, () => 'done', { remember: t.longTtl }),
           'once()',
         );
+
       assert.equal(await t.settle(b!.forget(t.key), 'forget()'), false);
       await once();
       assert.equal(await t.settle(b!.forget(t.key), 'forget()'), true);

@@ -12,6 +12,7 @@ export const operatorCases: readonly CaseDefinition[] = [
     async run(t) {
       const [a, b] = await t.connectAll(2);
       if (!b!.list) return;
+
       const keys = ['-a', '-b*', '-b{}', '-bé/%', '-c'].map((suffix) => t.keyOf(suffix));
       const grants = await Promise.all(keys.map((key) => t.acquire(a!, { key, label: 'operator' })));
       const found = async (prefix: string): Promise<string[]> => {
@@ -25,6 +26,7 @@ export const operatorCases: readonly CaseDefinition[] = [
         }
         return list.sort();
       };
+
       assert.deepEqual(await t.settle(found(t.keyOf('-b')), 'list()'), keys.slice(1, 4).sort());
       await t.release(...grants);
       assert.deepEqual(await t.settle(found(t.key), 'list()'), []);
@@ -37,12 +39,18 @@ export const operatorCases: readonly CaseDefinition[] = [
       const [a, b] = await t.connectAll(2);
       if (!b!.free) return;
       assert.equal(await t.settle(b!.free(t.key), 'free()'), false);
+
       const grant = await t.acquire(a!);
       const waiting = await t.enqueue(b!);
       assert.equal(await t.settle(b!.free(t.key), 'free()'), true);
       const next = await t.granted(waiting);
       assert.ok(next.fence >= grant.fence + BigInt(grant.fences), 'expected a greater fencing token');
-      for (let attempts = 0; attempts < 5 && (await t.renew(a!, [grant]))[0] !== null; attempts++) await t.pause();
+
+      for (let attempts = 0; attempts < 5; attempts++) {
+        const [answer] = await t.renew(a!, [grant]);
+        if (answer === null) break;
+        await t.pause();
+      }
       await t.expectLost(a!, grant);
       await t.release(next);
     },
@@ -52,18 +60,22 @@ export const operatorCases: readonly CaseDefinition[] = [
     needs: ['acquire'],
     async run(t) {
       if (!(await t.connect()).resume) return;
+
       const [a, b, c] = await t.services(3);
       const lock = await t.settle(a!.acquire(t.key), 'acquire()');
       const ticket = await t.settle(a!.detach(lock), 'detach()');
       assert.equal(lock.held, false);
       assert.equal(await t.settle(c!.tryAcquire(t.key), 'tryAcquire()'), null);
+
       const first = await t.settle(b!.resume(ticket), 'resume()');
       const second = await t.settle(c!.resume(ticket), 'resume()');
       assert.ok(first.fencingToken > lock.fencingToken, 'expected a greater fencing token');
       assert.ok(second.fencingToken > first.fencingToken, 'expected a greater fencing token');
+
       await t.rejects(b!.detach(first), LockLostError, 'detach() of a lock that another process has resumed');
       await t.settle(first.release(), 'release()');
       assert.equal(await t.settle(a!.tryAcquire(t.key), 'tryAcquire()'), null);
+
       await t.settle(second.release(), 'release()');
       await t.rejects(b!.resume(ticket), LockLostError, 'resume() of a lock that was released');
     },
@@ -88,6 +100,7 @@ export const operatorCases: readonly CaseDefinition[] = [
     async run(t) {
       const [a, b] = await t.connectAll(2);
       if (!a!.resume) return;
+
       const holder = randomUUID();
       const resume = async (backend: LockBackend, id: string, fence?: bigint): Promise<Grant | null> => {
         const terms = {
@@ -103,15 +116,18 @@ export const operatorCases: readonly CaseDefinition[] = [
         return t.settle(backend.resume!({ ...terms, fence, signal, contended: () => undefined }), 'resume()');
       };
       const successorId = (): string => holder.slice(0, 24) + randomUUID().slice(24);
+
       const grant = await t.acquire(a!, { holder, fences: 5 });
       const again = await resume(a!, holder);
       assert.equal(again?.fence, grant.fence + 4n);
       assert.equal((await t.renew(a!, [grant])).length, 1);
+
       const token = again.fence + 10n;
       const next = await resume(b!, successorId(), token);
       assert.equal(next?.fence, token);
       assert.equal(await resume(a!, successorId(), token), null);
       assert.equal(await resume(a!, randomUUID(), token + 1n), null);
+
       await t.expectLost(a!, grant);
       await t.release(next);
       assert.equal(await resume(a!, successorId()), null);

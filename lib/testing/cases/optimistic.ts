@@ -10,7 +10,10 @@ export const optimisticCases: readonly CaseDefinition[] = [
     lacks: 'acquire',
     async run(t) {
       const [a, b, c] = await t.connectAll(3);
-      const [first, second, failed] = [await t.acquire(a!), await t.acquire(b!, { wait: true }), await t.acquire(c!)];
+      const first = await t.acquire(a!);
+      const second = await t.acquire(b!, { wait: true });
+      const failed = await t.acquire(c!);
+
       assert.equal(await t.settle(failed.release({ error: new Error('the section failed') })), 'released');
       await t.release(first, first);
       assert.equal(await t.settle(second.release({ ok: true })), 'conflict');
@@ -23,7 +26,8 @@ export const optimisticCases: readonly CaseDefinition[] = [
     lacks: 'acquire',
     async run(t) {
       const [a, b] = await t.connectAll(2);
-      const [first, second] = [await t.acquire(a!, { key: t.keyOf('a') }), await t.acquire(b!, { key: t.keyOf('A') })];
+      const first = await t.acquire(a!, { key: t.keyOf('a') });
+      const second = await t.acquire(b!, { key: t.keyOf('A') });
       await t.release(first, second);
     },
   },
@@ -34,7 +38,8 @@ export const optimisticCases: readonly CaseDefinition[] = [
       const [a, b] = await t.services(2);
       let runs = 0;
       const overtaken = a!.run(t.key, async () => {
-        if (++runs === 1) await b!.run(t.key, () => undefined);
+        runs++;
+        if (runs === 1) await b!.run(t.key, () => undefined);
         return runs;
       });
       assert.equal(await t.settle(overtaken), 2);

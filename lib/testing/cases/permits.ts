@@ -12,6 +12,7 @@ export const permitCases: readonly CaseDefinition[] = [
       const holders = [];
       for (const backend of [a!, b!, a!]) holders.push(await t.acquire(backend, { permits: 3 }));
       await t.expectRefused(b!, { permits: 3 });
+
       const waiting = await t.enqueue(a!, { permits: 3 });
       await t.release(holders[1]!);
       const fourth = await t.granted(waiting);
@@ -29,6 +30,7 @@ export const permitCases: readonly CaseDefinition[] = [
       const lax = await t.acquire(b!, { permits: 5 });
       await t.expectRefused(a!, { permits: 5 });
       await t.expectRefused(a!, { mode: 'shared' });
+
       await t.release(strict);
       const unlimited = await t.acquire(a!, { mode: 'shared' });
       await t.expectRefused(b!, { permits: 2 });
@@ -55,8 +57,10 @@ export const permitCases: readonly CaseDefinition[] = [
       const [a, b] = await t.connectAll(2);
       const holders = [await t.acquire(a!, { permits: 3 }), await t.acquire(a!, { permits: 3 })];
       const writer = await t.enqueue(b!);
+
       await t.release(holders[0]!);
       await t.expectPending(writer);
+
       await t.release(holders[1]!);
       const grant = await t.granted(writer);
       await t.expectRefused(a!, { permits: 3 });
@@ -72,9 +76,11 @@ export const permitCases: readonly CaseDefinition[] = [
       const claim = t.claim(a!, { permits: 2, wait: false });
       await t.granted(claim);
       const again = await t.acquire(a!, { permits: 2, holder: claim.holder });
+
       // `b` may have to wait: a store may record the repeated claim separately, and remove the original record shortly afterwards.
       const other = await t.granted(t.claim(b!, { permits: 2 }));
       await t.expectRefused(b!, { permits: 2 });
+
       await t.release(again);
       await t.release(await t.acquire(b!, { permits: 2 }), other);
     },
@@ -99,10 +105,9 @@ export const permitCases: readonly CaseDefinition[] = [
       const [a, b] = await t.connectAll(2);
       await t.acquire(a!, { permits: 2, ttl: t.ttl });
       await t.acquire(a!, { permits: 2, ttl: t.ttl });
-      const [third, fourth] = [
-        await t.granted(t.claim(b!, { permits: 2 })),
-        await t.granted(t.claim(b!, { permits: 2 })),
-      ];
+
+      const third = await t.granted(t.claim(b!, { permits: 2 }));
+      const fourth = await t.granted(t.claim(b!, { permits: 2 }));
       await t.expectRefused(a!, { permits: 2 });
       await t.release(third, fourth);
     },
@@ -114,10 +119,12 @@ export const permitCases: readonly CaseDefinition[] = [
       const services = await t.services(3);
       let inside = 0;
       const body = async (): Promise<void> => {
-        assert.ok(++inside <= 3, `expected at most 3 sections at once, got ${inside}`);
+        inside++;
+        assert.ok(inside <= 3, `expected at most 3 sections at once, got ${inside}`);
         for (let n = 0; n < 3; n++) await t.pause();
         inside--;
       };
+
       const calls = services.flatMap((service) =>
         Array.from({ length: 8 }, () => service.run(t.key, body, { permits: 3 })),
       );

@@ -16,13 +16,16 @@ export const renewalCases: readonly CaseDefinition[] = [
         const latest = provableUntil(t.now(b!), t.ttl);
         assert.ok(validUntil <= latest, `expected ${what} to be valid until ${latest} at most, got ${validUntil}`);
       };
+
       const grant = await t.acquire(a!);
       const waiting = await t.enqueue(b!, { ttl: t.ttl });
       await t.harness.advance(t.ttl / 2);
+
       const release = grant.release({ ok: true });
       const next = await t.granted(waiting);
       notLater(next.validUntil, 'a grant');
       assert.equal(await t.settle(release), 'released');
+
       const [renewed] = await t.renew(b!, [next]);
       notLater(renewed!, 'a renewed grant');
       await t.settleQuietly([next.release({ ok: true })]); // on a busy machine, its short ttl may have passed
@@ -36,20 +39,24 @@ export const renewalCases: readonly CaseDefinition[] = [
       await t.renewing(async (ttl) => {
         const grant = await t.acquire(a!, { ttl });
         let { validUntil } = grant;
+
         for (let i = 0; i < 9; i++) {
           await t.harness.advance(ttl / 6);
           const [renewed] = await t.renew(a!, [grant]);
           const left = validUntil - t.now(a!);
           if (renewed === null && left <= 0) return false;
+
           assert.ok(
             renewed !== null && renewed !== undefined,
             `expected the lock to be renewed, got ${renewed}, ${left} ms early`,
           );
           assert.ok(renewed >= validUntil, `expected it to be valid until ${validUntil} at least, got ${renewed}`);
           validUntil = renewed;
+
           const other = i % 3 === 0 ? await t.expectRefusedUntil(validUntil, a!, b!) : null;
           if (other) return t.release(other).then(() => false);
         }
+
         assert.ok(validUntil >= grant.validUntil + ttl, 'expected each renewal to prolong the lock');
         await t.release(grant);
         return true;
@@ -73,6 +80,7 @@ export const renewalCases: readonly CaseDefinition[] = [
           keys.map((key) => t.acquire(backend, { key })),
           'several claims',
         );
+
         const kept = grants.slice(0, renewals);
         const others = grants.slice(renewals).map((grant) => t.release(grant));
         const [renewed] = await Promise.all([t.renew(backend, kept), ...others]);
@@ -93,6 +101,7 @@ export const renewalCases: readonly CaseDefinition[] = [
         keys.map((key) => t.acquire(a!, { key })),
         'many claims',
       );
+
       const released = new Set([1, count - 1]);
       for (const i of released) await t.release(grants[i]!);
       const answers = await t.renew(a!, grants);
@@ -100,6 +109,7 @@ export const renewalCases: readonly CaseDefinition[] = [
         if (released.has(i)) assert.equal(answer, null, `expected null for no. ${i}, which was released`);
         else assert.equal(typeof answer, 'number', `expected no. ${i} of ${count} to be renewed, got ${answer}`);
       }
+
       await t.expectRefused(b!, { key: keys[0]! });
       await t.settleAll(
         grants.filter((_, i) => !released.has(i)).map((grant) => t.release(grant)),
@@ -118,8 +128,10 @@ export const renewalCases: readonly CaseDefinition[] = [
       const held = await t.acquire(a!, { key: key2! });
       const released = await t.acquire(a!, { key: key3! });
       const last = await t.acquire(a!, { key: key4! });
+
       const theirs = await t.granted(t.claim(b!, { key: key1! }));
       await t.release(released);
+
       const answers = await t.renew(a!, [lost, held, released, last]);
       assert.deepEqual(
         answers.map((answer) => (answer === null ? null : typeof answer)),
@@ -136,6 +148,7 @@ export const renewalCases: readonly CaseDefinition[] = [
       const grant = await t.acquire(a!);
       await t.release(grant);
       assert.deepEqual(await t.renew(a!, [grant]), [null]);
+
       const next = await t.acquire(b!);
       assert.deepEqual(await t.renew(a!, [grant]), [null]);
       assert.equal(typeof (await t.renew(b!, [next]))[0], 'number');
@@ -151,6 +164,7 @@ export const renewalCases: readonly CaseDefinition[] = [
       const theirs = await t.granted(t.claim(b!));
       assert.deepEqual(await t.renew(a!, [lost]), [null]);
       await t.expectRefused(c!);
+
       await t.release(theirs);
       assert.deepEqual(await t.renew(a!, [lost]), [null]);
       await t.release(await t.acquire(c!));
@@ -169,8 +183,10 @@ export const renewalCases: readonly CaseDefinition[] = [
           held = lock;
           return new Promise((resolve) => (end = resolve));
         };
+
         const section = t.background(a.run(t.key, body));
         await t.until(() => held !== undefined, 'the section to begin');
+
         for (let i = 0; i < 6 && held!.held; i++) {
           await t.harness.advance(ttl / 4);
           const other = i % 2 === 0 ? await t.settle(b.tryAcquire(t.key)) : null;
@@ -178,6 +194,7 @@ export const renewalCases: readonly CaseDefinition[] = [
           assert.ok(!other || !held!.held, 'expected the lock to be refused while it is held');
           if (other) await t.settle(other.release());
         }
+
         const wasHeld = held!.held;
         end();
         try {
@@ -188,6 +205,7 @@ export const renewalCases: readonly CaseDefinition[] = [
           throw error;
         }
       });
+
       const lock = await t.settle(b.tryAcquire(t.key));
       assert.ok(lock, 'expected the lock to be free after the section');
       await t.settle(lock.release());

@@ -13,6 +13,7 @@ export const sharedCases: readonly CaseDefinition[] = [
       const readers = [await t.acquire(a!, { mode: 'shared' }), await t.acquire(b!, { mode: 'shared' })];
       await t.expectRefused(c!);
       readers.push(await t.acquire(a!, { mode: 'shared' }));
+
       const writer = await t.enqueue(c!);
       for (const reader of readers) {
         await t.expectPending(writer);
@@ -40,6 +41,7 @@ export const sharedCases: readonly CaseDefinition[] = [
       const writer = await t.acquire(a!);
       const queue = [];
       for (const backend of [b!, c!, b!]) queue.push(await t.enqueue(backend, { mode: 'shared' }));
+
       await t.release(writer);
       const readers = [];
       for (const claim of queue) readers.push(await t.granted(claim));
@@ -58,6 +60,7 @@ export const sharedCases: readonly CaseDefinition[] = [
         await t.expectRefused(c!, { mode: 'shared' });
         await t.expectRefused(a!, { mode: 'shared' });
         const late = await t.enqueue(c!, { mode: 'shared' });
+
         await t.release(holder);
         // On a busy machine, the waiting writer may be silent for so long that the store treats it as crashed and serves the later
         // reader first. That is not a fault of the backend, so skip the remaining checks for this mode.
@@ -65,6 +68,7 @@ export const sharedCases: readonly CaseDefinition[] = [
           await t.release(late, writer);
           continue;
         }
+
         const grant = await t.granted(writer);
         await t.expectPending(late);
         await t.release(grant, late);
@@ -80,6 +84,7 @@ export const sharedCases: readonly CaseDefinition[] = [
       const writer = await t.enqueue(b!);
       const late = await t.enqueue(c!, { mode: 'shared' });
       const last = await t.enqueue(d!);
+
       writer.abort(new Error('cancelled'));
       await t.release(late);
       await t.expectPending(last);
@@ -103,10 +108,15 @@ export const sharedCases: readonly CaseDefinition[] = [
         }
         await lock.release();
       };
+
       const reading = t.background(read());
       await t.harness.advance(t.ttl / 100);
-      const writing = t.background(writers!.run(t.key, () => void (isWritten = true)));
-      await t.settle(writing, 'the writer').finally(() => (isWritten = true));
+
+      const markWritten = (): void => {
+        isWritten = true;
+      };
+      const writing = t.background(writers!.run(t.key, markWritten));
+      await t.settle(writing, 'the writer').finally(markWritten);
       await t.settle(reading, 'the readers');
     },
   },
@@ -115,7 +125,9 @@ export const sharedCases: readonly CaseDefinition[] = [
     needs: ['acquire', 'shared'],
     async run(t) {
       const services = await t.services(3);
-      let [readers, writers] = [0, 0];
+      let readers = 0;
+      let writers = 0;
+
       const calls = services.flatMap((service, s) =>
         Array.from({ length: 8 }, (_, i) => {
           if ((i + s) % 3 > 0) {
@@ -127,8 +139,10 @@ export const sharedCases: readonly CaseDefinition[] = [
             };
             return service.run(t.key, read, { mode: 'shared' });
           }
+
           return service.run(t.key, async () => {
-            assert.equal(++writers, 1, 'expected one writer at a time');
+            writers++;
+            assert.equal(writers, 1, 'expected one writer at a time');
             await t.pause();
             assert.equal(readers, 0, 'expected no reader while a writer runs');
             writers--;
@@ -144,10 +158,13 @@ export const sharedCases: readonly CaseDefinition[] = [
     needs: ['acquire', 'shared'],
     async run(t) {
       const [a, b, c] = await t.connectAll(3);
-      const [first, second] = [await t.acquire(a!, { mode: 'shared' }), await t.acquire(b!, { mode: 'shared' })];
+      const first = await t.acquire(a!, { mode: 'shared' });
+      const second = await t.acquire(b!, { mode: 'shared' });
+
       await t.release(first, first);
       await t.expectRefused(c!);
       await t.release(second);
+
       const writer = await t.acquire(c!);
       await t.release(first);
       await t.expectRefused(a!);
@@ -163,10 +180,12 @@ export const sharedCases: readonly CaseDefinition[] = [
       const lapsed = await t.acquire(a!, { mode: 'shared', ttl: t.ttl });
       const kept = await t.acquire(b!, { mode: 'shared' });
       const writer = await t.enqueue(c!);
+
       await t.harness.advance(t.ttl * 1.5);
       await t.expectPending(writer);
       const [answer] = await t.renew(b!, [kept]);
       assert.equal(typeof answer, 'number');
+
       await t.release(kept);
       const grant = await t.granted(writer);
       await t.expectLost(a!, lapsed);

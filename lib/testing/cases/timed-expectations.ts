@@ -26,8 +26,11 @@ export class TimedExpectations {
   /** Lets time pass until the promise settles. Resolves or rejects as the promise does. */
   async settle<T>(promise: Promise<T>, what = 'a call', maxWait = MAX_WAIT): Promise<T> {
     let isSettled = false;
-    const settled = (): void => void (isSettled = true);
+    const settled = (): void => {
+      isSettled = true;
+    };
     promise.then(settled, settled);
+
     await this.until(() => isSettled, `${what} to settle`, maxWait);
     return promise;
   }
@@ -55,20 +58,22 @@ export class TimedExpectations {
     } catch (caught) {
       error = caught;
     }
+
     if (error instanceof type) return error;
-    throw error instanceof assert.AssertionError
-      ? error
-      : new assert.AssertionError({ message: `expected ${what} to reject with ${type.name}, got ${String(error)}` });
+    if (error instanceof assert.AssertionError) throw error;
+    throw new assert.AssertionError({ message: `expected ${what} to reject with ${type.name}, got ${String(error)}` });
   }
 
   /** Lets time pass until the condition is met. */
   async until(isMet: () => boolean, what: string, maxWait = MAX_WAIT): Promise<void> {
     for (let i = 0; i < 10 && !isMet(); i++) await this.pause();
+
     let step = this.ttl / 2_000; // start with a small step, because most stores reply immediately
     for (let waited = 0; !isMet() && waited < maxWait * this.ttl; waited += step) {
       step = Math.min(step * 2, this.ttl / 50);
       await this.harness.advance(step);
     }
+
     assert.ok(isMet(), `expected ${what} within ${maxWait} ttls`);
   }
 

@@ -26,11 +26,14 @@ export const tokenCases: readonly CaseDefinition[] = [
     async run(t) {
       const [a, b, c] = await t.connectAll(3);
       const first = await t.acquire(a!, { fences: 5 });
-      const [second, third] = [await t.enqueue(b!, { fences: 5 }), await t.enqueue(c!)];
+      const second = await t.enqueue(b!, { fences: 5 });
+      const third = await t.enqueue(c!);
+
       await t.release(first);
       const next = await t.firstSettled([second, third]);
       const last = next === second ? third : second;
       await t.release(next, last);
+
       assertIncreasing([first, await t.granted(next), await t.granted(last)]);
     },
   },
@@ -53,16 +56,21 @@ export const tokenCases: readonly CaseDefinition[] = [
     async run(t) {
       const [a, b] = await t.connectAll(2);
       const grants: Grant[] = [];
+
       for (let i = 0; i < 4; i++) {
         const claim = t.claim(a!, { fences: 3 });
         for (let pauses = 0; pauses < i; pauses++) await t.pause();
         claim.abort(new Error('cancelled'));
         const abandoned = await t.settle(claim.result.catch(() => null));
-        if (abandoned) grants.push(abandoned);
-        if (abandoned) await t.release(abandoned);
+        if (abandoned) {
+          grants.push(abandoned);
+          await t.release(abandoned);
+        }
+
         grants.push(await t.granted(t.claim(b!)));
         await t.release(grants.at(-1)!);
       }
+
       assertIncreasing(grants);
     },
   },
@@ -72,6 +80,7 @@ export const tokenCases: readonly CaseDefinition[] = [
     async run(t) {
       const backends = await t.connectAll(2);
       const grants: Grant[] = [];
+
       for (const fences of [5, 1, 33, 2, 1]) {
         const grant = await t.acquire(backends[grants.length % 2]!, { fences });
         assert.ok(grant.fences >= 1 && grant.fences <= fences, `expected 1 to ${fences} tokens, got ${grant.fences}`);
@@ -79,6 +88,7 @@ export const tokenCases: readonly CaseDefinition[] = [
         grants.push(grant);
         await t.release(grant);
       }
+
       assertIncreasing(grants);
     },
   },
@@ -91,9 +101,11 @@ export const tokenCases: readonly CaseDefinition[] = [
       const first = await t.acquire(a!, { fences: 5 });
       assert.equal(first.fences, 1);
       await t.release(first);
+
       const second = await t.acquire(b!, { fences: 5 });
       assert.equal(second.fences, 1);
       await t.release(second);
+
       assertIncreasing([first, second]);
     },
   },
@@ -107,8 +119,10 @@ export const tokenCases: readonly CaseDefinition[] = [
       const first = await t.granted(claim);
       const again = await t.acquire(a!, { holder: claim.holder, fences: 8 });
       await t.release(again);
+
       const next = await t.acquire(b!);
       await t.release(next);
+
       assertIncreasing([first, next]);
       assertIncreasing([again, next]);
     },
@@ -120,13 +134,19 @@ export const tokenCases: readonly CaseDefinition[] = [
       const services = await t.services(3, { maxLocalHandoffs: 4 });
       const tokens: bigint[] = [];
       const calls = services.flatMap((service) =>
-        Array.from({ length: 12 }, () => service.run(t.key, (lock) => void tokens.push(lock.fencingToken))),
+        Array.from({ length: 12 }, () =>
+          service.run(t.key, (lock) => {
+            tokens.push(lock.fencingToken);
+          }),
+        ),
       );
       await t.settleAll(calls, 'all callers');
+
       assert.equal(tokens.length, calls.length);
-      tokens.reduce(
-        (last, token) => (assert.ok(token > last, `expected a token greater than ${last}, got ${token}`), token),
-      );
+      tokens.reduce((last, token) => {
+        assert.ok(token > last, `expected a token greater than ${last}, got ${token}`);
+        return token;
+      });
     },
   },
   {
@@ -136,10 +156,13 @@ export const tokenCases: readonly CaseDefinition[] = [
       const [a, b] = await t.connectAll(2);
       const before = await t.acquire(a!, { fences: 3 });
       await t.release(before);
+
       const readers = [await t.acquire(a!, { mode: 'shared' }), await t.acquire(b!, { mode: 'shared' })];
       await t.release(...readers);
+
       const after = await t.acquire(b!);
       await t.release(after);
+
       for (const reader of readers) assertIncreasing([before, reader, after]);
     },
   },

@@ -33,6 +33,7 @@ export const unavailableCases: readonly CaseDefinition[] = [
       const reason = new Error('cancelled');
       const claim = t.claim(backend);
       claim.abort(reason);
+
       assert.equal(
         await t.settle(
           claim.result.catch((error: unknown) => error),
@@ -77,8 +78,10 @@ export const unavailableCases: readonly CaseDefinition[] = [
           backend.renew(grants).catch(() => unknown),
           'renew()',
         );
+
       let answers = await renew();
       if (answers.some((answer) => typeof answer === 'number')) answers = await renew(); // answered before the cut, so ask again
+
       assert.equal(answers.length, grants.length);
       for (const [i, answer] of answers.entries()) {
         // Accept null too if the backend has already reported the grant as lost, for example because its session has ended.
@@ -95,6 +98,7 @@ export const unavailableCases: readonly CaseDefinition[] = [
       const { backend, grants, lost } = await cutWhileHeld(t, 1);
       const claim = t.claim(backend, { key: t.keyOf('another') });
       await t.rejects(claim.result, LockUnavailableError, String(claim));
+
       const release = grants[0]!.release({ ok: true }).catch(() => 'rejected');
       const answer = await t.settle(release, 'release()');
       const expected = lost.has(grants[0]!) ? ['rejected', 'lost'] : ['rejected'];
@@ -114,6 +118,7 @@ interface Cut {
 async function cutWhileHeld(t: CaseContext, count: number): Promise<Cut> {
   const { backend, cut } = await t.harness.connectCuttable();
   await t.open(backend);
+
   const grants: Grant[] = [];
   const lost = new Set<Grant>();
   for (let i = 0; i < count; i++) {
@@ -121,6 +126,7 @@ async function cutWhileHeld(t: CaseContext, count: number): Promise<Cut> {
     grant.whenLost?.(() => lost.add(grant));
     grants.push(grant);
   }
+
   await cut();
   return { backend, grants, lost };
 }

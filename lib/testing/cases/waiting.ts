@@ -34,6 +34,7 @@ export const waitingCases: readonly CaseDefinition[] = [
       let grant = await t.acquire(holder!);
       const queue = [];
       for (const backend of others) queue.push(await t.enqueue(backend));
+
       while (queue.length > 0) {
         await t.release(grant);
         grant = await t.granted(queue.shift()!);
@@ -50,6 +51,7 @@ export const waitingCases: readonly CaseDefinition[] = [
       let grant = await t.acquire(holder!);
       const queue = new Set<ObservedClaim>();
       for (const backend of others) queue.add(await t.enqueue(backend));
+
       while (queue.size > 0) {
         await t.release(grant);
         const next = await t.firstSettled([...queue]);
@@ -70,6 +72,7 @@ export const waitingCases: readonly CaseDefinition[] = [
       const grant = await t.acquire(a!);
       const waiting = await t.enqueue(b!);
       await t.release(grant);
+
       for (let i = 0; i < 5; i++) {
         const passing = await t.settle(t.claim(c!, { wait: false }).result);
         if (passing) await t.release(passing);
@@ -84,11 +87,15 @@ export const waitingCases: readonly CaseDefinition[] = [
     async run(t) {
       const [holder, ...others] = await t.connectAll(4);
       const grant = await t.acquire(holder!);
-      const [b, c, d] = [await t.enqueue(others[0]!), await t.enqueue(others[1]!), await t.enqueue(others[2]!)];
+      const b = await t.enqueue(others[0]!);
+      const c = await t.enqueue(others[1]!);
+      const d = await t.enqueue(others[2]!);
+
       const reason = new Error('cancelled');
       c.abort(reason);
       assert.equal(await t.settle(c.result.catch((error: unknown) => error)), reason);
       await t.expectPending(b, d);
+
       await t.release(grant);
       const first = await t.firstSettled([b, d]);
       await t.release(first, first === b ? d : b);
@@ -101,10 +108,12 @@ export const waitingCases: readonly CaseDefinition[] = [
       const [a, b] = await t.connectAll(2);
       const grant = await t.acquire(a!);
       const waiting = await t.enqueue(b!, { ttl: t.renewedTtl });
+
       for (let i = 0; i < 6; i++) {
         await t.harness.advance(t.renewedTtl / 4);
         await t.renew(a!, [grant]);
       }
+
       await t.expectPending(waiting);
       await t.release(grant, waiting);
     },
@@ -116,9 +125,14 @@ export const waitingCases: readonly CaseDefinition[] = [
       const services = await t.services(2);
       const orders = services.map((): number[] => []);
       const calls = services.flatMap((service, s) =>
-        Array.from({ length: 8 }, (_, i) => service.run(t.key, () => void orders[s]!.push(i))),
+        Array.from({ length: 8 }, (_, i) =>
+          service.run(t.key, () => {
+            orders[s]!.push(i);
+          }),
+        ),
       );
       await t.settleAll(calls, 'all callers');
+
       for (const order of orders) assert.deepEqual(order, [0, 1, 2, 3, 4, 5, 6, 7]);
     },
   },
@@ -129,13 +143,16 @@ export const waitingCases: readonly CaseDefinition[] = [
       const holder = await t.connect();
       const service = await t.service();
       const grant = await t.acquire(holder);
-      const [short, long] = [t.ttl / 2, t.ttl];
+
+      const short = t.ttl / 2;
+      const long = t.ttl;
       const unlimited = t.background(service.acquire(t.key));
       const limited = [short, long, short].map((waitTimeout) => t.background(service.acquire(t.key, { waitTimeout })));
       for (const [i, call] of limited.entries()) {
         const error = await t.rejects(call, LockTimeoutError, 'a caller with a waitTimeout');
         assert.ok(error.waited >= (i === 1 ? long : short) - 1, `expected no timeout after only ${error.waited} ms`);
       }
+
       await t.release(grant);
       const lock = await t.settle(unlimited, 'the caller without a waitTimeout');
       await t.settle(lock.release());
