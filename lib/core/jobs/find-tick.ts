@@ -38,25 +38,42 @@ export class JobHistory {
 
   /** Returns the tick and the origin of a call, or `undefined` if the call is outside the schedule. Call it once per call. */
   findTick(call: JobCall): (TickTimes & { readonly origin: Origin }) | undefined {
-    const { key, now, due } = call;
-    const current = call.timer === 'interval' ? this.#intervalTick(call) : call.schedule.tickAt(now);
-    const times = due && now < due.next && current?.time !== due.next ? due : (current ?? this.#lateTick(call));
+    const { key, due } = call;
+    const times = this.#timesOf(call);
     if (!times) return undefined;
+
     const isNew = this.#isNew(key, times);
     if (isNew && call.timer !== 'interval') this.#calls = 0;
+
     const origin = times === due ? 'catch-up' : this.#originOf(call, times, isNew);
     if (isNew || origin === 'scheduler') this.#last = { key, time: times.time };
     return { ...times, origin };
   }
 
+  /** Returns the tick that a catch-up has left, the current tick, or the tick of a late timer, in that order. */
+  #timesOf(call: JobCall): TickTimes | undefined {
+    const { now, due } = call;
+    const current = call.timer === 'interval' ? this.#intervalTick(call) : call.schedule.tickAt(now);
+    const isCatchUp = due && now < due.next && current?.time !== due.next;
+    if (isCatchUp) return due;
+    return current ?? this.#lateTick(call);
+  }
+
+  /** Decides who made a call that is not a catch-up, and counts the call if a timer made it. */
   #originOf({ timer, timers, isAwaited, bootedAt }: JobCall, { time, tolerance }: TickTimes, isNew: boolean): Origin {
     const hasFired = timers.firedAt > time - tolerance || (timers.isFiring && bootedAt <= time);
     const isTimerDue = this.#calls < timers.count && (timer !== 'cron' || hasFired);
-    if (isTimerDue && !isAwaited) return this.#calls++ === 0 ? 'scheduler' : 'duplicate';
+    if (isTimerDue && !isAwaited) {
+      const isFirstTimer = this.#calls === 0;
+      this.#calls++;
+      return isFirstTimer ? 'scheduler' : 'duplicate';
+    }
+
     if (!isNew) return 'repeat';
     return isTimerDue ? 'awaited' : 'direct';
   }
 
+  /** Checks whether the job has not been called for this tick yet. */
   #isNew(key: string, { time, tolerance }: TickTimes): boolean {
     return this.#last?.key !== key || this.#last.time <= time - tolerance;
   }
@@ -64,15 +81,25 @@ export class JobHistory {
   /** Returns the last tick if its timer has only just fired, as in a process that was frozen, and has not called the job yet. */
   #lateTick({ key, now, bootedAt, schedule, timers }: JobCall): TickTimes | undefined {
     if (timers.firedAt < now - MAX_SKEW) return undefined;
+
     const last = schedule.lastTick(now);
     const isPending = this.#isNew(key, last) || this.#calls < timers.count;
-    return isPending && bootedAt <= last.time && last.time <= timers.firedAt ? last : undefined;
+    const hasFired = bootedAt <= last.time && last.time <= timers.firedAt;
+    return isPending && hasFired ? last : undefined;
   }
 
   /** Returns the tick of an `@Interval` job. A timer never fires early, so a call long before the next firing belongs to no tick. */
   #intervalTick({ now, bootedAt, schedule }: JobCall): TickTimes | undefined {
-    const [tick, elapsed] = [schedule.lastTick(now), now - (this.#dueAt ?? bootedAt)];
-    if (elapsed >= Math.max(tick.tolerance, tick.period - MAX_SKEW)) [this.#dueAt, this.#calls] = [now, 0];
-    return elapsed > MAX_SKEW && elapsed < tick.period - MAX_SKEW ? undefined : tick;
+    const tick = schedule.lastTick(now);
+    const elapsed = now - (this.#dueAt ?? bootedAt);
+
+    const isTimerDue = elapsed >= Math.max(tick.tolerance, tick.period - MAX_SKEW);
+    if (isTimerDue) {
+      this.#dueAt = now;
+      this.#calls = 0;
+    }
+
+    const isBetweenTicks = elapsed > MAX_SKEW && elapsed < tick.period - MAX_SKEW;
+    return isBetweenTicks ? undefined : tick;
   }
 }

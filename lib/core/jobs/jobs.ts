@@ -71,25 +71,31 @@ export class Jobs {
   /** Waits before a retry, for a tenth of the time `since` the first attempt. Resolves with `false` at shutdown, or if `until` is too close. */
   async backOff(since: number, until = Infinity): Promise<boolean> {
     const ms = Math.min(Math.max((scheduleNow() - since) / 10, 250), 5_000);
-    return scheduleNow() + ms + 250 < until && this.pause(ms);
+    const hasTime = scheduleNow() + ms + 250 < until;
+    if (!hasTime) return false;
+    return this.pause(ms);
   }
 
   /** Returns the access to the tick's record or, on a backend without records, to its marker lock. */
   recordOf({ keys, optionsOf }: OnceArguments<unknown>, tick: Tick): TickRecord {
     const { engine, backend } = this;
-    if (canRemember(backend))
-      return new TickCall(this.once.recordsOf(keys, 'once()', optionsOf), tick, engine.clock, this.isTest);
+    if (canRemember(backend)) {
+      const records = this.once.recordsOf(keys, 'once()', optionsOf);
+      return new TickCall(records, tick, engine.clock, this.isTest);
+    }
+
     const key = keys[0]!;
-    const inspect = (marker: string) => engine.request(marker, (_, storeKey) => backend.inspect!(storeKey));
-    return markerCall(key, tick, {
-      set: async (marker, minHold) => {
-        const options = { ...resolveCall('tryAcquire', { minHold }, this.settings), isJob: true, isMarker: true };
-        await (await this.leased.acquire([marker], options, { isQuiet: true })).release();
-      },
-      isHeld:
-        backend.inspect &&
-        (async (marker) => (await engine.traceFailure(key, optionsOf, inspect(marker))).holders.length > 0),
-    });
+    const set = async (marker: string, minHold: number): Promise<void> => {
+      const options = { ...resolveCall('tryAcquire', { minHold }, this.settings), isJob: true, isMarker: true };
+      const lock = await this.leased.acquire([marker], options, { isQuiet: true });
+      await lock.release();
+    };
+    const isHeld = async (marker: string): Promise<boolean> => {
+      const inspection = engine.request(marker, (_, storeKey) => backend.inspect!(storeKey));
+      const { holders } = await engine.traceFailure(key, optionsOf, inspection);
+      return holders.length > 0;
+    };
+    return markerCall(key, tick, { set, isHeld: backend.inspect && isHeld });
   }
 
   /** Publishes the outcome of a tick. */
@@ -104,41 +110,61 @@ export class Jobs {
   async findMissed(key: string, job: LockedBy, schedule: TickSchedule, catchUp = 0) {
     const now = scheduleNow();
     // Give other instances time to record a tick that has just fired, before reporting it as missed.
-    if (!catchUp) await this.pause((schedule.tickAt(now)?.time ?? 0) + 2_000 - now);
+    if (!catchUp) {
+      const firedAt = schedule.tickAt(now)?.time ?? 0;
+      await this.pause(firedAt + 2_000 - now);
+    }
+
     const first = await this.#firstUnrecorded(key, schedule, now);
     if (first === undefined) return undefined;
+
     const tick = schedule.lastTick(now);
     const isDue = scheduleNow() < Math.min(tick.next, tick.time + catchUp);
     if (isDue && first >= tick.time) return tick;
+
     if (!isDue && this.backend.inspect) {
       // With `takeover`, a run in progress has no record yet.
-      while ((await this.#read(key, (backend, storeKey) => backend.inspect!(storeKey)))?.holders.length)
+      for (;;) {
+        const state = await this.#read(key, (backend, storeKey) => backend.inspect!(storeKey));
+        if (!state?.holders.length) break;
         if (!(await this.backOff(now, tick.next))) return undefined;
+      }
       if ((await this.#firstUnrecorded(key, schedule, now)) === undefined) return undefined;
     }
-    const ticks = first < tick.time ? `ticks from ${isoTime(first)} to` : 'tick of';
-    const remedy = isDue ? 'Only the last one is caught up.' : this.backend.inspect ? START_IT : MAY_BE_RUNNING;
-    this.warn(
-      `${job.where} has missed its ${ticks} ${isoTime(tick.time)}: the store has no record of a run. ${remedy}`,
-    );
-    if (!isDue) this.publish(key, job, { scheduledAt: tick.time, duration: 0, outcome: 'missed' });
-    return isDue ? tick : undefined;
+
+    this.#warnOfMissed(job, first, tick.time, isDue);
+    if (isDue) return tick;
+
+    this.publish(key, job, { scheduledAt: tick.time, duration: 0, outcome: 'missed' });
+    return undefined;
+  }
+
+  /** Warns that the ticks from `first` to `last` have no record. `isDue` says whether the last one is caught up. */
+  #warnOfMissed(job: LockedBy, first: number, last: number, isDue: boolean): void {
+    const ticks = first < last ? `ticks from ${isoTime(first)} to` : 'tick of';
+    const advice = this.backend.inspect ? START_IT : MAY_BE_RUNNING;
+    const remedy = isDue ? 'Only the last one is caught up.' : advice;
+    this.warn(`${job.where} has missed its ${ticks} ${isoTime(last)}: the store has no record of a run. ${remedy}`);
   }
 
   /** Resolves with the tick after the recorded one, if that tick is not later than `now`. */
   async #firstUnrecorded(key: string, schedule: TickSchedule, now: number): Promise<number | undefined> {
-    const first = tickAfter(schedule, (await this.#read(key, (backend, storeKey) => backend.recall!(storeKey)))?.began);
+    const record = await this.#read(key, (backend, storeKey) => backend.recall!(storeKey));
+    const first = tickAfter(schedule, record?.began);
     return first !== undefined && first <= now ? first : undefined;
   }
 
   /** Retries a request during an outage. Resolves with `undefined` at shutdown. */
   async #read<T>(key: string, request: (backend: LockBackend, storeKey: string) => Promise<T>): Promise<T | undefined> {
-    for (const since = scheduleNow(); !this.isStopping; await this.backOff(since)) {
+    const since = scheduleNow();
+    while (!this.isStopping) {
       try {
         return await this.engine.request(key, request);
       } catch (error) {
-        if (!(error instanceof LockUnavailableError) && !this.isStopping) throw error;
+        const isExpected = error instanceof LockUnavailableError || this.isStopping;
+        if (!isExpected) throw error;
       }
+      await this.backOff(since);
     }
     return undefined;
   }

@@ -66,21 +66,27 @@ export class TickCall extends OnceCall implements TickRecord {
 
   /** Checks whether the tick is done. If not, and there is no takeover, records it at once: a failed or crashed run then counts too. */
   override async isDone(holding?: Holding, hold?: Hold): Promise<boolean> {
-    const { time, tolerance, next, period, takeover, catchUp = 0 } = this.tick;
+    const { time, tolerance, period, takeover, catchUp = 0 } = this.tick;
     const { began = -Infinity } = await this.memory.recall(holding);
-    if (began > scheduleNow() + period + 2 * MAX_SKEW) throw clockError(began);
+    const isInFuture = began > scheduleNow() + period + 2 * MAX_SKEW;
+    if (isInFuture) throw clockError(began);
     this.before ??= began;
     this.#began = began;
-    if (began > time - tolerance) return this.#hasWritten ? this.#skip('missed', UNCONFIRMED) : true;
+
+    const isRecorded = began > time - tolerance;
+    if (isRecorded) return this.#hasWritten ? this.#skip('missed', UNCONFIRMED) : true;
+
     // If the record has changed during the wait for the lock, this tick fell during a successful run.
-    if (began > this.before && scheduleNow() >= time + catchUp) return this.#skip('overlapped');
+    const hasChanged = began > this.before;
+    if (hasChanged && scheduleNow() >= time + catchUp) return this.#skip('overlapped');
     if (this.isLate && !this.isDue()) return this.#skip('missed', NO_EVIDENCE);
+
     this.madeAt = Math.max(time, began + period); // an early run delays the next one, so that the average is one run per period
     if (!hold || takeover) return false;
+
     this.#hasWritten = !this.memory.isTransactional;
     await super.rememberUnder(hold, holding!, this.clock);
-    // Instances that still use `minHold` for this job do not read the record. In a test, the next call may follow at once.
-    if (!isFake(setTimeout) && !this.isTest) hold.keepFor(Math.min(MAX_MIN_HOLD, (time + next) / 2 - scheduleNow()));
+    this.#keepLock(hold);
     return false;
   }
 
@@ -88,8 +94,19 @@ export class TickCall extends OnceCall implements TickRecord {
     if (this.tick.takeover) await super.rememberUnder(...args);
   }
 
+  /** Keeps the job's lock after a short run, at most until halfway to the next tick. */
+  #keepLock(hold: Hold): void {
+    // Instances that still use `minHold` for this job do not read the record. In a test, the next call may follow at once.
+    if (isFake(setTimeout) || this.isTest) return;
+
+    const halfway = (this.tick.time + this.tick.next) / 2;
+    hold.keepFor(Math.min(MAX_MIN_HOLD, halfway - scheduleNow()));
+  }
+
+  /** Notes why the job does not run. Returns `true`, the result of `isDone`. */
   #skip(outcome: TickRecord['outcome'], doubt?: string): true {
-    [this.outcome, this.doubt] = [outcome, doubt];
+    this.outcome = outcome;
+    this.doubt = doubt;
     return true;
   }
 }
@@ -103,9 +120,14 @@ interface Markers {
 
 /** Returns one call of a job, on a backend without records. Each tick has its own marker, so a stale marker never blocks the next tick. */
 export function markerCall(key: string, { time, next, period }: Tick, markers: Markers): TickRecord {
-  const marker = `${key}@${isoTime(period ? time - (time % period) : time)}`;
+  const start = period ? time - (time % period) : time;
+  const marker = `${key}@${isoTime(start)}`;
+
   // A late timer belongs to this tick until the next one, so the marker must outlast that tick.
-  const minHold = Math.min(next - time + (period || Math.min(next - time, MAX_SKEW)), MAX_TIMER_MS);
+  const untilNext = next - time;
+  const margin = period || Math.min(untilNext, MAX_SKEW);
+  const minHold = Math.min(untilNext + margin, MAX_TIMER_MS);
+
   return {
     outcome: 'skipped',
     hidesRuns: !markers.isHeld,
@@ -114,7 +136,10 @@ export function markerCall(key: string, { time, next, period }: Tick, markers: M
       if (!holding) return markers.isHeld?.(marker) ?? false;
       return markers.set(marker, minHold).then(
         () => false,
-        (error: unknown) => error instanceof LockTimeoutError || Promise.reject(error as Error),
+        (error: unknown) => {
+          if (error instanceof LockTimeoutError) return true; // another call has set the marker
+          return Promise.reject(error as Error);
+        },
       );
     },
     rememberUnder: () => Promise.resolve(),

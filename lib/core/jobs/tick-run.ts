@@ -6,8 +6,11 @@ import type { Jobs } from './jobs';
 import { isFirstCall, isOutage, isoTime, isWatched, MAX_SKEW, type Tick } from './tick';
 import type { TickRecord } from './tick-record';
 
-/** How long a call waits for another instance to record the tick, and how often it reads the record meanwhile, in ms. */
-const [RECORD_WAIT, RECORD_POLL] = [2_000, 200];
+/** How long a call waits for another instance to record the tick, in ms. */
+const RECORD_WAIT = 2_000;
+
+/** How often the call reads the record during that wait, in ms. */
+const RECORD_POLL = 200;
 
 const NOT_RUN = { ran: false } as const;
 
@@ -33,65 +36,103 @@ export class TickRun<T> {
     this.#isImmediate = ['awaited', 'direct', 'repeat', 'duplicate'].includes(tick.origin); // 0.3.0 sets no origin
   }
 
+  /** Whether the job's method has been called. */
+  get #hasStarted(): boolean {
+    return this.#startedAt !== undefined;
+  }
+
   /** @throws the errors of `LockService.once`, except the LockTimeoutError of the job's own lock */
   async run(): Promise<OnceResult<T>> {
     let result;
     try {
       result = await this.#retry();
     } catch (error) {
-      this.#report(this.#startedAt === undefined ? 'missed' : 'failed', error);
+      this.#report(this.#hasStarted ? 'failed' : 'missed', error);
       throw error;
     }
+
     const outcome = result.ran ? 'succeeded' : this.record.outcome;
     this.#report(outcome, outcome === 'missed' ? this.#outage : undefined);
     return result;
   }
 
+  /** Repeats `#attempt` during an outage, and while the lock is busy, for as long as the tick is due. */
   async #retry(): Promise<OnceResult<T>> {
     const { jobs, record } = this;
     const { time, next, catchUp = 0, origin } = this.tick;
-    // A timer that fires after the five minutes, as in a process that was frozen, gets five minutes of its own.
-    const lateAt = origin === 'catch-up' ? 0 : (this.#since > time + MAX_SKEW ? this.#since : time) + MAX_SKEW;
+    const lateAt = this.#lateAt();
     const until = this.#isImmediate ? 0 : Math.min(next, Math.max(time + catchUp, lateAt));
+
     for (; ; this.#attempts++) {
       record.isLate = origin === 'catch-up' || (this.#attempts > 0 && scheduleNow() > lateAt);
       try {
         const result = await this.#attempt();
         if (result) return result;
       } catch (error) {
-        if (this.#startedAt !== undefined || !isOutage(error)) throw error;
-        if (!this.#outage && scheduleNow() < until - 500 && !jobs.isStopping)
-          jobs.warn(`${this.job.method.where} cannot start, and is retried until ${isoTime(until)}: ${String(error)}`);
-        this.#outage = error as Error;
+        if (this.#hasStarted || !isOutage(error)) throw error;
+        this.#noteOutage(error, until);
         if (await jobs.backOff(this.#since, until)) continue;
         throw error;
       }
-      // After an outage, the holder may be a failed request of this call, which no other instance would wait for.
-      const waitsUntil = this.#outage ? until : record.isDue() ? Math.min(until, time + catchUp) : 0;
-      if (await jobs.backOff(this.#since, waitsUntil)) continue;
+
+      if (await jobs.backOff(this.#since, this.#busyDeadline(until))) continue;
       record.outcome = 'overlapped';
       return NOT_RUN;
     }
+  }
+
+  /** Returns the time after which a retry counts as late: see `TickRecord.isLate`. */
+  #lateAt(): number {
+    const { time, origin } = this.tick;
+    if (origin === 'catch-up') return 0;
+
+    // A timer that fires after the five minutes, as in a process that was frozen, gets five minutes of its own.
+    const start = this.#since > time + MAX_SKEW ? this.#since : time;
+    return start + MAX_SKEW;
+  }
+
+  /** Keeps the error of the store. Warns about the first one, if a retry will follow. */
+  #noteOutage(error: unknown, until: number): void {
+    const { jobs } = this;
+    const needsWarning = !this.#outage && scheduleNow() < until - 500 && !jobs.isStopping;
+    if (needsWarning) {
+      jobs.warn(`${this.job.method.where} cannot start, and is retried until ${isoTime(until)}: ${String(error)}`);
+    }
+    this.#outage = error as Error;
+  }
+
+  /** Returns the time until which a busy lock is retried, or 0 if it is not retried. */
+  #busyDeadline(until: number): number {
+    // After an outage, the holder may be a failed request of this call, which no other instance would wait for.
+    if (this.#outage) return until;
+
+    const { time, catchUp = 0 } = this.tick;
+    return this.record.isDue() ? Math.min(until, time + catchUp) : 0;
   }
 
   /** Resolves with `undefined` if the lock is busy, and no instance has started this tick. */
   async #attempt(): Promise<OnceResult<T> | undefined> {
     const { jobs, record } = this;
     const { key, method } = this.job;
+
     // An instance that is shutting down may have closed what the job needs. With `catchUp`, it leaves the tick to its successor.
     const yields = jobs.isStopping && !this.#isImmediate;
-    if (await (yields ? this.#awaitRecord() : record.isDone())) return NOT_RUN;
+    const wasDone = await (yields ? this.#awaitRecord() : record.isDone());
+    if (wasDone) return NOT_RUN;
     if (yields && record.isDue()) throw new LockShutdownError(key);
+
     // If runs are recorded at their end, an unchanged record means that the run of an earlier tick has not succeeded.
     const state = `${key} ${record.before}`;
     this.#mayBeRunning ??= record.hidesRuns && jobs.seen.get(method) !== state;
     jobs.seen.set(method, state);
+
     try {
       return await this.#runLocked();
     } catch (error) {
-      if (this.#startedAt !== undefined || !(error instanceof LockTimeoutError)) throw error;
+      if (this.#hasStarted || !(error instanceof LockTimeoutError)) throw error;
       const isDone = await (this.#attempts === 0 ? this.#awaitRecord() : record.isDone());
-      return isDone || (this.#mayBeRunning && !this.#outage) ? NOT_RUN : undefined;
+      const isProbablyRunning = this.#mayBeRunning && !this.#outage;
+      return isDone || isProbablyRunning ? NOT_RUN : undefined;
     }
   }
 
@@ -99,35 +140,49 @@ export class TickRun<T> {
   #runLocked(): Promise<OnceResult<T>> {
     const { jobs, job, tick } = this;
     const waited = Math.max(0, scheduleNow() - this.#since); // the wall clock can step back
-    const options = { ...job.options, waitTimeout: Math.max(0, Number(job.options.waitTimeout) - waited) };
+    const waitTimeout = Math.max(0, Number(job.options.waitTimeout) - waited);
+    const options = { ...job.options, waitTimeout };
+
     return jobs.once.runLocked({ ...job, options }, this.record, () => {
       this.#startedAt = jobs.engine.clock.now();
-      if (this.record.isLate || this.#attempts > 0) tick.onLateStart?.(this.record.isLate === true);
+      const startsLate = this.record.isLate || this.#attempts > 0;
+      if (startsLate) tick.onLateStart?.(this.record.isLate === true);
     });
   }
 
   /** Checks whether another instance records the tick shortly. A shutdown ends the wait, but lets this call report its outcome. */
   #awaitRecord(): Promise<boolean> {
-    const ms = Math.min(RECORD_WAIT, (this.tick.next - scheduleNow()) / 2);
+    let left = Math.min(RECORD_WAIT, (this.tick.next - scheduleNow()) / 2);
     return this.jobs.engine.during(async () => {
-      for (let left = ms; !(await this.record.isDone()); left -= RECORD_POLL) {
+      while (!(await this.record.isDone())) {
         if (left < RECORD_POLL) return false;
         await sleep(callerClock, RECORD_POLL);
+        left -= RECORD_POLL;
       }
       return true;
     });
   }
 
+  /** Logs and publishes the outcome, unless an earlier call of this tick has done so and this call has not run. */
   #report(outcome: JobEvent['outcome'], error: unknown): void {
     const { jobs, tick } = this;
-    const { engine, warn } = jobs;
     const { key, method } = this.job;
-    if (!isFirstCall(tick) && this.#startedAt === undefined) return;
-    const duration = this.#startedAt === undefined ? 0 : engine.clock.now() - this.#startedAt;
-    const what = `${method.where} has not run its tick of ${isoTime(tick.time)} on this instance`;
-    if (outcome === 'overlapped' && isWatched(tick)) warn(`${what}: an earlier run has held its lock.`);
-    if (outcome === 'missed' && (isWatched(tick) || this.record.doubt))
-      warn(`${what}: ${this.record.doubt ?? String(error)}`);
+    if (!isFirstCall(tick) && !this.#hasStarted) return;
+
+    const duration = this.#startedAt === undefined ? 0 : jobs.engine.clock.now() - this.#startedAt;
+    this.#warnIfNotRun(outcome, error);
     jobs.publish(key, method, { scheduledAt: tick.time, duration, outcome, ...(error !== undefined && { error }) });
+  }
+
+  #warnIfNotRun(outcome: JobEvent['outcome'], error: unknown): void {
+    const { tick, record } = this;
+    const { warn } = this.jobs;
+    const what = `${this.job.method.where} has not run its tick of ${isoTime(tick.time)} on this instance`;
+
+    if (outcome === 'overlapped' && isWatched(tick)) warn(`${what}: an earlier run has held its lock.`);
+    if (outcome === 'missed' && (isWatched(tick) || record.doubt)) {
+      const reason = record.doubt ?? String(error);
+      warn(`${what}: ${reason}`);
+    }
   }
 }

@@ -65,7 +65,8 @@ export function isOutage(error: unknown): boolean {
 
 /** Returns the tick after the recorded one, or `undefined` if there is no record of a tick of this schedule. */
 export function tickAfter(schedule: TickSchedule, began = -Infinity): number | undefined {
-  const recorded = began === -Infinity ? undefined : schedule.tickAt(began);
+  if (began === -Infinity) return undefined;
+  const recorded = schedule.tickAt(began);
   return recorded?.time === began ? recorded.next : undefined;
 }
 
