@@ -26,10 +26,14 @@ export class ExplicitReentry implements ReentryRule {
     isSameTransaction: boolean,
   ): Promise<boolean> {
     if (kind === 'handle' && isSameTransaction) return true; // the transaction passed to acquireWithin() already holds the lock
+
     const { key } = holder.hold;
     const { settled } = holder.section.within!;
-    if (options.waitTimeout > 0 && (await findAwaiting({ otherwise: false })).has(holder))
-      throw new LockReentryError(key, kind);
+    if (options.waitTimeout > 0) {
+      const awaiting = await findAwaiting({ otherwise: false });
+      if (awaiting.has(holder)) throw new LockReentryError(key, kind);
+    }
+
     await this.engine.waitOutside([key], options, since, (signal) => until(settled, signal), { isInside: true });
     return false;
   }

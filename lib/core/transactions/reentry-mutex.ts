@@ -24,6 +24,7 @@ export class ReentryMutex {
     const queues = keys.map((key) => queueInside(this.sections.around(key)!.section, key));
     const take = (signal: AbortSignal): Promise<() => void> => this.#mutex.take(queues, signal);
     const end = await this.engine.waitOutside(keys, options, since, take, { isInside: true });
+
     const lost = joined.find((hold) => !hold.held);
     if (!lost) return end;
     end();

@@ -21,9 +21,15 @@ let lastId = 0;
 
 /** Returns a unique number for an object, without keeping the object in memory. Returns `undefined` for primitives. */
 export function idOf(object: unknown): number | undefined {
-  if ((typeof object !== 'object' || object === null) && typeof object !== 'function') return undefined;
+  const isObject = (typeof object === 'object' && object !== null) || typeof object === 'function';
+  if (!isObject) return undefined;
+
   let id = ids.get(object);
-  if (id === undefined) ids.set(object, (id = ++lastId));
+  if (id === undefined) {
+    lastId++;
+    id = lastId;
+    ids.set(object, id);
+  }
   return id;
 }
 
@@ -42,7 +48,8 @@ export function isReused(transaction: unknown): boolean {
 export function hasEnded(transaction: unknown): boolean {
   const { isCompleted, finished, sequelize, queryRunner } = rootOf(transaction) ?? {};
   if (typeof isCompleted === 'function') return isCompleted();
-  return (sequelize !== undefined && finished !== undefined) || queryRunner?.isReleased === true;
+  const isFinished = sequelize !== undefined && finished !== undefined;
+  return isFinished || queryRunner?.isReleased === true;
 }
 
 /** Returns the outermost transaction, as an object that does not depend on the async context. */

@@ -1,7 +1,7 @@
 import type { LockEngine } from '../../lock-engine';
 import { sleepUnref } from '../../runtime/clock';
 import { callers, type Frame, SECTION } from '../../sections/awaiting';
-import { findAwaiting } from '../../sections/find-awaiting';
+import { type Awaiting, findAwaiting } from '../../sections/find-awaiting';
 import { type EnclosingSection, isInSection } from '../../sections/sections';
 import { callerFailed, type NestedCall, type ReentryRule } from '../reentry-rule';
 import { watchPromise } from './watch-promise';
@@ -19,7 +19,8 @@ const LEARN_AFTER = 3;
 const LEARNED_FOR = 600_000;
 
 /** The shortest and the longest pause between two stack traces, in ms. */
-const [MIN_PAUSE, MAX_PAUSE] = [5, 100];
+const MIN_PAUSE = 5;
+const MAX_PAUSE = 100;
 
 /** A call site ends at these functions. Frames further out are unrelated: they may belong to a timer, as microtasks run between timers. */
 const STACK_ROOTS: readonly (string | null)[] = [SECTION, 'processTicksAndRejections'];
@@ -55,34 +56,41 @@ export class InferredReentry implements ReentryRule {
     const within = holder.section.within!;
     const { settled } = within;
     const timedOut = (): Error => this.engine.busy({ key, since: clock.now() - options.waitTimeout, options });
+
     const start = clock.now();
     let site: string | undefined;
     let since = start;
     for (let pause = MIN_PAUSE; ; pause = Math.min(2 * pause, MAX_PAUSE)) {
       const awaiting = await findAwaiting({ otherwise: true });
       if (awaiting.has(holder)) {
-        if (isSameTransaction && awaiting.callers.length === 0) this.#warnOfGuess(key); // the runtime has no async stack traces
+        const isGuess = isSameTransaction && awaiting.callers.length === 0; // the runtime has no async stack traces
+        if (isGuess) this.#warnOfGuess(key);
         return true;
       }
+
       options.signal?.throwIfAborted();
       const now = clock.now();
-      // In an event handler (`isApart`), finding an awaiter proves nothing, because Nest's wrapper awaits every handler. The code that
-      // emitted the event waits only if it used emitAsync(), which shows as Promise.all (`isCombined`).
-      const isAwaited = holder.isApart ? awaiting.isCombined : awaiting.hasAwaiter || call.isTaken();
+      const isAwaited = seemsAwaited(holder, call, awaiting);
       if (isAwaited) {
-        if (site === undefined) [site, since] = [siteOf(awaiting.callers, call.stack), now];
-        const delay = isSameTransaction ? this.#joinDelay(site) : Math.min(REJECT_AFTER, options.waitTimeout / 2);
+        if (site === undefined) {
+          site = siteOf(awaiting.callers, call.stack);
+          since = now;
+        }
+        const delay = this.#delayOf(site, call, isSameTransaction);
         if (now - since >= delay) {
           if (delay > 0) this.#learn(site, since);
           if (isSameTransaction) this.#warnOfGuess(key);
-          void settled.then(() => call.isOver() || this.#sites.delete(site!)); // the critical section did not await the call after all
+          this.#unlearnIfWrong(site, call, settled);
           return true;
         }
       } else if (now - start >= options.waitTimeout) {
         throw timedOut();
       }
+
       const isRunning = sleepUnref(clock, pause).then(() => true);
       if (await Promise.race([settled.then(() => false), isRunning])) continue;
+
+      // The function of the critical section has settled.
       if (site !== undefined) this.#sites.delete(site);
       if (isAwaited && within.failedAt !== undefined) throw callerFailed([key]); // the critical section may have stopped awaiting this call
       if (now - start > options.waitTimeout) throw timedOut();
@@ -104,9 +112,13 @@ export class InferredReentry implements ReentryRule {
     );
   }
 
-  #joinDelay(site: string): number {
+  /** Returns how long a call must seem awaited before it counts as awaited by the critical section, in ms. */
+  #delayOf(site: string, { options }: NestedCall, isSameTransaction: boolean): number {
+    if (!isSameTransaction) return Math.min(REJECT_AFTER, options.waitTimeout / 2);
+
     const { count, at } = this.#sites.get(site) ?? { count: 0, at: 0 };
-    return count >= LEARN_AFTER && this.engine.clock.now() - at < LEARNED_FOR ? 0 : JOIN_AFTER;
+    const isLearned = count >= LEARN_AFTER && this.engine.clock.now() - at < LEARNED_FOR;
+    return isLearned ? 0 : JOIN_AFTER;
   }
 
   /** Counts a call that waited for the full delay at this call site. Overlapping calls count once, as one slowdown can delay them all. */
@@ -114,11 +126,27 @@ export class InferredReentry implements ReentryRule {
     const { count, at } = this.#sites.get(site) ?? { count: 0, at: -Infinity };
     if (since >= at) this.#sites.set(site, { count: count + 1, at: this.engine.clock.now() });
   }
+
+  /** Forgets the call site if the critical section settles before the call, and so did not await the call after all. */
+  #unlearnIfWrong(site: string, call: NestedCall, settled: Promise<void>): void {
+    void settled.then(() => {
+      if (!call.isOver()) this.#sites.delete(site);
+    });
+  }
+}
+
+/** Checks whether some code waits for the call. That code may or may not be the critical section. */
+function seemsAwaited(holder: EnclosingSection, call: NestedCall, awaiting: Awaiting): boolean {
+  // In an event handler (`isApart`), finding an awaiter proves nothing, because Nest's wrapper awaits every handler. The code that
+  // emitted the event waits only if it used emitAsync(), which shows as Promise.all (`isCombined`).
+  if (holder.isApart) return awaiting.isCombined;
+  return awaiting.hasAwaiter || call.isTaken();
 }
 
 /** Returns a string that identifies a call site, from the functions that await the call and those that made it. */
 function siteOf(awaiting: readonly Frame[], stack: readonly Frame[]): string {
   const root = stack.findIndex(({ name }) => STACK_ROOTS.includes(name));
-  const positions = [...awaiting, ...(root < 0 ? stack : stack.slice(0, root))].map(({ position }) => position);
+  const calling = root < 0 ? stack : stack.slice(0, root);
+  const positions = [...awaiting, ...calling].map(({ position }) => position);
   return positions.filter((position) => !position.startsWith('node:')).join(' ');
 }

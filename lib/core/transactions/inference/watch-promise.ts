@@ -25,12 +25,14 @@ export function watchPromise(promise: Promise<unknown>): () => boolean {
       isTaken = true;
       return derive(...handlers);
     };
+
     return Object.defineProperties(watched, {
       then: { value: then },
       finally: { value: (callback?: () => void) => watch(derive().finally(callback)) },
       constructor: { value: Watched },
     });
   };
+
   void watch(promise);
   return () => isTaken;
 }
