@@ -21,12 +21,16 @@ const STORE =
 /** Suggests how to create the backend when the user has passed a store's URL, name or client instead. Otherwise returns `undefined`. */
 export function backendFor(value: unknown): string | undefined {
   const shown = 'evalsha' in Object(value) ? 'a client of Redis' : show(value);
-  const [, call, entry] = BACKENDS.find(([words]) => words.test(shown)) ?? [];
-  return call && `${call}, from "nestlock/${entry}"`;
+  const row = BACKENDS.find(([words]) => words.test(shown));
+  return row && adviceOf(row);
 }
 
 /** Suggests how to create the backend when the user has passed an unknown option such as `url` or `host`. Assumes Redis if in doubt. */
 export function backendForOption(name: string, value: unknown): string | undefined {
   if (!STORE.test(name)) return undefined;
-  return backendFor(value) ?? backendFor(name) ?? `${REDIS[1]}, from "nestlock/${REDIS[2]}"`;
+  return backendFor(value) ?? backendFor(name) ?? adviceOf(REDIS);
+}
+
+function adviceOf([, call, entry]: Row): string {
+  return `${call}, from "nestlock/${entry}"`;
 }

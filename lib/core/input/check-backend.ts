@@ -15,24 +15,36 @@ function isBackend(value: unknown): value is LockBackend {
  * @throws LockConfigError
  */
 export function checkNamesBesideBackend<T extends object>(caller: string, options: T, known: object): T {
-  const advice = typeof options === 'string' ? backendFor(options) : isBackend(options) ? '{ backend: … }' : undefined;
+  const advice = adviceOnMisplacedBackend(options);
   if (advice !== undefined) throw new LockConfigError(`${caller} expects an object with a backend: ${advice}.`);
+
   const hasBackend = isBackend((options as { backend?: unknown } | undefined)?.backend);
-  for (const [name, value] of hasBackend ? [] : Object.entries(options ?? {})) {
-    const backend = Object.hasOwn(known, name) ? undefined : backendForOption(name, value);
-    if (backend !== undefined)
-      throw new LockConfigError(`${caller} has no option "${name}". Write backend: ${backend}.`);
-  }
+  if (!hasBackend) rejectStoreOptions(caller, options, known);
   return checkNames(caller, options, known);
+}
+
+/** Returns what to write if a URL or a backend was passed instead of the options. Otherwise returns `undefined`. */
+function adviceOnMisplacedBackend(options: unknown): string | undefined {
+  if (typeof options === 'string') return backendFor(options);
+  return isBackend(options) ? '{ backend: … }' : undefined;
+}
+
+/** Rejects an unknown option that specifies a store, such as `url`. @throws LockConfigError */
+function rejectStoreOptions(caller: string, options: object | undefined, known: object): void {
+  for (const [name, value] of Object.entries(options ?? {})) {
+    if (Object.hasOwn(known, name)) continue;
+    const backend = backendForOption(name, value);
+    if (backend !== undefined) {
+      throw new LockConfigError(`${caller} has no option "${name}". Write backend: ${backend}.`);
+    }
+  }
 }
 
 /** @throws LockConfigError if the value is not a `LockBackend` */
 export function checkBackend(backend: unknown): LockBackend {
   if (isBackend(backend)) return backend;
-  const { message } = expected(
-    'backend',
-    `a LockBackend, such as ${backendFor(backend) ?? 'memoryBackend()'}`,
-    backend,
-  );
+
+  const example = backendFor(backend) ?? 'memoryBackend()';
+  const { message } = expected('backend', `a LockBackend, such as ${example}`, backend);
   throw new LockConfigError('then' in Object(backend) ? `${message} Await it.` : message);
 }

@@ -56,11 +56,15 @@ export function checkNames<T extends object>(caller: string, given: T, known: ob
   const fail = (what: string): never => {
     throw new LockConfigError(`${what} Known: ${Object.keys(known).join(', ')}.`);
   };
+
   const options = isObject(given) ? ownOptions(given, known) : {};
-  if (!isPlainObject(given) && Object.keys(options).length === 0)
+  if (!isPlainObject(given) && Object.keys(options).length === 0) {
     fail(`Expected the options of ${caller} to be an object, got ${show(given)}.`);
+  }
+
   const name = Object.keys(given).find((each) => !Object.hasOwn(known, each));
   if (name === undefined) return options as T;
+
   const what = show(given);
   const advice = what === 'an object' ? adviceOn(name, known) : `Expected an options object, got ${what}.`;
   return fail(`Unknown option "${name}" of ${caller}. ${advice}`.trimEnd());
@@ -79,7 +83,9 @@ export function warnOfLazyResult(result: unknown): void {
   if (typeof result !== 'object' || result === null) return;
   const isObservable = 'subscribe' in result && 'pipe' in result && !('next' in result); // a Subject is not lazy
   if (!isObservable && !types.isGeneratorObject(result)) return;
-  const [what, remedy] = isObservable ? ['an Observable', 'firstValueFrom(…)'] : ['a generator', 'a promise'];
+
+  const what = isObservable ? 'an Observable' : 'a generator';
+  const remedy = isObservable ? 'firstValueFrom(…)' : 'a promise';
   warnOfMistake(
     'RESULT',
     `A function that runs under a lock returned ${what}, which runs without it. Return ${remedy}.`,
@@ -109,9 +115,14 @@ export function emitWarning(code: string, message: string): void {
 /** Warns about extra arguments, which only JavaScript callers can pass. Ignores the index and array that `Array.map()` adds. */
 export function warnOfExtraArguments(call: string, args: ArrayLike<unknown>, known: 1 | 2 | 3, advice = ''): void {
   if (args.length <= known) return;
+
   const { 0: value, 1: index, 2: list } = args;
   const isByMap = Array.isArray(list) && list[index as number] === value;
-  if (isByMap || Array.from(args).every((arg, i) => i < known || arg === undefined)) return;
+  if (isByMap) return;
+
+  const hasExtraValue = Array.from(args).some((arg, i) => i >= known && arg !== undefined);
+  if (!hasExtraValue) return;
+
   const has = ['one argument', 'two arguments', 'three arguments'][known - 1]!;
   warnOfMistake('ARGUMENT', `${call} has ${has}, and ignores any further arguments. ${advice}`.trimEnd());
 }
@@ -151,7 +162,8 @@ const UNSET = /^"?\s*(undefined|null|NaN|\$\w+|\$\{\w+\})?\s*"?$/;
 /** Formats the end of a message about an invalid value, as in `got "5".` Adds a hint if the value suggests an unset variable. */
 export function butGot(value: unknown): string {
   const shown = show(value);
-  return `got ${shown}.${UNSET.test(shown) ? ' Is an environment variable unset?' : ''}`;
+  const hint = UNSET.test(shown) ? ' Is an environment variable unset?' : '';
+  return `got ${shown}.${hint}`;
 }
 
 export function expected(name: string, what: string, got: unknown): LockConfigError {
@@ -227,8 +239,10 @@ export function show(value: unknown): string {
   if (typeof value === 'function') return value.name ? `function ${value.name}` : 'a function';
   if (typeof value !== 'object' || value === null) return String(value);
   if (Array.isArray(value)) return value.length === 0 ? '[]' : `an array of ${value.length}`;
+
   const name = (value as { constructor?: { name?: unknown } }).constructor?.name;
-  return typeof name === 'string' && name !== '' && name !== 'Object' ? `an instance of ${name}` : 'an object';
+  const hasClass = typeof name === 'string' && name !== '' && name !== 'Object';
+  return hasClass ? `an instance of ${name}` : 'an object';
 }
 
 function shorten(text: string): string {
@@ -239,5 +253,7 @@ function shorten(text: string): string {
 function withoutSecrets(text: string): string {
   const [, word, rest] = /^["'\s]*([a-z][\w+.-]*)([^@]*?):\/\//is.exec(text) ?? [];
   if (word !== undefined) return rest === '' ? `${word}://…` : `${word}…`;
-  return /^[^@\s]*:[^@\s]+@[\w[]|(passw\w*|pwd)\s*=|\s-\w/i.test(text) ? '…' : text;
+
+  const mayHavePassword = /^[^@\s]*:[^@\s]+@[\w[]|(passw\w*|pwd)\s*=|\s-\w/i.test(text);
+  return mayHavePassword ? '…' : text;
 }

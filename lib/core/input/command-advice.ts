@@ -9,12 +9,21 @@ export function forgetCommand(key: string, options: { readonly [name: string]: s
   const words = Object.entries(options).map(([name, value]) =>
     value === undefined ? '' : ` --${name}=${quoted(value)}`,
   );
-  return `nestlock forget${words.join('')} ${key.startsWith('-') ? '-- ' : ''}${quoted(key)}`;
+  const endOfOptions = key.startsWith('-') ? '-- ' : '';
+  return `nestlock forget${words.join('')} ${endOfOptions}${quoted(key)}`;
 }
 
 /** Quotes a string as a single-line shell argument. */
 function quoted(text: string): string {
   const json = JSON.stringify(text);
-  if (visible(text) !== text) return `$'${visible(json.slice(1, -1), 'shell').replaceAll("'", "\\'")}'`;
-  return /[$`\\!]/.test(json) ? `'${text.replaceAll("'", `'\\''`)}'` : json;
+  if (visible(text) !== text) {
+    const escaped = visible(json.slice(1, -1), 'shell').replaceAll("'", "\\'");
+    return `$'${escaped}'`;
+  }
+
+  const isSafeInDoubleQuotes = !/[$`\\!]/.test(json);
+  if (isSafeInDoubleQuotes) return json;
+
+  const escaped = text.replaceAll("'", `'\\''`);
+  return `'${escaped}'`;
 }

@@ -13,18 +13,32 @@ export function duration(min: number, max: number = MAX_TIMER_MS): Check<number>
   const longestFinite = max === Infinity ? MAX_TIMER_MS : max;
   return (name, value) => {
     const parsed = typeof value === 'string' ? (parseCache.get(value) ?? parse(value)) : value;
-    if (typeof parsed === 'number' && parsed >= min && (parsed <= longestFinite || parsed === max)) {
-      if (ambiguous.get(value)?.has(name) === false) warn(name, value as string, parsed, longestFinite);
-      return parsed;
+    const isValid = typeof parsed === 'number' && parsed >= min && (parsed <= longestFinite || parsed === max);
+    if (!isValid) {
+      const isTooLong = typeof parsed === 'number' && parsed > longestFinite;
+      throw invalidDuration(name, value, { min, longestFinite, allowsInfinity: max === Infinity, isTooLong });
     }
-    const isTooLong = typeof parsed === 'number' && parsed > longestFinite;
-    const unit = /^\s*\d+\s*$/.test(String(value)) ? 'with a unit, ' : '';
-    const limit = isTooLong
-      ? `at most ${Math.floor(longestFinite / DAY)} days${max === Infinity ? ' or Infinity' : ''}`
-      : `at least ${min} ms, ${unit}such as "30s" or "5m"`;
-    const { message } = expected(name, `a duration of ${limit}`, value);
-    throw new LockConfigError(max === Infinity && !isTooLong ? `${message} For no limit, write Infinity.` : message);
+
+    const needsWarning = ambiguous.get(value)?.has(name) === false;
+    if (needsWarning) warn(name, value as string, parsed, longestFinite);
+    return parsed;
   };
+}
+
+/** Creates the error for a value that is not a duration, or is out of range. */
+function invalidDuration(
+  name: string,
+  value: unknown,
+  facts: { min: number; longestFinite: number; allowsInfinity: boolean; isTooLong: boolean },
+): LockConfigError {
+  const { min, longestFinite, allowsInfinity, isTooLong } = facts;
+  const unit = /^\s*\d+\s*$/.test(String(value)) ? 'with a unit, ' : '';
+  const days = Math.floor(longestFinite / DAY);
+  const orInfinity = allowsInfinity ? ' or Infinity' : '';
+  const limit = isTooLong ? `at most ${days} days${orInfinity}` : `at least ${min} ms, ${unit}such as "30s" or "5m"`;
+
+  const { message } = expected(name, `a duration of ${limit}`, value);
+  return new LockConfigError(allowsInfinity && !isTooLong ? `${message} For no limit, write Infinity.` : message);
 }
 
 /** Caches parsed strings, because most are constants that every call passes again. */
@@ -50,6 +64,7 @@ function parse(given: string): number | undefined {
 /** Warns that a duration's unit is ambiguous, and says how it is read. Suggests the other unit too, if that value is at most `max`. */
 function warn(name: string, given: string, time: number, max: number): void {
   ambiguous.get(given)!.add(name);
+
   const [, number, isMonths] = AMBIGUOUS_UNIT.exec(unwrapped(given))!;
   const rounded = ms(time);
   const exact = readPart(rounded) === time ? rounded : `${time / 1_000}s`;
@@ -60,9 +75,11 @@ function warn(name: string, given: string, time: number, max: number): void {
 
 function read(text: string): number | undefined {
   if (/^infinity$/i.test(text)) return Infinity;
+
   const parts = text.split(/(?<=[a-z])\s*(?=\d)/i); // "1m30s", "1m 30s"
   const hasUnit = /[a-z]$/i.test(text);
   if (parts.length > 1 && !hasUnit) return undefined; // "1m30"
+
   const sum = parts.reduce((total, part) => total + (readPart(part) ?? NaN), 0);
   const isClear = hasUnit || sum === 0 || sum >= MIN_WITHOUT_UNIT;
   return isClear && !Number.isNaN(sum) ? sum : undefined;

@@ -25,7 +25,9 @@ const LONE_SURROGATE = /\p{Surrogate}/u;
 export function checkKeys(key: unknown): readonly string[] {
   if (!Array.isArray(key)) return [checkKey(key)];
   if (key.length === 0) throw expected('a string or a non-empty array of strings', '[]');
-  return [...new Set(Array.from(key, (each) => checkKey(each)))].sort(); // map() would skip holes
+
+  const keys = Array.from(key, (each) => checkKey(each)); // map() would skip holes
+  return [...new Set(keys)].sort();
 }
 
 /** Matches a segment that has only missing values, such as `null` or `undefined undefined`. */
@@ -72,11 +74,13 @@ export function warnOfMalformedKey(key: string): void {
 export function rejectFailedInterpolation(keys: readonly string[]): readonly string[] {
   for (const key of keys) {
     if (!SUSPICIOUS.test(key)) continue;
+
     const found = failedInterpolationInKey(key);
     if (found === undefined) {
       warnOfMalformedKey(key);
       continue;
     }
+
     const why = found.startsWith('{')
       ? 'which only @DistributedLock replaces. Write a template literal: `order:${id}`'
       : 'so that all callers would share its lock. Is a variable not set, or an object instead of its id?';

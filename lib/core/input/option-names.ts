@@ -46,6 +46,7 @@ export function adviceOn(name: string, known: object): string {
   const other = suggestName(name, names);
   if (other !== undefined) return `Did you mean "${other}"?`;
   if (name === 'name' && 'backend' in known) return 'To name a module, pass "instance" next to the factory.';
+
   const owner = ACCEPTED_BY.find(([each]) => each.test(name))?.[1];
   if (owner !== undefined) return `It is an option of ${owner}.`;
   return names.includes('options') ? `For an option of the driver, write { options: { ${name}: … } }.` : '';
@@ -53,16 +54,28 @@ export function adviceOn(name: string, known: object): string {
 
 /** Returns the known name with the closest spelling or, if none is close, a known name with the same meaning. */
 export function suggestName(name: string, known: readonly string[]): string | undefined {
+  return closestSpelling(name, known) ?? synonymOf(name, known);
+}
+
+/** Returns the known name of which `name` is probably a misspelling. */
+function closestSpelling(name: string, known: readonly string[]): string | undefined {
   const isNegated = (text: string): boolean => /^no(?!t)/i.test(text);
   const isOpposite = (candidate: string): boolean => /^(min.* max|max.* min)/i.test(`${name} ${candidate}`);
   const [best] = known
     .filter((candidate) => isNegated(candidate) === isNegated(name) && !isOpposite(candidate))
     .map((candidate) => ({ candidate, edits: editDistance(name.toLowerCase(), candidate.toLowerCase()) }))
     .sort((a, b) => a.edits - b.edits);
-  const isClose = (best?.edits ?? Infinity) <= Math.max(2, name.length / 3);
+  if (!best) return undefined;
+
+  const isClose = best.edits <= Math.max(2, name.length / 3);
   // Two edits can turn a short name into an unrelated word, so in that case also require the same first letter. A typo that swaps two
   // later letters counts as two edits, and is still recognised.
-  if (best && isClose && (best.edits < 2 || name.length > 5 || best.candidate[0] === name[0])) return best.candidate;
+  const isRelated = best.edits < 2 || name.length > 5 || best.candidate[0] === name[0];
+  return isClose && isRelated ? best.candidate : undefined;
+}
+
+/** Returns the known name that means the same as `name`. */
+function synonymOf(name: string, known: readonly string[]): string | undefined {
   const names = SYNONYMS.flatMap(([words, ours]) => (words.test(name) ? ours : []));
   return names.find((each) => known.includes(each));
 }

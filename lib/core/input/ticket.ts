@@ -33,17 +33,21 @@ export function ticketFor(detached: readonly Detached[]): string {
 /** Decodes a ticket. @throws LockConfigError if the string is not a ticket */
 export function readTicket(ticket: string): readonly Detached[] {
   try {
-    const [version, ...locks] = JSON.parse(Buffer.from(ticket, 'base64url').toString()) as [number, ...unknown[][]];
-    const detached = locks.map(([key, holderPrefix, fence, ttl, heldUntil]) => {
-      if (typeof key !== 'string' || typeof holderPrefix !== 'string') throw new TypeError();
-      const last = typeof fence === 'string' ? BigInt(fence) : undefined;
-      return { key, holderPrefix, fence: last, ttl: Number(ttl ?? 0), heldUntil: Number(heldUntil ?? 0) };
-    });
+    const json = Buffer.from(ticket, 'base64url').toString();
+    const [version, ...locks] = JSON.parse(json) as [number, ...unknown[][]];
+    const detached = locks.map(readLock);
     if (version === VERSION && detached.length > 0) return detached;
   } catch {
     // reported below
   }
   throw new LockConfigError(`Expected the ticket that detach() has returned, got ${show(ticket)}.`);
+}
+
+/** Decodes one lock of a ticket. Throws if its values are malformed. */
+function readLock([key, holderPrefix, token, ttl, heldUntil]: unknown[]): Detached {
+  if (typeof key !== 'string' || typeof holderPrefix !== 'string') throw new TypeError();
+  const fence = typeof token === 'string' ? BigInt(token) : undefined;
+  return { key, holderPrefix, fence, ttl: Number(ttl ?? 0), heldUntil: Number(heldUntil ?? 0) };
 }
 
 /** Returns the longest remaining `minHold` of the locks, in ms. */
