@@ -52,28 +52,29 @@ export function lockStore(backend: LockBackend, options: LockStoreOptions = {}):
   const defaults = resolveCall('tryAcquire', {}, settings);
   const use = new BackendUse(backend);
   let isClosed = false;
+
   const claimOf = (key: string, owner: string, ttl: number, suffix?: string): Claim => {
     if (isClosed) throw new LockShutdownError(key);
     integer(1, Number.MAX_SAFE_INTEGER)('ttl', ttl);
-    const hash = createHash('sha256')
-      .update(`${nonEmptyString('owner', owner)}\0${checkKey(key)}`)
-      .digest('hex');
-    const holder =
-      holderPrefixOf(hash.replace(/^(.{8})(.{4})(.{4})(.{4})/, '$1-$2-$3-$4-')) + (suffix ?? '0'.repeat(12));
+
+    const holder = ownerPrefix(owner, key) + (suffix ?? '0'.repeat(12));
     const details = { holder, isRepeated: suffix === undefined }; // `renew` may shorten the lock
     return new OwnClaim(settings.prefix + key, { ...defaults, ttl, minHold: ttl }, details); // `minHold`: outlives the process
   };
+
   return {
     async acquire(key, owner, ttl) {
       const grant = await backend.acquire(claimOf(key, owner, ttl, randomUUID().slice(-12)));
       return grant ? { acquired: true, fencingToken: Number(grant.fence) } : { acquired: false };
     },
     async renew(key, owner, ttl) {
-      return (await backend.resume!(claimOf(key, owner, ttl))) !== null;
+      const grant = await backend.resume!(claimOf(key, owner, ttl));
+      return grant !== null;
     },
     async release(key, owner) {
       const grant = await backend.resume!(claimOf(key, owner, RELEASE_TTL));
-      return (await grant?.release({ ok: true })) === 'released';
+      const answer = await grant?.release({ ok: true });
+      return answer === 'released';
     },
     async onModuleInit() {
       isClosed = false;
@@ -85,4 +86,12 @@ export function lockStore(backend: LockBackend, options: LockStoreOptions = {}):
       return use.leave();
     },
   };
+}
+
+/** Derives the prefix of a holder id from the owner and the key. Throws if either is invalid. */
+function ownerPrefix(owner: string, key: string): string {
+  const identity = `${nonEmptyString('owner', owner)}\0${checkKey(key)}`;
+  const hash = createHash('sha256').update(identity).digest('hex');
+  const likeUuid = hash.replace(/^(.{8})(.{4})(.{4})(.{4})/, '$1-$2-$3-$4-');
+  return holderPrefixOf(likeUuid);
 }

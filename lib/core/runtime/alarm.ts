@@ -19,6 +19,7 @@ export class Alarm {
   /** Schedules the callback in `ms`, replacing any pending one. The delay is capped at `MAX_TIMER_MS`, so a longer one fires early. */
   set(ms: number, callback: () => void): void {
     this.stop();
+
     const onTime = (): void => {
       this.#timer = undefined;
       this.time = Infinity;

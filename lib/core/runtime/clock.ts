@@ -76,8 +76,10 @@ export function createClock(monotonic = monotonicNow, wall = wallNow): Clock {
       const ticks = monotonic();
       const offset = wall() - ticks;
       base ??= offset;
-      if (offset - base > gained) gained = offset - base;
-      else if (offset - base < gained - STEP_BACK_MS) base = offset - gained;
+
+      const lead = offset - base;
+      if (lead > gained) gained = lead;
+      else if (lead < gained - STEP_BACK_MS) base = offset - gained;
       return ticks + gained;
     },
     setTimeout: (callback, ms) => setTimeout(callback, ms),
@@ -103,6 +105,7 @@ export const callerClock: Clock = {
       callerClock.clearTimeout(timer);
       callback();
     };
+
     const timer: CallerTimer = systemClock.setTimeout(fire, ms);
     if (globalThis.setTimeout !== setTimeout) {
       timer.fake = globalThis.setTimeout(fire, ms);

@@ -45,6 +45,8 @@ export class IndexedSet<T extends Indexed> {
 
   /** Iterates over a copy, and skips items that are deleted meanwhile. */
   *[Symbol.iterator](): Generator<T> {
-    for (const item of [...this.#items]) if (this.has(item)) yield item;
+    for (const item of [...this.#items]) {
+      if (this.has(item)) yield item;
+    }
   }
 }

@@ -28,12 +28,15 @@ export class LinkedList<T extends Linked<T>> {
   /** Does nothing if the item is not in the list. */
   delete(item: T): void {
     if (!this.has(item)) return;
+
     const { previous, next } = item;
     if (previous) previous.next = next;
     else this.first = next;
     if (next) next.previous = previous;
     else this.last = previous;
-    item.previous = item.next = undefined;
+
+    item.next = undefined;
+    item.previous = undefined;
     this.size--;
   }
 

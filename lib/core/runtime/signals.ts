@@ -7,6 +7,7 @@ import type { Clock } from './clock';
  */
 export function abortWith(controller: AbortController, signal: AbortSignal | undefined): () => void {
   if (!signal) return () => undefined;
+
   const abort = (): void => controller.abort(signal.reason);
   if (signal.aborted) abort();
   setMaxListeners(0, signal); // any number of calls may share one signal
@@ -27,6 +28,7 @@ export async function sleepUnlessAborted(
   { ref = true }: SleepOptions = {},
 ): Promise<void> {
   if (ms <= 0 || signal.aborted) return;
+
   setMaxListeners(0, signal);
   await new Promise<void>((resolve) => {
     const end = (): void => {

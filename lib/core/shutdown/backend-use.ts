@@ -53,6 +53,7 @@ export class BackendUse {
   async leave(): Promise<void> {
     this.#state.users.delete(this);
     if (this.#state.users.size > 0 || this.#state.isClosed) return;
+
     this.#state.isClosed = true;
     this.#state.opening = undefined;
     this.#state.closing = this.backend.close?.();
@@ -65,6 +66,8 @@ export class BackendUse {
     opening.catch(() => {
       if (this.#state.opening === opening) this.#state.opening = undefined;
     });
-    return (this.#state.opening = opening);
+
+    this.#state.opening = opening;
+    return opening;
   }
 }

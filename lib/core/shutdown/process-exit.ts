@@ -40,7 +40,10 @@ function check(): void {
 }
 
 function isWorking(): boolean {
-  return [...services].some((holds) => [...(holds.deref() ?? [])].some((hold) => !hold.isSettled));
+  return [...services].some((service) => {
+    const holds = service.deref() ?? [];
+    return [...holds].some((hold) => !hold.isSettled);
+  });
 }
 
 /** The callbacks to run when the process exits normally. */
@@ -53,12 +56,17 @@ let hasExitListeners = false;
  */
 export function atExit(callback: () => void): () => void {
   if (!hasExitListeners) {
-    process.on('beforeExit', () => isWorking() || runExitCallbacks());
+    process.on('beforeExit', () => {
+      if (!isWorking()) runExitCallbacks();
+    });
     process.on('exit', runExitCallbacks);
     hasExitListeners = true;
   }
+
   exitCallbacks.add(callback);
-  return () => void exitCallbacks.delete(callback);
+  return () => {
+    exitCallbacks.delete(callback);
+  };
 }
 
 function runExitCallbacks(): void {

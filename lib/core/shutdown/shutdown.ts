@@ -55,7 +55,9 @@ export class Shutdown {
     return this.#hasTimedOut || (this.hasEnded && !isInside);
   }
 
-  readonly onSent = (): void => void this.#unanswered++;
+  readonly onSent = (): void => {
+    this.#unanswered++;
+  };
 
   readonly onAnswered = (): void => {
     this.#unanswered--;
@@ -79,8 +81,10 @@ export class Shutdown {
     this.#alarm.ref();
     this.hasEnded = true;
     this.#refuse();
+
     const isSettled = (): boolean => this.#unanswered === 0 && [...holds].every((hold) => hold.isSettled);
     await this.#until(() => this.#hasTimedOut || isSettled(), timeout);
+
     this.#endSections();
     for (const hold of holds) hold.finish();
     await this.#until(() => holds.size === 0 && this.calls.size === 0, Math.min(GRACE_MS, timeout));
@@ -91,6 +95,7 @@ export class Shutdown {
   async #until(condition: () => boolean, ms: number): Promise<void> {
     const { clock } = this.context;
     if (condition() || ms === 0) return;
+
     await new Promise<void>((resolve) => {
       const timer = clock.setTimeout(resolve, Math.ceil(ms));
       this.#check = () => {
@@ -103,7 +108,9 @@ export class Shutdown {
 
   #refuse(): void {
     this.context.refuseCallers();
-    for (const call of this.calls) if (this.isRefused(call)) call.refuse();
+    for (const call of this.calls) {
+      if (this.isRefused(call)) call.refuse();
+    }
   }
 
   readonly #endSections = (): void => {
@@ -111,7 +118,12 @@ export class Shutdown {
     this.#alarm.stop();
     this.#hasTimedOut = true;
     this.#refuse();
-    const late = [...holds].filter((hold) => hold.endSection());
+
+    const late: Hold[] = [];
+    for (const hold of [...holds]) {
+      const wasRunning = hold.endSection();
+      if (wasRunning) late.push(hold);
+    }
     if (late.length > 0) warn(timeoutWarning(late, timeout));
     this.#check?.();
   };
@@ -121,12 +133,14 @@ function timeoutWarning(holds: readonly Hold[], shutdownTimeout: number): string
   const key = holds[0]!.key;
   const locks = holds.length === 1 ? `lock "${key}"` : `${holds.length} locks (such as "${key}")`;
   const handle = holds.find(({ isEntered }) => !isEntered);
+  const handleAdvice = handle
+    ? ` Lock "${handle.key}" delays the shutdown until its release(). ` +
+      `If the process holds it for its whole lifetime, acquire it with { onShutdown: 'release' }.`
+    : '';
+
   return (
     `The application is shutting down, and work under ${locks} still runs after ${shutdownTimeout} ms. ` +
     `Other callers may have to wait until its ttl passes. Raise "shutdownTimeout", or end the work when lock.signal aborts.` +
-    (handle
-      ? ` Lock "${handle.key}" delays the shutdown until its release(). ` +
-        `If the process holds it for its whole lifetime, acquire it with { onShutdown: 'release' }.`
-      : '')
+    handleAdvice
   );
 }

@@ -16,12 +16,18 @@ import { storeTtlOf } from './resume';
 export async function detach(holds: readonly Hold[], ttl: number): Promise<string> {
   const detached: Detached[] = [];
   try {
-    for (const hold of holds) detached.push(await prepare(hold, ttl));
-    for (const hold of holds) if (hold.hasEnded) throw hold.lostError();
+    for (const hold of holds) {
+      detached.push(await prepare(hold, ttl));
+    }
+    const ended = holds.find((hold) => hold.hasEnded);
+    if (ended) throw ended.lostError();
   } catch (error) {
-    for (const hold of holds) if (!hold.hasEnded && hold.lease.isDetaching) rollBack(hold);
+    for (const hold of holds) {
+      if (!hold.hasEnded && hold.lease.isDetaching) rollBack(hold);
+    }
     throw error;
   }
+
   for (const hold of holds) hold.leaveInStore();
   return ticketFor(detached);
 }
@@ -32,15 +38,19 @@ async function prepare(hold: Hold, ms: number): Promise<Detached> {
   if (hold.held) await lease.renewal; // in a custom store, a renewal that arrived after `setTtl` could overwrite the new ttl
   if (hold.held && lease.rollback) await lease.rollback;
   hold.assertHeld();
+
   const minHoldLeft = Math.max(0, hold.minHoldLeft);
   const ttl = Math.max(ms, minHoldLeft);
   lease.isDetaching = true;
   // The request may shorten the lease, and may arrive long after it has timed out. From now on, rely only on the shorter ttl.
-  lease.surplus = Math.max(lease.surplus, provableUntil(0, storeTtlOf(lease.claim.options)) - provableUntil(0, ttl));
+  const shortenedBy = provableUntil(0, storeTtlOf(lease.claim.options)) - provableUntil(0, ttl);
+  lease.surplus = Math.max(lease.surplus, shortenedBy);
   context.keeper.suspend(lease, provableUntil(context.clock.now(), ttl));
+
   const grant = await setTtl(hold, ttl);
   if (!grant) lease.lose({ reason: 'stolen' });
   if (!grant || hold.hasEnded) throw hold.lostError();
+
   const heldUntil = minHoldLeft === 0 ? undefined : Math.ceil(epochMicros() / 1_000 + minHoldLeft);
   return { key, holderPrefix: holderPrefixOf(lease.claim.holder), fence: grant.fence, ttl, heldUntil };
 }
@@ -50,14 +60,17 @@ function rollBack(hold: Hold): void {
   const { lease, context } = hold;
   const now = context.clock.now();
   lease.isDetaching = false;
-  if (lease.hasEnded || !lease.expire(now)) return;
+  if (lease.hasEnded) return;
+  if (!lease.expire(now)) return;
+
   context.keeper.add(lease, now, 0);
   // A renewal never shortens a lock, so restore the ttl explicitly.
   lease.rollback = setTtl(hold, storeTtlOf(lease.claim.options)).catch(() => undefined);
 }
 
 /** Sets the lock's ttl in the store, for the same holder. Resolves with `null` if the lock has expired or has a newer fencing token. */
-function setTtl({ lease: { claim, grant }, context }: Hold, ttl: number): Promise<Grant | null> {
+function setTtl({ lease, context }: Hold, ttl: number): Promise<Grant | null> {
+  const { claim, grant } = lease;
   const fence = grant.fence + BigInt(grant.fences) - 1n;
   const details = { holder: claim.holder, fence, isRepeated: true };
   return context.backend.resume!(new OwnClaim(claim.key, { ...claim.options, ttl }, details));

@@ -14,9 +14,11 @@ import type { KeyQueue } from '../waiting/key-queue';
 export function resume(engine: LockEngine, locks: readonly Detached[], options: ResolvedOptions) {
   const byKey = new Map(locks.map((each) => [each.key, each]));
   const optionsOf = (key: string, first?: Hold): ResolvedOptions => {
-    const fence = first && tokenRelativeTo(first.fencingToken, locks[0]!, byKey.get(key)!);
-    return { ...options, detached: { ...byKey.get(key)!, fence } };
+    const lock = byKey.get(key)!;
+    const fence = first && tokenRelativeTo(first.fencingToken, locks[0]!, lock);
+    return { ...options, detached: { ...lock, fence } };
   };
+
   return engine.holdAll([...byKey.keys()], options, engine.clock.now(), optionsOf, {
     request: (queue, caller) => resumeLease(engine.holdContext.backend, queue, caller),
     giveBack: (queue, lease) => queue.leave(lease), // keeps the lock in the store, so that another process can resume it
@@ -30,6 +32,7 @@ async function resumeLease(backend: LockBackend, queue: KeyQueue, { key, options
   const holder = holderPrefix + randomUUID().slice(holderPrefix.length);
   const ttl = storeTtlOf(options);
   const request = new OwnClaim(queue.storeKey, { ...options, ttl }, { holder, fence });
+
   const surplus = provableUntil(0, ttl) - provableUntil(0, options.ttl);
   const claim = new OwnClaim(queue.storeKey, options, { holder });
   const lease = await queue.adopt(key, claim, () => backend.resume!(request), surplus);
@@ -47,7 +50,8 @@ export function storeTtlOf({ ttl, detached }: ResolvedOptions): number {
  * amount since `detach`. If two `resume` calls race, the call with the greater token for the first lock therefore wins all locks.
  */
 function tokenRelativeTo(token: bigint, first: Detached, { fence }: Detached): bigint | undefined {
-  return fence === undefined || first.fence === undefined ? undefined : token + fence - first.fence;
+  if (fence === undefined || first.fence === undefined) return undefined;
+  return token + fence - first.fence;
 }
 
 /** The `Hold` of a resumed lock. Its overrides let a retried job resume the lock until the holder releases it, but not afterwards. */
