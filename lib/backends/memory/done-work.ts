@@ -36,7 +36,8 @@ export class DoneWork {
 
   #sweep(): void {
     const now = this.clock.now();
-    this.#records = new Map([...this.#records].filter(([, { until }]) => now < until));
+    const unexpired = [...this.#records].filter(([, record]) => now < record.until);
+    this.#records = new Map(unexpired);
     this.#sweepAt = Math.max(SWEEP_AT, 2 * this.#records.size);
   }
 }

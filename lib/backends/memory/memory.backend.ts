@@ -74,13 +74,16 @@ class MemoryBackend implements LockBackend {
   async acquire(claim: Claim): Promise<Grant | null> {
     const entry = this.#entries.get(claim.key) ?? emptyEntry();
     this.#removeExpired(entry);
+
     const isHolder = entry.holders.has(claim.holder);
-    if (isHolder || (entry.queue.size === 0 && canHold(claim, entry))) {
+    const canGrant = isHolder || (entry.queue.size === 0 && canHold(claim, entry));
+    if (canGrant) {
       this.#entries.set(claim.key, entry);
       const grant = this.#grant(claim, entry);
       if (isHolder) this.#advance(claim.key, entry); // the new ttl may expire earlier than the old one
       return grant;
     }
+
     if (claim.wait) return this.#enqueue(claim, entry);
     this.#advance(claim.key, entry);
     return null;
@@ -95,21 +98,23 @@ class MemoryBackend implements LockBackend {
     const entry = this.#entries.get(claim.key);
     if (!entry) return null;
     this.#removeExpired(entry);
-    const { from } = claim;
-    const isPrevious = (id: string): boolean =>
-      from === undefined ? holderPrefixOf(id) === holderPrefixOf(claim.holder) : id === from;
-    const [id, previous] = [...entry.holders].find(([holder]) => isPrevious(holder)) ?? [];
-    if (!previous) return null;
+
+    const found = findPrevious(claim, entry);
+    if (!found) return null;
+    const [id, previous] = found;
     entry.isDetached = true;
+
     let grant: Grant;
     if (id === claim.holder) {
       previous.expiresAt = this.clock.now() + claim.ttl;
       grant = this.#grantOf(previous, BigInt(previous.lastFence), entry);
     } else {
-      if (claim.fence !== undefined && claim.fence <= previous.lastFence) return null;
-      entry.holders.delete(id!);
+      const isOutdated = claim.fence !== undefined && claim.fence <= previous.lastFence;
+      if (isOutdated) return null;
+      entry.holders.delete(id);
       grant = this.#grant(claim, entry);
     }
+
     this.#advance(claim.key, entry); // the new ttl may expire earlier than the old one
     return grant;
   }
@@ -118,6 +123,7 @@ class MemoryBackend implements LockBackend {
     const entry = this.#entries.get(key);
     if (!entry) return false;
     this.#removeExpired(entry);
+
     const wasHeld = entry.holders.size > 0;
     entry.holders.clear();
     this.#advance(key, entry);
@@ -150,19 +156,20 @@ class MemoryBackend implements LockBackend {
   async inspect(key: string): Promise<LockState> {
     const { holders, queue } = this.#entries.get(key) ?? emptyEntry();
     const now = this.clock.now();
+    const unexpired = [...holders.values()].filter(({ expiresAt }) => now < expiresAt);
+
     return {
-      holders: [...holders.values()]
-        .filter(({ expiresAt }) => now < expiresAt)
-        .map(({ claim, lastFence, expiresAt }) => ({
-          label: claim.label,
-          mode: claim.mode,
-          fencingToken: BigInt(lastFence),
-          remainingTime: expiresAt - now,
-        })),
+      holders: unexpired.map(({ claim, lastFence, expiresAt }) => ({
+        label: claim.label,
+        mode: claim.mode,
+        fencingToken: BigInt(lastFence),
+        remainingTime: expiresAt - now,
+      })),
       waiters: queue.size,
     };
   }
 
+  /** Queues the claim until `#advance` grants it, or its signal aborts. */
   #enqueue(claim: Claim, entry: Entry): Promise<Grant> {
     claim.signal.throwIfAborted();
     return new Promise((resolve, reject) => {
@@ -178,6 +185,7 @@ class MemoryBackend implements LockBackend {
           resolve(grant);
         },
       };
+
       entry.queue.add(waiter);
       claim.signal.addEventListener('abort', onAbort, { once: true });
       this.#advance(claim.key, entry);
@@ -185,21 +193,26 @@ class MemoryBackend implements LockBackend {
     });
   }
 
+  /** Makes the claim a holder, and reserves its fencing tokens. */
   #grant(claim: Claim, entry: Entry): Grant {
     const fence = Number(claim.fence ?? this.#lastFence + 1);
     const lastFence = fence + claim.fences - 1;
     this.#lastFence = Math.max(this.#lastFence, lastFence);
+
     const holder: Holder = { claim, lastFence, expiresAt: this.clock.now() + claim.ttl };
     entry.holders.set(claim.holder, holder);
     return this.#grantOf(holder, BigInt(fence), entry);
   }
 
+  /** Includes the holder in the entry's cached bounds, and returns the grant that renews and releases its lock. */
   #grantOf(holder: Holder, fence: bigint, entry: Entry): Grant {
     const { claim, expiresAt } = holder;
     entry.firstExpiry = Math.min(entry.firstExpiry, expiresAt);
     entry.fewestPermits = Math.min(entry.fewestPermits, permitsOf(claim));
+
     const isHeld = (): boolean => entry.holders.get(claim.holder) === holder && this.clock.now() < holder.expiresAt;
-    return new MemoryGrant(fence, claim.fences, provableUntil(expiresAt - claim.ttl, claim.ttl), {
+    const validUntil = provableUntil(expiresAt - claim.ttl, claim.ttl);
+    return new MemoryGrant(fence, claim.fences, validUntil, {
       isHeld,
       renew: () => {
         if (!isHeld()) return null;
@@ -218,23 +231,34 @@ class MemoryBackend implements LockBackend {
 
   #advance(key: string, entry: Entry): void {
     this.#removeExpired(entry);
+
     for (const waiter of entry.queue) {
       if (!canHold(waiter.claim, entry)) break;
       entry.queue.delete(waiter);
       waiter.grant(this.#grant(waiter.claim, entry));
     }
+
     entry.alarm?.stop();
-    if (entry.queue.size > 0 || (entry.isDetached && entry.holders.size > 0)) {
-      const alarm = (entry.alarm ??= new Alarm(this.clock));
-      (entry.queue.size > 0 ? alarm.ref() : alarm.unref()).setBy(entry.firstExpiry, () => this.#advance(key, entry));
+    const needsAlarm = entry.queue.size > 0 || (entry.isDetached && entry.holders.size > 0);
+    if (needsAlarm) {
+      this.#advanceAtFirstExpiry(key, entry);
     } else if (entry.holders.size === 0 && this.#entries.get(key) === entry) {
       this.#entries.delete(key);
     }
   }
 
+  /** Sets the entry's alarm, which keeps the process alive only while claims are queued. */
+  #advanceAtFirstExpiry(key: string, entry: Entry): void {
+    entry.alarm ??= new Alarm(this.clock);
+    if (entry.queue.size > 0) entry.alarm.ref();
+    else entry.alarm.unref();
+    entry.alarm.setBy(entry.firstExpiry, () => this.#advance(key, entry));
+  }
+
   #removeExpired(entry: Entry): void {
     const now = this.clock.now();
     if (now < entry.firstExpiry) return;
+
     entry.firstExpiry = Infinity;
     for (const [id, { expiresAt }] of entry.holders) {
       if (now >= expiresAt) entry.holders.delete(id);
@@ -262,12 +286,21 @@ class MemoryGrant implements Grant {
   }
 
   async release(): Promise<ReleaseAnswer> {
-    return (this.#answer ??= this.store.release() ? 'released' : 'lost');
+    this.#answer ??= this.store.release() ? 'released' : 'lost';
+    return this.#answer;
   }
 }
 
 function emptyEntry(): Entry {
   return { holders: new Map(), queue: new Set(), firstExpiry: Infinity, fewestPermits: Infinity };
+}
+
+/** Finds the holder from which a claim of `resume` takes over the lock, and its ID. */
+function findPrevious(claim: Claim, entry: Entry): [id: string, holder: Holder] | undefined {
+  const { from } = claim;
+  const isPrevious = (id: string): boolean =>
+    from === undefined ? holderPrefixOf(id) === holderPrefixOf(claim.holder) : id === from;
+  return [...entry.holders].find(([id]) => isPrevious(id));
 }
 
 function permitsOf({ mode, permits }: Claim): number {
@@ -279,6 +312,8 @@ function canHold(claim: Claim, entry: Entry): boolean {
   const { holders } = entry;
   if (holders.size >= permitsOf(claim)) return false;
   if (holders.size < entry.fewestPermits) return true;
+
+  // The cached bound may come from a holder that has left, so check the current holders.
   let fewest = Infinity;
   for (const holder of holders.values()) {
     fewest = Math.min(fewest, permitsOf(holder.claim));
