@@ -58,9 +58,11 @@ export function createClient(settings: MongoSettings, { slowness = 1, logsInAtDb
   const { target, commandTimeout } = settings;
   const { dbName, ...options } = settings.options ?? {};
   const [Client, url, copied] = clientSpecOf(target);
+
   // Much shorter than commandTimeout. A lease's ttl counts from before its request is sent, so one request that waited for an election
   // would use up the ttl. The call retries instead.
   const selection = slowness * Math.ceil(Math.max(commandTimeout / 10, Math.min(commandTimeout / 2, 2_000)));
+
   try {
     const client = newClient(Client, url, {
       ...copied,
@@ -74,24 +76,40 @@ export function createClient(settings: MongoSettings, { slowness = 1, logsInAtDb
       ...(logsInAtDbName && { dbName }),
       retryWrites: false, // `LeaseStrategy` retries instead, since a driver's retry would hide whether a failed request was ever sent
     });
-    const readConcern = { level: 'local' } as ReadConcern; // enough, since a compare-and-set confirms the read before a lock is granted
-    const writeConcern = { w: 'majority', journal: true, wtimeoutMS: Math.ceil(commandTimeout) } as const;
-    const dbOptions = { readPreference: 'primary', readConcern, writeConcern } as const;
-    let db: Db | undefined;
-    const open = (name: string | undefined): Db | undefined => (name ? client.db(name, dbOptions) : undefined);
-    const isDefault = typeof target === 'string' || !('databaseName' in target || 'getClient' in target);
-    const isUnnamed = isDefault && !dbName && client.options.dbName === 'test' && !/\/test(\?|$)/.test(url);
-    db = open(dbName || (isDefault ? client.options.dbName : databaseOf(target)));
-    const link = { client, isUnnamed, isStandalone: false, db: () => (db ??= open(databaseOf(target as object))) };
-    client.on('topologyDescriptionChanged', ({ newDescription: { type, servers } }) => {
-      const [server] = servers.values();
-      if (type === 'Single' && server?.type !== 'Unknown') link.isStandalone = server?.type === 'Standalone';
-    });
-    return link;
+    return linkTo(client, url, dbName, settings);
   } catch (error) {
     const reason = reasonOf(messageOf(error).replaceAll(url, '…'));
     throw new LockConfigError(`The MongoDB driver rejected the URL or the options: ${reason}.`);
   }
+}
+
+/** Selects the database of the locks, and tracks whether the client's server is a standalone one. */
+function linkTo(client: MongoClient, url: string, dbName: string | undefined, settings: MongoSettings): Link {
+  const { target, commandTimeout } = settings;
+  const readConcern = { level: 'local' } as ReadConcern; // enough, since a compare-and-set confirms the read before a lock is granted
+  const writeConcern = { w: 'majority', journal: true, wtimeoutMS: Math.ceil(commandTimeout) } as const;
+  const dbOptions = { readPreference: 'primary', readConcern, writeConcern } as const;
+  const open = (name: string | undefined): Db | undefined => (name ? client.db(name, dbOptions) : undefined);
+
+  const isDefault = typeof target === 'string' || !('databaseName' in target || 'getClient' in target);
+  const isUnnamed = isDefault && !dbName && client.options.dbName === 'test' && !/\/test(\?|$)/.test(url);
+  let db = open(dbName || (isDefault ? client.options.dbName : databaseOf(target)));
+
+  const link: Link = {
+    client,
+    isUnnamed,
+    isStandalone: false,
+    db: () => {
+      db ??= open(databaseOf(target as object));
+      return db;
+    },
+  };
+  client.on('topologyDescriptionChanged', ({ newDescription }) => {
+    const { type, servers } = newDescription;
+    const [server] = servers.values();
+    if (type === 'Single' && server?.type !== 'Unknown') link.isStandalone = server?.type === 'Standalone';
+  });
+  return link;
 }
 
 /** Passes the module `os` to drivers that accept it, because they would otherwise load it with `import()`, which fails under Jest. */
@@ -104,38 +122,53 @@ function newClient(Client: typeof MongoClient, url: string, options: MongoClient
 }
 
 function databaseOf(target: object): string | undefined {
+  if ('databaseName' in target) return (target as Db).databaseName;
+
   const orm = target as OrmConnection;
-  return ('databaseName' in target ? (target as Db) : (orm.getDb?.() ?? orm.db))?.databaseName;
+  const db = orm.getDb?.() ?? orm.db;
+  return db?.databaseName;
 }
 
 function clientSpecOf(target: string | object): ClientSpec {
   if (typeof target === 'string') return [loadClient(), target];
   if ('databaseName' in target) return copyOf((target as Db).client);
+
   const client = 'getClient' in target ? (target as OrmConnection).getClient() : (target as MongoClient);
-  if (!client) throw new Error(`the ${'asPromise' in target ? 'Mongoose ' : ''}connection has not been opened`);
+  if (!client) {
+    const orm = 'asPromise' in target ? 'Mongoose ' : '';
+    throw new Error(`the ${orm}connection has not been opened`);
+  }
   return copyOf(client);
 }
 
 function copyOf(client: MongoClient): ClientSpec {
   if (!Array.isArray(client.options?.hosts)) throw expected('connection', CONNECTIONS, client);
+
   const { srvHost, hosts, loadBalanced, credentials, dbName } = client.options;
   const { username, password, source, mechanism, mechanismProperties } = credentials ?? {};
   const names = COPIED_OPTIONS.split(/\s+/).filter((name) => srvHost || !name.startsWith('srv'));
   const options = {
     ...Object.fromEntries(Object.entries(client.options).filter(([name]) => names.includes(name))),
     ...(username && { auth: { username, password } }),
-    ...{ authMechanism: mechanism, authMechanismProperties: mechanismProperties },
+    authMechanism: mechanism,
+    authMechanismProperties: mechanismProperties,
     // Do not copy a default authSource before the client has resolved its SRV host: it would override the one in the host's TXT record.
     authSource: hosts.length === 0 && source === dbName ? undefined : source,
   } as MongoClientOptions;
+
   const seeds = hosts.map((host) => (host.socketPath ? encodeURIComponent(host.socketPath) : host.toString()));
-  const url = `mongodb${srvHost ? '+srv' : ''}://${srvHost ?? seeds.join()}/${loadBalanced ? '?loadBalanced=true' : ''}`;
+  const scheme = srvHost ? 'mongodb+srv' : 'mongodb';
+  const address = srvHost ?? seeds.join();
+  const query = loadBalanced ? '?loadBalanced=true' : '';
+  const url = `${scheme}://${address}/${query}`;
   return [driverClassOf(client, 'db') as typeof MongoClient, url, options];
 }
 
 function loadClient(): typeof MongoClient {
   return loadDriver<{ MongoClient: typeof MongoClient }>({
-    ...{ caller: 'mongoBackend', name: 'mongodb', versions: ['5', '6', '7', '8'] },
+    caller: 'mongoBackend',
+    name: 'mongodb',
+    versions: ['5', '6', '7', '8'],
     alternative: { inCode: ', or pass the Mongoose connection', inCommand: '' },
     load(part, fail) {
       try {

@@ -14,9 +14,11 @@ export function doneWork({ retry }: LockCollection): Pick<LockBackend, 'recall' 
       const [{ began }, now] = await retry(find(rowName('lease', key)));
       return { now: now / 1_000, began: began === undefined ? undefined : began / 1_000 };
     },
+
     async remember(key, { began, ms }, holding) {
       // The check for a lost lock is skipped if `claim` is undefined: the caller passed no grant, or a wrapping backend passed its own.
       const { claim } = ('grant' in holding ? holding.grant : {}) as Partial<LeaseGrant>;
+
       const { matchedCount } = await retry(async (locks, serverTime) => {
         const now = await serverTime();
         const doneUntil = now + micros(ms);
@@ -26,11 +28,13 @@ export function doneWork({ retry }: LockCollection): Pick<LockBackend, 'recall' 
       });
       if (claim && matchedCount === 0) throw new LockLostError(key, { reason: 'stolen' });
     },
+
     /** Reads the record, then removes it only if it is unchanged, so that a late or retried request cannot remove a newer record. */
     async forget(key) {
       const [{ _id, began, doneUntil = 0 }, now] = await retry(find(rowName('lease', key)));
-      if (began !== undefined)
+      if (began !== undefined) {
         await retry((locks) => locks.updateOne({ _id, began }, { $unset: { began: 1, doneUntil: 1 } }));
+      }
       return doneUntil > now;
     },
   };

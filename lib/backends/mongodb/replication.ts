@@ -11,12 +11,19 @@ export class Replication {
   watch(client: MongoClient): void {
     let primary: string | undefined;
     let written: Timestamp | undefined;
+
     client.on('serverHeartbeatSucceeded', ({ connectionId, reply }) => {
       const { opTime, majorityOpTime } = (reply['lastWrite'] ?? {}) as LastWrite;
-      if (!reply['isWritablePrimary'] && !reply['ismaster']) return;
+      const isPrimary = Boolean(reply['isWritablePrimary'] || reply['ismaster']);
+      if (!isPrimary) return;
+
       this.isStalled = connectionId === primary && Boolean(written && majorityOpTime?.ts?.lessThan?.(written));
-      [primary, written] = [connectionId, opTime?.ts];
+      primary = connectionId;
+      written = opTime?.ts;
     });
-    client.on('serverHeartbeatFailed', ({ connectionId }) => (this.isStalled &&= connectionId !== primary));
+
+    client.on('serverHeartbeatFailed', ({ connectionId }) => {
+      if (connectionId === primary) this.isStalled = false;
+    });
   }
 }

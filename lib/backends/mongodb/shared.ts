@@ -15,9 +15,13 @@ export async function share(collection: LockCollection, { row, claims, yields, n
   const isLive = { $gt: [{ $max: [valueAt(0), valueAt(3)] }, NOW] };
   const isOther = { $not: [{ $in: ['$$this.k', { $literal: entryIdsOf(claims) }] }] };
   const others = { $filter: { input: ENTRIES, cond: { $and: [isLive, isOther] } } };
+
   const counted = yields ? '$$others' : holdersIn('$$others'); // a mark that is not ignored counts as a negative limit
-  const hasRoom = { $lte: [{ $add: [{ $size: counted }, needed] }, { $min: [limit, { $min: valuesAt(1, counted) }] }] };
-  const admits = { $and: [{ $or: [{ $not: ['$holder'] }, { $lte: ['$expiresAt', NOW] }] }, hasRoom] };
+  const smallestLimit = { $min: [limit, { $min: valuesAt(1, counted) }] };
+  const hasRoom = { $lte: [{ $add: [{ $size: counted }, needed] }, smallestLimit] };
+  const hasNoExclusiveHolder = { $or: [{ $not: ['$holder'] }, { $lte: ['$expiresAt', NOW] }] };
+  const admits = { $and: [hasNoExclusiveHolder, hasRoom] };
+
   const own = claims.map((claim) => ({
     k: { $literal: claim.holder },
     v: [{ $add: [NOW, micros(claim.ttl)] }, limitOf(claim), { $literal: claim.label }],
@@ -25,6 +29,7 @@ export async function share(collection: LockCollection, { row, claims, yields, n
   const ttl = claims.reduce((longest, claim) => Math.max(longest, claim.ttl), 0);
   const shared = { $arrayToObject: { $concatArrays: ['$$others', own] } };
   const changes = { holder: null, shared, ...granted({ ttl, fences, label: claims[0]!.label }) };
+
   const after = { $cond: [admits, { $mergeObjects: ['$$ROOT', changes] }, '$$ROOT'] };
   const pipeline = [{ $replaceRoot: { newRoot: { $let: { vars: { others }, in: after } } } }];
   const found = await modify(collection, { _id: row }, pipeline, true);
@@ -37,15 +42,19 @@ export async function remove(collection: LockCollection, row: string, ids: reado
   const $set = { expiresAt: { $cond: ['$holder', '$expiresAt', lastEnd] }, stamp: randomUUID() };
   const pipeline = [{ $unset: ids.map((id) => `shared.${id}`) }, { $set }];
   const found = await modify(collection, having(row, ids), pipeline, false);
+
   // Wake the waiters with a plain update. A change stream may report a pipeline as a replacement, without its removed fields.
   const wake = { $set: { stamp: randomUUID() }, $unset: { awaited: true as const } };
   if (found?.awaited && !found.holder) await collection.use((locks) => locks.updateOne({ _id: row }, wake));
+
   return found === undefined ? undefined : found !== null;
 }
 
 export function extend(collection: LockCollection, row: string, ids: readonly string[], ttl: number): Promise<boolean> {
   return collection.use(async (locks, serverTime) => {
-    const update = extension(ids, (await serverTime()) + micros(ttl));
-    return (await locks.updateOne(having(row, ids), update)).matchedCount > 0;
+    const now = await serverTime();
+    const update = extension(ids, now + micros(ttl));
+    const { matchedCount } = await locks.updateOne(having(row, ids), update);
+    return matchedCount > 0;
   });
 }

@@ -20,7 +20,8 @@ export const purgeAfter = (time: number): Date => new Date(time / 1_000 + RETENT
 /** Returns the pipeline expressions for the fields that every acquisition sets. */
 export function granted({ ttl, fences, label }: Pick<RowClaim, 'ttl' | 'fences' | 'label'>) {
   return {
-    ...{ label: { $literal: label }, stamp: randomUUID() },
+    label: { $literal: label },
+    stamp: randomUUID(),
     expiresAt: { $max: ['$expiresAt', { $add: [NOW, micros(ttl)] }] },
     fence: { $add: [{ $max: [{ $add: ['$fence', 1] }, NOW] }, fences - 1] },
     purgeAt: { $max: ['$purgeAt', { $add: ['$$NOW', Math.ceil(ttl) + RETENTION] }] },
@@ -34,7 +35,8 @@ export function extension(ids: readonly string[], end: number) {
 }
 
 export function having(row: string, ids: readonly string[]): Filter<LockDocument> {
-  return { _id: row, ...Object.fromEntries(ids.map((id) => [`shared.${id}`, { $exists: true }])) };
+  const entries = Object.fromEntries(ids.map((id) => [`shared.${id}`, { $exists: true }]));
+  return { _id: row, ...entries };
 }
 
 /** Updates a document with a pipeline. Resolves with `null` if no document matches, and with `undefined` if the server has no pipelines. */
@@ -51,7 +53,8 @@ export async function withPipeline<T>(collection: LockCollection, run: Request<T
   if (!collection.hasPipelines) return undefined;
   return collection.use(run).catch((error: unknown) => {
     if (!NO_PIPELINES.includes(codeOf(error))) throw error;
-    return void (collection.hasPipelines = false);
+    collection.hasPipelines = false;
+    return undefined;
   });
 }
 
