@@ -6,6 +6,7 @@ import { withValues } from '../database/names';
 import { poolSizeFor, type SqlSettings } from '../database/options';
 import type { Address, PoolDriver } from '../database/pooled-database';
 import type { Abandoned } from '../database/session-limit';
+import { sql } from '../database/sql-template';
 import { isPromisePool, type MysqlCallbackPool, type MysqlConnectionOfPool, type MysqlPool } from './client';
 import { MysqlConnection } from './connection';
 import { diagnoseMysql, isRefusal } from './errors';
@@ -129,20 +130,20 @@ export class MysqlPools implements PoolDriver<MysqlPool> {
     return new Promise((resolve) => pool.end(resolve));
   }
 
-  async run(connection: MysqlConnection, sql: string, _: number, details: StatementDetails = {}) {
+  async run(connection: MysqlConnection, statement: string, _: number, details: StatementDetails = {}) {
     const { before, values } = details;
     if (before !== undefined) await connection.query(before);
-    if (!values) return connection.query(sql);
+    if (!values) return connection.query(statement);
 
     if (this.#canPrepare) {
       try {
-        return await connection.execute(sql, values);
+        return await connection.execute(statement, values);
       } catch (error) {
         if (diagnoseMysql(error) !== 'unprepared') throw error;
         this.#canPrepare = false;
       }
     }
-    return connection.query(withValues(sql, values));
+    return connection.query(withValues(statement, values));
   }
 
   isRefusal(error: unknown): boolean {
@@ -158,10 +159,11 @@ export class MysqlPools implements PoolDriver<MysqlPool> {
     const threads = abandoned.map(
       ({ connection, age }) => `(ID = ${Number(connection.client.threadId)} AND TIME >= ${Math.floor(age / 1_000)})`,
     );
-    const [{ rows }] = (await query(
-      "SELECT ID AS id, INFO REGEXP '.(lease|transaction|optimistic|done):' AS ours FROM information_schema.PROCESSLIST " +
-        `WHERE COMMAND <> 'Sleep' AND ID <> CONNECTION_ID() AND (${threads.join(' OR ')})`,
-    )) as [Result];
+    const [{ rows }] = (await query(sql`
+      SELECT ID AS id, INFO REGEXP '.(lease|transaction|optimistic|done):' AS ours
+      FROM information_schema.PROCESSLIST
+      WHERE COMMAND <> 'Sleep' AND ID <> CONNECTION_ID() AND (${threads.join(' OR ')})
+    `)) as [Result];
 
     for (const { id, ours } of rows) {
       if (ours === '1') await query(`KILL ${Number(id)}`).catch(() => undefined); // the thread may be gone

@@ -5,6 +5,7 @@ import type { Connection, Database, Result } from '../database/database';
 import type { TableStatements } from '../database/dialect';
 import { literal, PURGE_ROW, TABLE_EXAMPLE } from '../database/names';
 import { tableName } from '../database/options';
+import { sql } from '../database/sql-template';
 import type { RowRange } from '../database/batches';
 import { diagnoseMysql, hasCode, Code, OtherShapeError } from './errors';
 import { NOW, serverOf, textOf } from './sql';
@@ -159,10 +160,10 @@ export class MysqlTables implements TableStatements {
   }
 
   async postponePurge(database: Database, ms: number, from: string): Promise<void> {
-    await database.query(
-      `UPDATE ${this.names.table} SET used_at = ${NOW} + ${ms * 1_000}, label = ${literal(from)} ` +
-        `WHERE \`key\` = ${literal(PURGE_ROW)}`,
-    );
+    await database.query(sql`
+      UPDATE ${this.names.table} SET used_at = ${NOW} + ${ms * 1_000}, label = ${literal(from)}
+      WHERE \`key\` = ${literal(PURGE_ROW)}
+    `);
   }
 
   async unsupported(database: Database): Promise<string | undefined> {
@@ -194,12 +195,18 @@ export class MysqlTables implements TableStatements {
 
   async #checkShape(database: Database): Promise<void> {
     const { name, schema } = this.names;
-    const [result] = await database.query(
-      'SELECT c.COLUMN_NAME AS name, c.COLUMN_TYPE AS type, c.COLUMN_KEY AS part, c.COLLATION_NAME AS collation_name, ' +
-        't.ENGINE AS engine FROM information_schema.COLUMNS c JOIN information_schema.TABLES t ' +
-        'ON t.TABLE_SCHEMA = c.TABLE_SCHEMA AND t.TABLE_NAME = c.TABLE_NAME ' +
-        `WHERE c.TABLE_SCHEMA = '${schema!.replaceAll("'", "''")}' AND c.TABLE_NAME = ${literal(name)}`,
-    );
+    const escapedSchema = schema!.replaceAll("'", "''");
+    const [result] = await database.query(sql`
+      SELECT
+        c.COLUMN_NAME AS name,
+        c.COLUMN_TYPE AS type,
+        c.COLUMN_KEY AS part,
+        c.COLLATION_NAME AS collation_name,
+        t.ENGINE AS engine
+      FROM information_schema.COLUMNS c
+      JOIN information_schema.TABLES t ON t.TABLE_SCHEMA = c.TABLE_SCHEMA AND t.TABLE_NAME = c.TABLE_NAME
+      WHERE c.TABLE_SCHEMA = '${escapedSchema}' AND c.TABLE_NAME = ${literal(name)}
+    `);
 
     const mismatch = findMismatch(result!.rows);
     if (mismatch !== undefined) throw new OtherShapeError(mismatch);

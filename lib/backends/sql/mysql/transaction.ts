@@ -6,6 +6,7 @@ import { block, type MysqlServer, NOW, serverOf, textOf } from './sql';
 import { type MysqlResult, Status } from './statement';
 import { NEW_COLUMNS, newValues } from './table';
 import { literal } from '../database/names';
+import { sql } from '../database/sql-template';
 import { isThread, Liveness, NOT_LOCKED, SESSION, SHARED } from './liveness';
 import { MysqlSession } from './session';
 import type {
@@ -114,9 +115,11 @@ export class MysqlTransaction implements TransactionStatements {
     claim: RowClaim,
   ): Promise<{ id: TransactionId; version: string } | undefined> {
     await this.#prepareSession(connection, claim);
-    const [result] = await connection.query(
-      `SELECT MAX(version) AS version, ${SESSION} AS thread FROM ${this.names.table} WHERE \`key\` = ${literal(claim.row)}`,
-    );
+    const [result] = await connection.query(sql`
+      SELECT MAX(version) AS version, ${SESSION} AS thread
+      FROM ${this.names.table}
+      WHERE \`key\` = ${literal(claim.row)} -- locks nothing: commitVersioned() compares the version instead
+    `);
 
     const { version: found, thread } = result!.rows[0]!;
     let version = found;
@@ -162,10 +165,11 @@ export class MysqlTransaction implements TransactionStatements {
     if (!(await this.#isSame(connection))) return 'ended';
 
     try {
-      const [result] = await connection.query(
-        `UPDATE ${this.names.table} SET version = version + 1, used_at = ${NOW} ` +
-          `WHERE \`key\` = ${literal(row)} AND version = ${BigInt(version)}`,
-      );
+      const [result] = await connection.query(sql`
+        UPDATE ${this.names.table} SET version = version + 1, used_at = ${NOW}
+        WHERE \`key\` = ${literal(row)}
+          AND version = ${BigInt(version)} -- no other critical section has committed since the version was read
+      `);
       if (result!.count === 0) return 'conflict';
       await connection.query('COMMIT');
       return 'committed';
@@ -224,21 +228,7 @@ export class MysqlTransaction implements TransactionStatements {
   ): Promise<Locked | NotLocked | undefined> {
     if (!this.#acceptsBlocks || mode !== 'exclusive') return undefined;
 
-    const select = `SELECT fence INTO ${FENCE} FROM ${this.names.table} WHERE \`key\` = ${literal(row)}`;
-    const insert = `INSERT IGNORE INTO ${this.names.table} ${NEW_COLUMNS} VALUES (${newValues(row)})`;
-    const steps = block(
-      `DECLARE ${FENCE} BIGINT`,
-      ...(start === 'insert'
-        ? [select, `IF ${FENCE} IS NULL THEN ${insert}; COMMIT; END IF`, `SET ${FENCE} = NULL`]
-        : []),
-      `${select} FOR UPDATE${start === 'wait' ? '' : ' SKIP LOCKED'}`,
-      `IF ${FENCE} IS NULL THEN ${this.#countRow(row)}`,
-      `ELSE ${this.#updateFence(row)}`,
-      `SAVEPOINT ${SAVEPOINT}`,
-      `SELECT LAST_INSERT_ID() AS fence, ${SESSION} AS thread`,
-      'END IF',
-    );
-
+    const steps = this.#lockingBlock(row, start);
     let results: readonly Result[];
     try {
       results = await query((LIMITS[start] ?? '') + steps);
@@ -253,6 +243,36 @@ export class MysqlTransaction implements TransactionStatements {
     const { fence, thread } = result.rows[0]!;
     if (fence === undefined) return notLocked(result);
     return { status: 'locked', id: { session: textOf(thread), stamp: textOf(fence) }, fence: BigInt(textOf(fence)) };
+  }
+
+  /** Returns the compound statement of `#lockInBlock`. It selects the fencing token if it has locked the row. */
+  #lockingBlock(row: string, start: Start | 'wait'): string {
+    const select = `SELECT fence INTO ${FENCE} FROM ${this.names.table} WHERE \`key\` = ${literal(row)}`;
+    const steps = [`DECLARE ${FENCE} BIGINT`];
+
+    if (start === 'insert') {
+      steps.push(sql`
+        ${select};
+        IF ${FENCE} IS NULL THEN
+          INSERT IGNORE INTO ${this.names.table} ${NEW_COLUMNS} VALUES (${newValues(row)});
+          COMMIT; -- lets other processes see the row while it is locked
+        END IF;
+        SET ${FENCE} = NULL -- a SELECT INTO without a result keeps the old value, which would count as a lock
+      `);
+    }
+
+    const forUpdate = start === 'wait' ? 'FOR UPDATE' : 'FOR UPDATE SKIP LOCKED';
+    steps.push(sql`
+      ${select} ${forUpdate}; -- this row lock excludes other holders
+      IF ${FENCE} IS NULL THEN -- the row is held or missing
+        ${this.#countRow(row)};
+      ELSE
+        ${this.#updateFence(row)};
+        SAVEPOINT ${SAVEPOINT}; -- lets commit() detect that this transaction has ended too early
+        SELECT LAST_INSERT_ID() AS fence, ${SESSION} AS thread;
+      END IF
+    `);
+    return block(...steps);
   }
 
   #countRow(row: string): string {
@@ -282,10 +302,12 @@ export class MysqlTransaction implements TransactionStatements {
   }
 
   #updateFence(row: string): string {
-    return (
-      `UPDATE ${this.names.table} SET fence = LAST_INSERT_ID(GREATEST(fence + 2, ${NOW})), used_at = ${NOW} ` +
-      `WHERE \`key\` = ${literal(row)}`
-    );
+    return sql`
+      UPDATE ${this.names.table} SET
+        fence = LAST_INSERT_ID(GREATEST(fence + 2, ${NOW})), -- shared holders use fence + 1
+        used_at = ${NOW}
+      WHERE \`key\` = ${literal(row)}
+    `;
   }
 
   /** Checks that the lock's transaction is still open and, if so, runs `next` in the same request. Otherwise rolls back. */

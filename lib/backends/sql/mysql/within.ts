@@ -3,6 +3,7 @@ import type { TableStatements } from '../database/dialect';
 import { Code, diagnoseMysql, hasCode } from './errors';
 import { inHex, NOW, textOf } from './sql';
 import { literal } from '../database/names';
+import { sql } from '../database/sql-template';
 import type { Statements } from '../within/application-transaction';
 import type { WithinAnswer, WithinRow, WithinStatements, WithinWait } from '../within/statements';
 
@@ -48,9 +49,12 @@ export class MysqlWithin implements WithinStatements {
   }
 
   async cancel(database: Database, id: string): Promise<void> {
-    const [found] = await database.query(
-      `SELECT ID AS id FROM information_schema.PROCESSLIST WHERE INFO LIKE ${literal(`%${id}%`)} AND ID <> CONNECTION_ID()`,
-    );
+    const pattern = literal(`%${id}%`);
+    const [found] = await database.query(sql`
+      SELECT ID AS id
+      FROM information_schema.PROCESSLIST
+      WHERE INFO LIKE ${pattern} AND ID <> CONNECTION_ID()
+    `);
     for (const thread of found!.rows) await database.query(`KILL QUERY ${textOf(thread['id'])}`);
   }
 
@@ -69,8 +73,8 @@ export class MysqlWithin implements WithinStatements {
 
   /** Checks whether another connection sees the fencing token. If so, the update was committed, and no transaction holds the lock. */
   async #isCommitted(runOutside: Statements, { name }: WithinRow, fence: bigint): Promise<boolean> {
-    const sql = `SELECT 1 FROM ${this.names.table} WHERE \`key\` = ${literal(name)} AND fence >= ${fence}`;
-    return (await runOutside(sql)).length > 0;
+    const select = `SELECT 1 FROM ${this.names.table} WHERE \`key\` = ${literal(name)} AND fence >= ${fence}`;
+    return (await runOutside(select)).length > 0;
   }
 
   async #lockRows(run: Statements, rows: readonly WithinRow[], { id, wait }: WithinWait): Promise<WithinAnswer> {
@@ -79,8 +83,12 @@ export class MysqlWithin implements WithinStatements {
     const how = wait === 0 ? 'FOR UPDATE NOWAIT' : 'FOR UPDATE';
     const locked: Result['rows'][number][] = [];
     for (const { name, version } of rows) {
-      const columns = '`key` AS name, fence, version';
-      const [row] = await run(`SELECT '${id}' AS id, ${columns} FROM ${table} WHERE \`key\` = ${inHex(name)} ${how}`);
+      const [row] = await run(sql`
+        SELECT '${id}' AS id, \`key\` AS name, fence, version -- cancel() finds the statement by its id
+        FROM ${table}
+        WHERE \`key\` = ${inHex(name)}
+        ${how}
+      `);
       if (!row || textOf(row['version']) !== version) return 'missing';
       locked.push(row);
     }

@@ -8,7 +8,7 @@ import type { Abandoned } from '../database/session-limit';
 import type { PostgresPool, PostgresPoolClient } from './client';
 import { PostgresConnection } from './connection';
 import { diagnosePostgres, hasState, isRefusal, State } from './errors';
-import { inHex } from './sql';
+import { END_OF_WAIT, inHex } from './sql';
 import { urlForPg } from './url';
 
 interface ClientClass {
@@ -153,11 +153,10 @@ export class PostgresPools implements PoolDriver<Pool> {
   async findRunning(abandoned: readonly Abandoned<PostgresConnection>[], query: Connection['query']) {
     const counts = abandoned.map(({ connection: { session = '', statement }, age }, i) => {
       // Do not match a wait for a row lock by its SQL: waiters in other processes send the same statement, and may wait for minutes.
-      const text = statement.endsWith('FOR UPDATE) AS locked')
-        ? 'NULL'
-        : inHex(statement.slice(0, STATEMENT_PREFIX_LENGTH));
+      const text = statement.endsWith(END_OF_WAIT) ? 'NULL' : inHex(statement.slice(0, STATEMENT_PREFIX_LENGTH));
       const isSame = `pid::text = ${literal(session)} OR left(query, ${STATEMENT_PREFIX_LENGTH}) = ${text}`;
-      return `count(*) FILTER (WHERE (${isSame}) AND query_start <= now() - interval '${Math.floor(age)} ms') AS "${i}"`;
+      const isOldEnough = `query_start <= now() - interval '${Math.floor(age)} ms'`;
+      return `count(*) FILTER (WHERE (${isSame}) AND ${isOldEnough}) AS "${i}"`;
     });
 
     const [, result] = await query(

@@ -1,5 +1,6 @@
 import type { Connection } from '../database/database';
 import { literal } from '../database/names';
+import { sql } from '../database/sql-template';
 import { NOW } from './sql';
 import type { PostgresNames } from './table';
 
@@ -29,11 +30,13 @@ export class FenceSequence {
     if (this.#checkedBy.has(client)) return;
 
     const { given, sequence, sequenceText } = this.names;
-    const results = await query(
-      `SELECT pg_advisory_xact_lock(hashtext(${literal(`${given}_fence`)})); ` +
-        `SELECT setval(${sequenceText}, ${NOW})::text FROM ${sequence} WHERE last_value < ${NOW}; ` +
-        `SELECT set_config('${CHECKED}', 'true', false), pg_backend_pid()::text AS session`,
-    );
+    const lockName = literal(`${given}_fence`);
+    const results = await query(sql`
+      -- One session at a time: otherwise a delayed setval() could set the sequence back after another has advanced it.
+      SELECT pg_advisory_xact_lock(hashtext(${lockName}));
+      SELECT setval(${sequenceText}, ${NOW})::text FROM ${sequence} WHERE last_value < ${NOW}; -- only if it is behind
+      SELECT set_config('${CHECKED}', 'true', false), pg_backend_pid()::text AS session
+    `);
 
     const { processID } = client as { processID?: unknown };
     const hasOwnSession = results.at(-1)!.rows[0]!['session'] === String(processID);

@@ -10,7 +10,7 @@ export function epochMicros(time: string): string {
 }
 
 /** A statement prefix that forces an index scan. On a table without statistics, the planner might otherwise scan all rows for a range. */
-export const BY_INDEX = 'SET LOCAL enable_seqscan = off; SET LOCAL enable_bitmapscan = off; ';
+export const BY_INDEX = 'SET LOCAL enable_seqscan = off; SET LOCAL enable_bitmapscan = off;';
 
 /** The channel that notifies waiters of a release. The payload is `<row name>`, or `next <ids of the first waiters> <row name>`. */
 export const CHANNEL = 'nestlock';
@@ -23,6 +23,12 @@ export const LIMIT_WAIT = "set_config('lock_timeout', $1, true) <> ''";
  * crash loses a release, the lock only lasts until it expires: the commit of the next holder flushes all earlier commits.
  */
 export const ASYNC_COMMIT = "set_config('synchronous_commit', 'off', true)";
+
+/**
+ * The end of the statement with which a lock's transaction waits for its row. Closes the subquery that selects the row.
+ * `PostgresPools.findRunning` recognises a wait by this string, so no other statement may end with it.
+ */
+export const END_OF_WAIT = 'FOR UPDATE) AS locked';
 
 /** Returns a result column that notifies waiters. PostgreSQL commits transactions with NOTIFY one at a time, so the commit must be fast. */
 export function notifyIf(condition: string, row: string): string {

@@ -6,6 +6,7 @@ import type { TableStatements } from '../database/dialect';
 import { literal, PURGE_ROW, TABLE_EXAMPLE } from '../database/names';
 import type { RowRange } from '../database/batches';
 import { tableName } from '../database/options';
+import { sql } from '../database/sql-template';
 import { BY_INDEX, NOW, textOf } from './sql';
 
 /** The oldest supported `server_version_num`: PostgreSQL 10. */
@@ -94,12 +95,16 @@ function ownSchemaDdl({ schema, name, table }: PostgresNames): string {
   const own = new PostgresNames([OWN_SCHEMA, name]);
   const mayCreate = (schemaName: string): string => `has_schema_privilege(to_regnamespace('${schemaName}'), 'CREATE')`;
   // Do not create the schema if a role has the same name: by default, all new objects of that role would go into the schema.
-  const mayCreateSchema = `to_regrole('${OWN_SCHEMA}') IS NULL AND has_database_privilege(current_database(), 'CREATE')`;
+  const mayCreateSchema = sql`
+    to_regrole('${OWN_SCHEMA}') IS NULL
+    AND has_database_privilege(current_database(), 'CREATE')
+  `;
+  const isManaged = `to_regclass('"_prisma_migrations"') IS NOT NULL OR to_regnamespace('drizzle') IS NOT NULL`;
 
   return `DO $apart$ BEGIN
   IF to_regclass('${table}') IS NULL AND ${ownTable(name)} IS NULL
     AND coalesce(${mayCreate(OWN_SCHEMA)}, ${mayCreateSchema})
-    AND (NOT ${mayCreate(schema!)} OR to_regclass('"_prisma_migrations"') IS NOT NULL OR to_regnamespace('drizzle') IS NOT NULL)
+    AND (NOT ${mayCreate(schema!)} OR ${isManaged})
   THEN
     EXECUTE $own$${ddlOf(own)}$own$;
     IF ${mayCreate(schema!)} THEN
@@ -135,35 +140,43 @@ export class PostgresTables implements TableStatements {
       if (wasMoved && this.mayCreate) await this.#leaveView(database, before);
     }
 
-    // The expressions fail for columns of another type.
-    await database.query(
-      `SELECT length(key) + length(holder) + length(label) FROM ${this.names.table} ` +
-        `WHERE awaited AND shared @> '{}'::jsonb AND expires_at + fence + version + used_at < 0::bigint LIMIT 0; ` +
-        `SELECT last_value FROM ${this.names.sequence} LIMIT 0; ` +
-        // These two statements change nothing, but fail without write privileges.
-        `UPDATE ${this.names.table} SET used_at = used_at WHERE false; ` +
-        `INSERT INTO ${this.names.table} (key, used_at) SELECT key, used_at FROM ${this.names.table} WHERE false`,
-    );
+    await database.query(sql`
+      -- The expressions fail for columns of another type.
+      SELECT length(key) + length(holder) + length(label)
+      FROM ${names.table}
+      WHERE awaited AND shared @> '{}'::jsonb AND expires_at + fence + version + used_at < 0::bigint
+      LIMIT 0;
+
+      SELECT last_value FROM ${names.sequence} LIMIT 0;
+
+      -- These two statements change nothing, but fail without write privileges.
+      UPDATE ${names.table} SET used_at = used_at WHERE false;
+      INSERT INTO ${names.table} (key, used_at) SELECT key, used_at FROM ${names.table} WHERE false
+    `);
   }
 
   async create(database: Database): Promise<void> {
-    const lock = `SELECT pg_advisory_xact_lock(hashtext(${literal(`create ${this.names.given}`)}))`;
+    const lockName = literal(`create ${this.names.given}`);
+    const lock = `SELECT pg_advisory_xact_lock(hashtext(${lockName}))`;
     const inOwnSchema = this.names.givenSchema === undefined ? ownSchemaDdl(this.names) : '';
     // Omit BEGIN: the statements of one request already form a transaction, and after BEGIN an error would leave that transaction open.
     await database.query(`${lock}; ${inOwnSchema}${ddlOf(this.names)}`);
   }
 
   async addRow(database: Pick<Database, 'query'>, row: string): Promise<string> {
-    const results = await database.query(
-      `INSERT INTO ${this.names.table} (key, version, used_at) VALUES (${literal(row)}, ${NOW}, ${NOW}) ON CONFLICT (key) DO NOTHING; ` +
-        `SELECT version::text AS version FROM ${this.names.table} WHERE key = ${literal(row)}`,
-    );
+    const results = await database.query(sql`
+      INSERT INTO ${this.names.table} (key, version, used_at)
+      VALUES (${literal(row)}, ${NOW}, ${NOW})
+      ON CONFLICT (key) DO NOTHING;
+
+      SELECT version::text AS version FROM ${this.names.table} WHERE key = ${literal(row)}
+    `);
     return textOf(results.at(-1)!.rows[0]?.['version'] ?? 0);
   }
 
   async findNext(database: Database, range: RowRange, size: number): Promise<string | undefined> {
     const results = await database.query(
-      `${BY_INDEX}SELECT key FROM ${this.names.table} WHERE ${within(range)} ORDER BY key LIMIT 1 OFFSET ${size}`,
+      `${BY_INDEX} SELECT key FROM ${this.names.table} WHERE ${within(range)} ORDER BY key LIMIT 1 OFFSET ${size}`,
     );
     const [row] = results.at(-1)!.rows;
     return row && textOf(row['key']);
@@ -171,32 +184,45 @@ export class PostgresTables implements TableStatements {
 
   async purge(database: Database, range: RowRange, idle: number): Promise<void> {
     const before = `${NOW} - ${idle * 1_000}`;
-    await database.query(
-      `${BY_INDEX}DELETE FROM ${this.names.table} WHERE key = ANY(ARRAY(SELECT key FROM ${this.names.table} ` +
-        `WHERE ${within(range)} AND used_at < ${before} AND expires_at < ${before} FOR UPDATE SKIP LOCKED))`,
-    );
+    await database.query(sql`
+      ${BY_INDEX}
+      DELETE FROM ${this.names.table}
+      WHERE key = ANY(ARRAY(
+        SELECT key FROM ${this.names.table}
+        WHERE ${within(range)}
+          AND used_at < ${before}
+          AND expires_at < ${before} -- keeps a held lease: taking an existing row does not update used_at
+        FOR UPDATE SKIP LOCKED -- keeps a row that a transaction holds, without waiting for it
+      ))
+    `);
   }
 
   async beginPurge(database: Database, ms: number): Promise<string | undefined> {
     await this.addRow(database, PURGE_ROW);
-    const [result] = await database.query(
-      `UPDATE ${this.names.table} SET used_at = ${NOW} + ${ms * 1_000} ` +
-        `WHERE key = ${literal(PURGE_ROW)} AND used_at <= ${NOW} RETURNING coalesce(label, '') AS label`,
-    );
+    const [result] = await database.query(sql`
+      UPDATE ${this.names.table} SET used_at = ${NOW} + ${ms * 1_000}
+      WHERE key = ${literal(PURGE_ROW)}
+        AND used_at <= ${NOW} -- the purge is due, and no other process has begun it
+      RETURNING coalesce(label, '') AS label
+    `);
     return result!.rows[0] && textOf(result!.rows[0]['label']);
   }
 
   async postponePurge(database: Database, ms: number, from: string): Promise<void> {
-    await database.query(
-      `UPDATE ${this.names.table} SET used_at = ${NOW} + ${ms * 1_000}, label = ${literal(from)} WHERE key = ${literal(PURGE_ROW)}`,
-    );
+    await database.query(sql`
+      UPDATE ${this.names.table} SET used_at = ${NOW} + ${ms * 1_000}, label = ${literal(from)}
+      WHERE key = ${literal(PURGE_ROW)}
+    `);
   }
 
   async unsupported(database: Database): Promise<string | undefined> {
-    const [result] = await database.query(
-      "SELECT pg_is_in_recovery()::text AS standby, current_setting('server_version_num') AS number, " +
-        "current_setting('server_version') AS version, version() AS product",
-    );
+    const [result] = await database.query(sql`
+      SELECT
+        pg_is_in_recovery()::text AS standby,
+        current_setting('server_version_num') AS number,
+        current_setting('server_version') AS version,
+        version() AS product
+    `);
 
     const { standby, number, version, product } = result!.rows[0]!;
     if (/CockroachDB/.test(String(product))) return 'CockroachDB has no advisory locks and no LISTEN. Use PostgreSQL';
@@ -209,10 +235,11 @@ export class PostgresTables implements TableStatements {
     const { table, name, givenSchema } = this.names;
     if (givenSchema !== undefined && givenSchema !== `"${OWN_SCHEMA}"`) return undefined;
 
-    const [result] = await database.query(
-      `SELECT relnamespace::regnamespace || '.${name}' AS name FROM pg_class WHERE relkind = 'r' ` +
-        `AND oid IN (to_regclass('"${name}"'), ${ownTable(name)})`,
-    );
+    const [result] = await database.query(sql`
+      SELECT relnamespace::regnamespace || '.${name}' AS name
+      FROM pg_class
+      WHERE relkind = 'r' AND oid IN (to_regclass('"${name}"'), ${ownTable(name)})
+    `);
 
     const tables = result!.rows.map((row) => textOf(row['name']));
     if (tables.length < 2) return undefined;
@@ -246,16 +273,24 @@ export class PostgresTables implements TableStatements {
     // The fallback if no schema in the search path exists: the only schema that has the lock table, or `nestlock` if no schema has it.
     const only = `SELECT CASE count(*) WHEN 0 THEN '${OWN_SCHEMA}' WHEN 1 THEN min(relnamespace::regnamespace::text) END
       FROM pg_class WHERE relkind = 'r' AND relname = '${name}'`;
-    const schema =
-      `SELECT coalesce((SELECT relnamespace::regnamespace::text FROM pg_class WHERE oid = to_regclass('"${name}"')), ` +
-      `CASE WHEN ${ownTable(name)} IS NOT NULL THEN '${OWN_SCHEMA}' ELSE quote_ident(current_schema()) END, (${only})) AS schema`;
+    const schema = sql`
+      SELECT coalesce(
+        (SELECT relnamespace::regnamespace::text FROM pg_class WHERE oid = to_regclass('"${name}"')),
+        CASE WHEN ${ownTable(name)} IS NOT NULL THEN '${OWN_SCHEMA}' ELSE quote_ident(current_schema()) END,
+        (${only})
+      ) AS schema
+    `;
 
     const results = await database.use(({ client, query }) => {
       const { processID } = client as { processID?: unknown };
       // Behind a pooler, another client may have changed the search path and the role, so reset both to their defaults.
       const isPooled = typeof processID === 'number' ? `pg_backend_pid() <> ${processID}` : 'false';
       const reset = `set_config('role', 'none', true), set_config('search_path', reset_val, true)`;
-      return query(`${schema}; SELECT ${reset} FROM pg_settings WHERE name = 'search_path' AND ${isPooled}; ${schema}`);
+      return query(sql`
+        ${schema};
+        SELECT ${reset} FROM pg_settings WHERE name = 'search_path' AND ${isPooled};
+        ${schema}
+      `);
     });
 
     const ofSession = results[0]!.rows[0]!['schema'];

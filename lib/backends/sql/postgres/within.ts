@@ -2,6 +2,7 @@ import { LockConfigError } from '../../../core/errors';
 import type { Database } from '../database/database';
 import type { TableStatements } from '../database/dialect';
 import { literal } from '../database/names';
+import { sql } from '../database/sql-template';
 import type { FenceSequence } from './sequence';
 import { inHex, textOf } from './sql';
 import type { PostgresNames } from './table';
@@ -38,26 +39,54 @@ export class PostgresWithin implements WithinStatements {
   }
 
   async cancel(database: Database, id: string): Promise<void> {
-    await database.query(
-      `SELECT pg_cancel_backend(pid) FROM pg_stat_activity WHERE query LIKE ${literal(`%${id}%`)} AND wait_event_type = 'Lock'`,
-    );
+    const pattern = literal(`%${id}%`);
+    await database.query(sql`
+      SELECT pg_cancel_backend(pid)
+      FROM pg_stat_activity
+      WHERE query LIKE ${pattern} AND wait_event_type = 'Lock'
+    `);
   }
 
   #block(rows: readonly WithinRow[], id: string, wait: number): string {
     const answer = (text: string): string => `PERFORM set_config('${ANSWER}', id || ' ' || ${text}, true);`;
     const timeout = (text: string): string => `PERFORM set_config('lock_timeout', ${text}, true);`;
-    const lock = ({ name, version }: WithinRow): string =>
-      `PERFORM 1 FROM ${this.names.table} WHERE key = ${inHex(name)} AND version = ${literal(version)} ` +
-      `FOR UPDATE${wait === 0 ? ' NOWAIT' : ''}; IF NOT FOUND THEN RAISE no_data_found; END IF;`;
-    return (
-      `DO $nestlock$ DECLARE id text := '${id}'; before text := current_setting('lock_timeout'); BEGIN ` +
-      `IF current_setting('transaction_isolation') <> 'read committed' THEN ${answer(`'isolation'`)} RETURN; END IF; ` +
-      // Limit the wait with lock_timeout too: `cancel` may be unable to find the session if it belongs to another database user.
-      `${timeout(`'${wait === Infinity ? 0 : Math.ceil(wait)}'`)} ${rows.map(lock).join(' ')} ${timeout('before')} ` +
-      `${answer(`nextval(${this.names.sequenceText})::text`)} ` +
-      `EXCEPTION WHEN lock_not_available OR query_canceled THEN ${answer(`'held'`)} ` +
-      `WHEN no_data_found THEN ${answer(`'missing'`)} WHEN deadlock_detected THEN ${answer(`'conflict'`)} END $nestlock$`
-    );
+    const lockTimeout = wait === Infinity ? 0 : Math.ceil(wait);
+    const forUpdate = wait === 0 ? 'FOR UPDATE NOWAIT' : 'FOR UPDATE';
+    const nextFence = `nextval(${this.names.sequenceText})::text`;
+
+    const lock = ({ name, version }: WithinRow): string => sql`
+      PERFORM 1 FROM ${this.names.table}
+      WHERE key = ${inHex(name)}
+        AND version = ${literal(version)} -- with another version, the transaction may be using another database
+      ${forUpdate};
+      IF NOT FOUND THEN RAISE no_data_found; END IF;
+    `;
+
+    return sql`
+      DO $nestlock$
+      DECLARE
+        id text := '${id}';
+        before text := current_setting('lock_timeout');
+      BEGIN
+        -- With other levels, the transaction may read data from before it had the lock.
+        IF current_setting('transaction_isolation') <> 'read committed' THEN
+          ${answer(`'isolation'`)}
+          RETURN;
+        END IF;
+
+        -- Limit the wait with lock_timeout too: cancel() may be unable to find the session if it belongs to another
+        -- database user.
+        ${timeout(`'${lockTimeout}'`)}
+        ${rows.map(lock).join(' ')}
+        ${timeout('before')}
+
+        ${answer(nextFence)} -- generated under the row locks, so it exceeds the tokens of earlier holders
+      EXCEPTION -- rolls the block back, which unlocks the rows that it has locked
+        WHEN lock_not_available OR query_canceled THEN ${answer(`'held'`)}
+        WHEN no_data_found THEN ${answer(`'missing'`)}
+        WHEN deadlock_detected THEN ${answer(`'conflict'`)}
+      END $nestlock$
+    `;
   }
 }
 
