@@ -136,7 +136,8 @@ function permitsOf(given: string | undefined): number | undefined {
 function commandOf(words: readonly string[], script: string | undefined, name: CliOptions['name']): Command {
   const hasScript = script !== undefined;
   const hasWords = words.length > 0;
-  if (name === 'run' && hasScript === hasWords) {
+  const hasBothOrNeither = hasScript === hasWords;
+  if (name === 'run' && hasBothOrNeither) {
     const given = hasScript ? 'both' : 'none';
     throw new LockConfigError(`Expected a command after "--", or after -c, got ${given}.`);
   }

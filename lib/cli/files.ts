@@ -49,8 +49,10 @@ function inheritedFds(): readonly number[] {
   const parent = new Set(targetsOf(process.ppid).values());
 
   /** Detects Node's internal pipes: this process has both ends, and its parent has neither. */
-  const isOwnPipe = (fd: number, target: string): boolean =>
-    !parent.has(target) && [...own].some(([other, same]) => same === target && modeOf(other) !== modeOf(fd));
+  const isOwnPipe = (fd: number, target: string): boolean => {
+    if (parent.has(target)) return false;
+    return [...own].some(([otherFd, otherTarget]) => otherTarget === target && modeOf(otherFd) !== modeOf(fd));
+  };
   const isInherited = (fd: number, target: string): boolean => {
     if (fd <= 2 || target.startsWith('anon_inode:')) return false;
     return !(target.startsWith('pipe:') && isOwnPipe(fd, target));

@@ -73,7 +73,10 @@ function onInstruction({
 }: Instruction): void {
   if (first !== undefined) tree.setRoot(first);
   if (time !== undefined) killAt(time);
-  if (tell) sendReport({ told: tree.signal(tell).map(labelOf) });
+  if (tell) {
+    const recipients = tree.signal(tell);
+    sendReport({ told: recipients.map(labelOf) });
+  }
   if (name) void forwardSignal(name, hasGroupHeard);
   if (isReportWanted) void reportUntilExited();
   if (time !== undefined) tree.find(); // record descendants now, so that they are still known if they are orphaned

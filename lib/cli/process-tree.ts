@@ -57,7 +57,10 @@ export class ProcessTree {
   /** Returns the last result of `find()` if the first process in that result is still running. Otherwise, scans all processes again. */
   findCached(): readonly Process[] {
     const [first] = this.#members;
-    const isRunning = process.platform === 'linux' && first && processOf(first.pid)[0]?.started === first.started;
+    if (process.platform !== 'linux' || !first) return this.find();
+
+    const [current] = processOf(first.pid);
+    const isRunning = current?.started === first.started;
     return isRunning ? this.#members : this.find();
   }
 

@@ -85,8 +85,8 @@ class Signals {
 
   /** Re-raises SIGINT if Ctrl+C terminated the command. A shell only breaks out of a loop if its child dies from the signal. */
   finish(code: number): void {
-    const hasDiedOfSigint = code === exitCodeOf('SIGINT') && this.received.has('SIGINT');
-    if (!hasDiedOfSigint || IS_WINDOWS) return;
+    const hasEndedBySigint = code === exitCodeOf('SIGINT') && this.received.has('SIGINT');
+    if (!hasEndedBySigint || IS_WINDOWS) return;
 
     this.restoreDefaults();
     process.kill(process.pid, 'SIGINT');

@@ -43,14 +43,16 @@ export function rejectUnknownArguments(args: readonly string[], afterDashes: rea
 
 /** Creates the error for an extra word after the key of `run`. @param before - the token that precedes the word */
 function extraWordError(before: Token, key: string, word: string, hasCommand: boolean): LockConfigError {
-  const belongsToOption =
-    before.kind === 'option' && (hasCommand ? !/[^\d.]/.test(before.value ?? '') : before.name === 'command');
-  if (belongsToOption)
-    return new LockConfigError(
-      before.value === undefined
-        ? `Expected no value after ${before.rawName}, ${butGot(word)}`
-        : `Expected one word after ${before.rawName}, got ${show(before.value)} and ${show(word)}. Put them in quotes.`,
-    );
+  if (before.kind === 'option') {
+    const hasNumberOrNoValue = !/[^\d.]/.test(before.value ?? '');
+    const belongsToOption = hasCommand ? hasNumberOrNoValue : before.name === 'command';
+    if (belongsToOption)
+      return new LockConfigError(
+        before.value === undefined
+          ? `Expected no value after ${before.rawName}, ${butGot(word)}`
+          : `Expected one word after ${before.rawName}, got ${show(before.value)} and ${show(word)}. Put them in quotes.`,
+      );
+  }
 
   return new LockConfigError(
     hasCommand

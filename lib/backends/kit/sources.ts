@@ -13,7 +13,9 @@ export function source<T>(check: Check<T>): Option<T | undefined> {
  * @throws LockConfigError if the check fails
  */
 export function checkSources(caller: string, given: object, names: readonly [string, ...string[]]): void {
-  const { options, [names[0]]: client } = given as Readonly<Record<string, unknown>>;
+  const values = given as Readonly<Record<string, unknown>>;
+  const { options } = values;
+  const client = values[names[0]];
   const found = names.filter((name) => Object.hasOwn(given, name));
   const hasNoSource = found.length === 0 && options === undefined;
   if (found.length > 1 || hasNoSource) {

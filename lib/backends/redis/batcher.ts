@@ -252,8 +252,8 @@ export class Batcher implements OperationOwner {
 
     const onReply = (values: unknown): void => {
       this.#probe.onReply(sentAt);
-      const wasResent =
-        disconnects !== this.#disconnects || (this.#isCluster && systemClock.now() - sentAt >= RESEND_DELAY);
+      const hasDisconnected = disconnects !== this.#disconnects;
+      const wasResent = hasDisconnected || (this.#isCluster && systemClock.now() - sentAt >= RESEND_DELAY);
       const replies = Array.isArray(values) ? values : [values]; // the reply to a single operation may not be in a list
       for (let i = 0; i < batch.length; i++) batch[i]!.onReply(replies[i], wasResent);
 

@@ -14,7 +14,8 @@ const SAMPLES = 32;
  * @param key - a key that the Redis user may access. The random keys differ from it only at the end of its hash tag
  */
 export async function topologyOf(client: RedisClient, key: string): Promise<Topology> {
-  const sample = (): Promise<unknown> => client.eval(RUN_ID, 1, key.replace('}', `${randomInt(2 ** 47)}}`));
+  const randomKey = (): string => key.replace('}', `${randomInt(2 ** 47)}}`);
+  const sample = (): Promise<unknown> => client.eval(RUN_ID, 1, randomKey());
   const runIds = await Promise.all(Array.from({ length: SAMPLES }, sample));
   const [id, ...others] = new Set(runIds);
   if (others.length > 0) return 'sharded';

@@ -112,8 +112,8 @@ class UrlStore implements LockStore {
     }
 
     single.batcher.hasSeveralSlots = isCrossSlot(cause);
-    const isClusterNode = isMoved(cause) || (isCrossSlot(cause) && !(await this.#hidesShards()));
-    if (!isClusterNode) return single;
+    const needsClusterClient = isMoved(cause) || (isCrossSlot(cause) && !(await this.#hidesShards()));
+    if (!needsClusterClient) return single;
 
     this.#store = new RedisStore(createClusterClient(this.#client, this.settings), this.settings);
     void single.close();

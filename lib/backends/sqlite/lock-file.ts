@@ -189,14 +189,14 @@ export class LockFile {
   #commitWithRetries(): unknown {
     let error = this.#commit();
     for (let attempts = 1; attempts < MAX_ATTEMPTS; attempts++) {
-      const mayRetry = error !== undefined && this.#database !== undefined; // other errors close the database
+      const mayRetry = error !== undefined && this.#database !== undefined; // only a busy error leaves it open
       if (!mayRetry) break;
       error = this.#commit();
     }
     return error;
   }
 
-  /** Rejects the steps that have timed out, or all if the fault is permanent. Keeps the steps that may be retried. */
+  /** Rejects the steps that have timed out, or all if the fault is permanent. A step that has timed out is still retried in the background until its `ms` have passed, unless the file is being closed. */
   #rejectOverdueSteps(fault: Error): void {
     const isFinal = fault instanceof LockConfigError;
     this.#steps = this.#steps.filter(({ reject, since, ms }) => {

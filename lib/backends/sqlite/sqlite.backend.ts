@@ -37,9 +37,11 @@ export interface SqliteBackendOptions {
 /** Returns the path of a file that may be given as a URL. A relative path stays relative. */
 export const fileOf: Check<string> = (name, value) => {
   const text = typeof value === 'string' || value instanceof URL ? unwrapped(String(value)) : '';
-  if (/^file:\/(?:\/\/)?(?!\/)/i.test(text)) return fileURLToPath(text);
+  const isLocalFileUrl = /^file:\/(?:\/\/)?(?!\/)/i.test(text);
+  if (isLocalFileUrl) return fileURLToPath(text);
 
-  const plain = text.replace(/^(?:jdbc:)?(?:sqlite3?|file):(?:\/\/)?/i, '').replace(/^~(?=\/)/, homedir); // shells do not expand ~ in a URL
+  const withoutScheme = text.replace(/^(?:jdbc:)?(?:sqlite3?|file):(?:\/\/)?/i, '');
+  const plain = withoutScheme.replace(/^~(?=\/)/, homedir); // shells do not expand ~ in a URL
   const namesNoFile = /^$|^(undefined|null)$|^:memory:|^\w+:\/\/|[?&]mode=/i.test(plain);
   if (!namesNoFile) return plain;
 

@@ -359,7 +359,10 @@ export class SqliteStore implements LockStore {
     try {
       const { first, next, queue } = this.#file.read(key);
       if (first && attempts.has(first.id)) this.#schedulePoll(true);
-      return next === undefined && [...attempts.keys()].every((id) => queue.has(id));
+      if (next !== undefined) return false;
+
+      const ownIds = [...attempts.keys()];
+      return ownIds.every((id) => queue.has(id));
     } catch {
       return false; // `#poll` then attempts a write, which reports the error
     }

@@ -64,11 +64,15 @@ export class Addresses {
 
   /** Probes the other servers, or the only one, and makes the first that responds the next address. Rejects if none responds in `ms`. */
   async selectResponsive(ms: number): Promise<void> {
-    const others = (): string[] => this.#known.filter((address) => address !== this.#current || this.count === 1);
+    const isCandidate = (address: string): boolean => address !== this.#current || this.count === 1;
+    const others = (): string[] => this.#known.filter(isCandidate);
     const probeAll = (addresses: string[]) => Promise.any(addresses.map((address) => probe(address, ms)));
 
     const known = others(); // probed at once, because the name server may have failed together with the silent server
-    const probeNew = () => probeAll(others().filter((address) => !known.includes(address)));
+    const probeNew = (): Promise<string> => {
+      const added = others().filter((address) => !known.includes(address));
+      return probeAll(added);
+    };
     const responsive = await Promise.any([probeAll(known), this.#refresh().then(probeNew)]);
     this.#untried = [responsive];
   }

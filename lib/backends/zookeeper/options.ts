@@ -145,9 +145,10 @@ export function resolveZooKeeperOptions(target: string | OrUndefined<ZooKeeperBa
   const given = { ...taken, ...target };
   if (url !== '') given.connect = url;
   const { connect, curator, sessionTimeout, ...others } = resolveOptions('zookeeperBackend', given, OPTIONS);
+  const addresses = connect ?? ensemble('connect', connect); // throws the error for a missing "connect"
   return {
     ...others,
-    ...(connect ?? ensemble('connect', connect)),
+    ...addresses,
     sessionTimeout: Math.ceil(sessionTimeout),
     recipe: RECIPES[curator],
   };

@@ -132,8 +132,10 @@ export class Session {
   /** Checks the connection attempt at each tick, and starts the next attempt if it has failed or takes too long. */
   #superviseConnecting(connection: Connection): void {
     const addresses = this.#addresses;
-    const share = Math.min(MAX_DELAY, this.timeout / 2 / addresses.count);
-    const deadline = this.#connectingSince + Math.min(this.timeout / 2, share * addresses.backoff);
+    const halfSession = this.timeout / 2;
+    const timePerAddress = Math.min(MAX_DELAY, halfSession / addresses.count);
+    const connectTimeout = Math.min(halfSession, timePerAddress * addresses.backoff);
+    const deadline = this.#connectingSince + connectTimeout;
 
     const check = (): void => {
       const isLate = this.clock.now() >= deadline;

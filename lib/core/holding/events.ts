@@ -119,6 +119,7 @@ export class LockEvents {
 
     // Keep a busy lock out of the trace: all instances but one find it busy at each tick.
     let called!: Promise<T>;
+    // Returning the rejected `called` passes any other error on to the trace.
     const hideBusy = (error: unknown) => (error instanceof LockTimeoutError ? undefined : called);
     const traced = calls.tracePromise(() => {
       called = call();

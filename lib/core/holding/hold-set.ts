@@ -64,8 +64,8 @@ export class HoldSet implements Lock {
   }
 
   lostError(result?: unknown): LockLostError {
-    const lost = this.#holds.find((hold) => hold.loss) ?? this.#holds[0]!;
-    return lost.lostError(result);
+    const hold = this.#holds.find((each) => each.loss) ?? this.#holds[0]!;
+    return hold.lostError(result);
   }
 
   async release(): Promise<void> {
@@ -109,7 +109,7 @@ export class HoldSet implements Lock {
     const lost = this.#holds.filter((hold) => hold.loss); // checks each deadline for the last time
     const succeededWithoutLock = 'ok' in outcome && lost.length > 0;
 
-    // `next` is the outcome with which the next hold ends. It resolves when the hold before it has ended.
+    // `next` is the outcome for the next hold to end. It resolves when the previous commit or rollback has finished.
     let next = Promise.resolve(succeededWithoutLock ? { error: this.lostError() } : outcome);
     const lastToFirst = [...this.#holds].reverse();
     const ends = lastToFirst.map((hold) => {

@@ -56,11 +56,13 @@ export class TickRun<T> {
     return result;
   }
 
-  /** Repeats `#attempt` during an outage, and while the lock is busy, for as long as the tick is due. */
+  /** Repeats `#attempt` during an outage, for as long as the tick is due. Retries a busy lock until `#busyDeadline`. */
   async #retry(): Promise<OnceResult<T>> {
     const { jobs, record } = this;
     const { time, next, catchUp = 0, origin } = this.tick;
     const lateAt = this.#lateAt();
+    // An immediate call is never retried. Any other call is retried until it is late and its `catchUp` has passed,
+    // but not beyond the next tick.
     const until = this.#isImmediate ? 0 : Math.min(next, Math.max(time + catchUp, lateAt));
 
     for (; ; this.#attempts++) {
@@ -163,7 +165,7 @@ export class TickRun<T> {
     });
   }
 
-  /** Logs and publishes the outcome, unless an earlier call of this tick has done so and this call has not run. */
+  /** Logs and publishes the outcome. A later call of the same tick does so only if it has run the job. */
   #report(outcome: JobEvent['outcome'], error: unknown): void {
     const { jobs, tick } = this;
     const { key, method } = this.job;

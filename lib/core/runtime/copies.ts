@@ -4,7 +4,9 @@
 /** Returns a singleton that all loaded copies of nestlock share, creating it on first use. Change `name` whenever its type changes. */
 export function inAllCopies<T>(name: string, create: () => T): T {
   const all = globalThis as unknown as Record<symbol, T | undefined>;
-  return (all[Symbol.for(`nestlock.${name}`)] ??= create());
+  const key = Symbol.for(`nestlock.${name}`);
+  all[key] ??= create();
+  return all[key];
 }
 
 /** Makes `instanceof type` also accept instances that another loaded copy of nestlock has created from its version of the class. */

@@ -27,10 +27,10 @@ const UNKNOWN = { isCombined: false, isAbandoned: false, callers: [] };
 /** Finds the functions that await the current call. Without async stack traces, `otherwise` says whether the call counts as awaited. */
 export async function findAwaiting({ otherwise }: { otherwise: boolean }): Promise<Awaiting> {
   const all = await awaiting();
-  const start = all.findIndex(({ name }) => name === FIND_AWAITING) + 1;
-  if (start === 0) return { ...UNKNOWN, has: () => otherwise, hasAwaiter: otherwise };
+  const ownIndex = all.findIndex(({ name }) => name === FIND_AWAITING);
+  if (ownIndex === -1) return { ...UNKNOWN, has: () => otherwise, hasAwaiter: otherwise };
 
-  const callers = applicationFrames(all.slice(start));
+  const callers = applicationFrames(all.slice(ownIndex + 1));
   const names = callers.map(({ name }) => name);
   const sectionCount = names.filter((name) => name === SECTION).length;
   const outerFrames = callers.slice(names.lastIndexOf(SECTION) + 1);

@@ -67,9 +67,10 @@ function problemOf(locked: LockedMethod, method: object): readonly [string, stri
   if (endsWithRun && skipsIfBusy)
     return ['a short run is repeated by each instance that fires later', ' To prevent only overlaps, set minHold: 0.'];
 
-  const isOnceLonger = Number(once) > minHold;
+  const onceMs = Number(once); // NaN without `once`, so that `minHold` applies
+  const isOnceLonger = onceMs > minHold;
   const name = isOnceLonger ? '"once"' : '"minHold"';
-  const ms = isOnceLonger ? Number(once) : minHold;
+  const ms = isOnceLonger ? onceMs : minHold;
   if (ms === 0 || !hasFilledKeys) return undefined; // a key function may return another key for each tick
 
   try {

@@ -8,7 +8,8 @@ const SERVICE_FILE = /^(.+)[\\/](?:dist|lib)[\\/]core[\\/]lock-service\.[jt]s$/;
 export function warnOfMixedVersions(): void {
   const folders = Object.keys(require.cache ?? {}).flatMap((file) => SERVICE_FILE.exec(file)?.[1] ?? []);
   const copies = folders.flatMap(describeCopy);
-  const minorVersions = new Set(copies.map((copy) => copy.split('.', 2).join()));
+  const minorVersionOf = (copy: string): string => copy.split('.', 2).join();
+  const minorVersions = new Set(copies.map(minorVersionOf));
   if (minorVersions.size < 2) return;
 
   const text =

@@ -83,8 +83,8 @@ export function startElections(modules: ModulesContainer, ref: LockServiceRef): 
         );
       }
 
-      const other = methodsByKey.get(key) ?? where;
-      if (other !== where) {
+      const other = methodsByKey.get(key);
+      if (other !== undefined && other !== where) {
         throw new LockConfigError(
           `${other} and ${where} have the same key "${key}" for @Leader, so only one of them would run. ` +
             'Use different keys, or call both from one method.',

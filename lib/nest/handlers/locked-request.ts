@@ -153,7 +153,9 @@ export class LockedRequest implements RequestProgress, Observer<unknown> {
   onResult(): void {
     if (this.#isEnding) this.#phase = 'closed';
     else if (this.#retained.isRequested) this.#phase = 'committing';
-    if (this.isCommitting && !committing.has(this)) committing.set(this, systemClock.now());
+
+    const hasBegunCommit = this.isCommitting && !committing.has(this);
+    if (hasBegunCommit) committing.set(this, systemClock.now());
   }
 
   onError(): void {

@@ -75,7 +75,8 @@ async function runUnlessDone(call: MethodCall): Promise<unknown> {
   };
 
   const waitTimeout = policy.takeover ? Math.min(Math.max(0, tick.next - now), MAX_TIMER_MS) : 0;
-  const { ran, result } = await locks.once!(key, body, { ...options, waitTimeout, remember: tick.tolerance + 1 });
+  const onceOptions = { ...options, waitTimeout, remember: tick.tolerance + 1 };
+  const { ran, result } = await locks.once!(key, body, onceOptions);
   if (!ran) {
     if (isDirect) warnOfSkip(call, 'it counts as a tick, and another run has started');
     void logSkipped(where, key, locks, `another call has run this tick of "${key}"`);
@@ -105,7 +106,7 @@ function timerKindOf(call: MethodCall, jobs: Jobs | undefined, schedule: Schedul
   return schedule.isAligned ? 'cron' : 'interval';
 }
 
-/** Finds the timers that call the job. Assumes one timer if the application may have a scheduler of its own. */
+/** Finds the timers that call the job. If there is none, assumes one if the application may have its own scheduler. */
 function findTimers(call: MethodCall, jobs: Jobs | undefined, method: object, timer: JobCall['timer']): Timers {
   const { period } = call.method.job!;
   const found = jobs?.timersOf?.(method, call.self, period) ?? { count: 1, firedAt: 0 }; // missing in 0.3.0

@@ -25,7 +25,7 @@ export function compileKey(
 
   const own = parametersOf(method);
   // Another decorator may have wrapped the method in a proxy or a `(...args)` function. If so, read the names from the class's source.
-  const isWrapper = !own?.some(({ rest }) => !rest);
+  const isWrapper = !own || own.every(({ rest }) => rest);
   const declared = isWrapper ? declaredParametersOf(target, property) : undefined;
   const parameters = declared ?? own;
 

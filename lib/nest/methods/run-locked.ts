@@ -53,7 +53,6 @@ function runPromise(locked: LockedMethod, self: unknown, args: unknown[], call: 
     rejectGeneratorResult(result, locked.where);
     if (!isObservable(result)) return result;
 
-    // The caller receives the Observable now, while the critical section continues until `done` settles.
     rejectStream(locked, 'returned');
     request?.handler!.progress?.onStream();
     const { stream, done } = streamOnce(result, {
@@ -64,6 +63,8 @@ function runPromise(locked: LockedMethod, self: unknown, args: unknown[], call: 
       disconnected: RequestContext.current()?.goneSignal,
       running: () => running,
     });
+
+    // The caller receives the Observable now, while the critical section continues until `done` settles.
     resolve(stream);
     return done;
   });

@@ -37,8 +37,8 @@ export function logUnhandled(error: unknown, host: Host, source: object, isLost?
   const what = isMessage ? `did not handle a message (lock ${JSON.stringify(error.key)})` : `failed with ${error.code}`;
   const text = `${where} ${what}. ${error.message}`;
 
-  const isMessageLost = isMessage && (isLost || mayBeEvent(type, handler));
-  if (isMessageLost) {
+  const mayBeLost = isMessage && (isLost || mayBeEvent(type, handler));
+  if (mayBeLost) {
     loggerOf('DistributedLock').error(text + REMEDY);
   } else if (isOutage) {
     logOutage(source, error.message, text);

@@ -25,8 +25,12 @@ export class ObservedClaim {
 
     this.result = backend.acquire(this.#claim);
     this.result.then(
-      (grant) => (this.outcome = grant ? 'was granted' : 'was refused'),
-      (error: unknown) => (this.outcome = `failed: ${String(error)}`),
+      (grant) => {
+        this.outcome = grant ? 'was granted' : 'was refused';
+      },
+      (error: unknown) => {
+        this.outcome = `failed: ${String(error)}`;
+      },
     );
   }
 

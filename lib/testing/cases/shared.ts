@@ -115,7 +115,7 @@ export const sharedCases: readonly CaseDefinition[] = [
       const markWritten = (): void => {
         isWritten = true;
       };
-      const writing = t.background(writers!.run(t.key, markWritten));
+      const writing = t.background(writers!.run(t.key, () => markWritten()));
       await t.settle(writing, 'the writer').finally(markWritten);
       await t.settle(reading, 'the readers');
     },

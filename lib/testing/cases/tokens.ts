@@ -143,10 +143,11 @@ export const tokenCases: readonly CaseDefinition[] = [
       await t.settleAll(calls, 'all callers');
 
       assert.equal(tokens.length, calls.length);
-      tokens.reduce((last, token) => {
+      for (let i = 1; i < tokens.length; i++) {
+        const last = tokens[i - 1]!;
+        const token = tokens[i]!;
         assert.ok(token > last, `expected a token greater than ${last}, got ${token}`);
-        return token;
-      });
+      }
     },
   },
   {
@@ -169,9 +170,10 @@ export const tokenCases: readonly CaseDefinition[] = [
 ];
 
 function assertIncreasing(grants: readonly Grant[]): void {
-  grants.reduce((before, grant) => {
+  for (let i = 1; i < grants.length; i++) {
+    const before = grants[i - 1]!;
+    const grant = grants[i]!;
     const last = before.fence + BigInt(before.fences) - 1n;
     assert.ok(grant.fence > last, `expected a token greater than ${last}, got ${grant.fence}`);
-    return grant;
-  });
+  }
 }

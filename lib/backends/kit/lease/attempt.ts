@@ -159,13 +159,14 @@ export class LeaseAttempt implements RowWaiter {
     const place = this.#place;
     place.observe(row);
     // Send the next statement without a read: between back-to-back writers, the row is not free for long enough to be read first.
-    const isFirst = place.hasChanged && !row.shared[place.markId] && isNext(this.rowClaim, row, this.waited);
-    this.#turn = isFirst ? 'next' : 'blocked';
+    const isNextInLine = place.hasChanged && !row.shared[place.markId] && isNext(this.rowClaim, row, this.waited);
+    this.#turn = isNextInLine ? 'next' : 'blocked';
 
-    const isFirstWaiter = reason !== 'new' && reason !== 'following';
-    if (!isFirstWaiter || this.#pending.isSettled) return 0; // only the first waiter writes to the row
+    const leadsQueue = reason !== 'new' && reason !== 'following';
+    if (!leadsQueue || this.#pending.isSettled) return 0; // only the first waiter writes to the row
 
-    const isAwaited = row.awaited || (await rows.replace(row, { ...row, awaited: true }));
+    let isAwaited = row.awaited;
+    if (!isAwaited) isAwaited = await rows.replace(row, { ...row, awaited: true });
     const mustMark = !this.#pending.isSettled && place.mustMark({ ...row, awaited: isAwaited });
     if (mustMark) await this.#mark();
     return isAwaited ? this.#wait(row) : MARK_RETRY;
@@ -184,11 +185,15 @@ export class LeaseAttempt implements RowWaiter {
     // The first attempt from `RowQueue` then adds the mark and reads the row in one statement, and cannot miss the notification.
     if (isDecided && context.wakeups.hasNotifications) return 0;
 
-    while (!isDecided) {
-      const row = await rows.read(this.rowClaim.row);
-      const taken = this.#taken(row);
-      if (!taken) break;
-      if (await this.#replace(row, taken)) return undefined; // a conflict does not mean that the lock is held
+    if (!isDecided) {
+      for (;;) {
+        const row = await rows.read(this.rowClaim.row);
+        const taken = this.#taken(row);
+        if (!taken) break;
+
+        const isGranted = await this.#replace(row, taken);
+        if (isGranted) return undefined; // otherwise read again: a conflict does not mean that the lock is held
+      }
     }
 
     if (!this.claim.wait || this.#pending.isSettled) return 0;

@@ -78,7 +78,10 @@ export class PlaceInLine {
   /** Returns the mark to remove from the row, if any: that of a waiter that has not used its reservation, or this claim's own under rule 3. */
   obsoleteMark(row: LeaseRow): string | undefined {
     const isHeld = row.expiresAt > row.now;
-    if (isHeld) return row.shared[this.markId] && this.#isStandby(row) ? this.markId : undefined;
+    if (isHeld) {
+      const isOwnMarkObsolete = row.shared[this.markId] && this.#isStandby(row);
+      return isOwnMarkObsolete ? this.markId : undefined;
+    }
 
     const id = this.claim.mode === 'shared' ? undefined : this.reservedFor(); // a reader never overtakes a writer
     const name = `${row.fence} ${id}`;

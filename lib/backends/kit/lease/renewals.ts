@@ -83,7 +83,9 @@ function batchesOf(grants: readonly LeaseGrant[]): LeaseGrant[][] {
     rounds[round].push(grant);
   }
 
-  return rounds.flatMap((round) =>
-    Array.from({ length: Math.ceil(round.length / BATCH) }, (_, i) => round.slice(i * BATCH, (i + 1) * BATCH)),
-  );
+  const batches: LeaseGrant[][] = [];
+  for (const round of rounds) {
+    for (let start = 0; start < round.length; start += BATCH) batches.push(round.slice(start, start + BATCH));
+  }
+  return batches;
 }

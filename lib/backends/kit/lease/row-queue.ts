@@ -50,8 +50,11 @@ export class RowQueue {
 
   readonly #onNotification: Wake = (next) => {
     const [first] = this.#waiters;
-    const rank = next && first?.markId !== undefined ? next.indexOf(first.markId) : 0;
-    this.#isNotified ||= next !== undefined && rank === 0;
+    const markId = first?.markId;
+    // The rank is 0 if there is no list or the waiter is a reader, and -1 if the list omits the waiter.
+    const rank = next && markId !== undefined ? next.indexOf(markId) : 0;
+    const isNamedNext = next !== undefined && rank === 0;
+    if (isNamedNext) this.#isNotified = true;
 
     // Each waiter listed before `first` gets `RESERVATION` ms to acquire the lock. A list with fewer than `NOTIFIED_WAITERS` IDs is complete, so
     // if it omits `first`, that waiter has no entry in the row and must retry to add one.
@@ -79,8 +82,8 @@ export class RowQueue {
 
       [first] = this.#waiters;
       delay = await first?.tryAcquire(reason);
-      const isReaderDone = delay === undefined && first?.markId === undefined;
-      if (isReaderDone) await this.#tryReaders();
+      const mayReadersFollow = delay === undefined && first?.markId === undefined;
+      if (mayReadersFollow) await this.#tryReaders();
     } while (this.#mustTryAgain && this.#waiters.size > 0);
     this.#isTrying = false;
 

@@ -44,8 +44,10 @@ export class SharedHolders {
 
   async #join(name: string, joiners: readonly Joiner[], onUnknownOutcome: () => void): Promise<Joined[]> {
     const { rows } = this;
-    if (joiners.every(({ turn }) => turn !== 'blocked')) {
-      const reserved = joiners.every(({ turn }) => turn === 'next') ? 0 : undefined;
+    const mayTryWithoutRead = joiners.every(({ turn }) => turn !== 'blocked');
+    if (mayTryWithoutRead) {
+      const areAllNext = joiners.every(({ turn }) => turn === 'next');
+      const reserved = areAllNext ? 0 : undefined; // with `undefined`, the statement yields to waiters
       const granted = await this.#share(joiners, reserved, onUnknownOutcome);
       if (granted) return granted;
     }

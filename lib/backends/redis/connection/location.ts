@@ -21,7 +21,9 @@ export function addressOf(client: Pick<RedisClient, 'options'>): string {
 /** Describes where the locks are stored, for the log. Omits credentials. */
 export function locationOf(client: RedisClient, { client: application }: Pick<RedisSettings, 'client'>): string {
   const options = { ...(application as RedisClient | undefined)?.options, ...client.options } as Address;
-  const { sentinels, name = 'mymaster', db, database = db ?? 0, socket = options } = options;
+  const { sentinels, name = 'mymaster' } = options;
+  const { database = options.db ?? 0 } = options; // ioredis calls it `db`
+  const { socket = options } = options; // node-redis keeps the address in `socket`
 
   if (isCluster(client)) {
     const nodes = client.nodes('master').map((node) => hostOf((node.options ?? {}) as Address));

@@ -182,7 +182,9 @@ export class Membership implements FailoverGate {
       const wait = await this.#heartbeat(round).catch((error: unknown) => this.#onError(round, error));
       if (round !== this.#round) return;
 
-      const delay = round.attempts === 0 ? HEARTBEAT_INTERVAL : Math.min(backoff, wait || backoff);
+      const isOpen = round.attempts === 0; // `#advance` resets the count when it opens
+      const retryDelay = Math.min(backoff, wait || backoff);
+      const delay = isOpen ? HEARTBEAT_INTERVAL : retryDelay;
       await sleepUnref(systemClock, delay + randomInt(20));
     }
   }

@@ -1,12 +1,14 @@
 /*
  * Running the operations of one call. Each operation tries the fast path first, and then the slow path.
  *
- * KEYS and ARGV contain the keys and arguments of all operations, one operation after another. An operation's error
- * becomes its reply, and does not stop the others, unless it shows that the server accepts no writes.
+ * KEYS and ARGV contain the keys and arguments of all operations, one operation after another. An error in the slow
+ * path becomes the operation's reply, and does not stop the others. Only READONLY and NOREPLICAS fail the whole call.
+ * The fast path is not protected in this way: it uses `redis.pcall` where it expects errors.
  *
- * The operations for the records of `once` are implemented here. ARGV: `recall - -`, `remember began ms id`, `forget
- * -`. They use the key `:done`, the start time of the last successful `once` call in µs. `remember` also gets the
- * holder key.
+ * The operations for the records of `once` are implemented here. They use the key `:done`, the start time of the last
+ * successful `once` call in µs. `remember` also gets the holder key.
+ *
+ * ARGV: `recall - -`, `remember began ms id`, `forget -`
  */
 
 /** Ends `createSlowPath`: returns the function that selects the keys of an operation, and runs it. */

@@ -44,7 +44,8 @@ export function sectionClient<Client extends object>(
     const word = PLAIN.exec(sql)?.[1]!.toLowerCase();
     const isBegin = word === 'begin' || word === 'start';
     // Allow a BEGIN only outside a nested transaction, and a COMMIT or ROLLBACK only inside one.
-    if (word && isBegin !== isNested) {
+    const isAllowed = isNested ? !isBegin : isBegin;
+    if (word && isAllowed) {
       isNested = !isNested;
       return SAVEPOINTS[word]!;
     }

@@ -87,8 +87,9 @@ export class InferredReentry implements ReentryRule {
         throw timedOut();
       }
 
-      const isRunning = sleepUnref(clock, pause).then(() => true);
-      if (await Promise.race([settled.then(() => false), isRunning])) continue;
+      const paused = sleepUnref(clock, pause).then(() => true);
+      const isRunning = await Promise.race([settled.then(() => false), paused]);
+      if (isRunning) continue;
 
       // The function of the critical section has settled.
       if (site !== undefined) this.#sites.delete(site);

@@ -95,7 +95,7 @@ export class NodeRedisCluster extends NodeRedisCommands implements RedisClusterC
     }
   }
 
-  /** Updates the slots, connects to new primaries, and disconnects from all other nodes. */
+  /** Updates the slots, connects to new primaries, and disconnects from nodes that are no longer primaries. */
   #adoptDiscoveredNodes(): void {
     this.#slots = this.#discoveryClient.slots.map(({ master }) => master.address);
 

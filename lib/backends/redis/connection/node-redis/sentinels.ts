@@ -59,7 +59,11 @@ export class NodeRedisSentinels {
   async primary(failures: number): Promise<SingleClient> {
     this.#socket.connectTimeout = connectTimeoutAfter(failures, this.timeout);
     this.#template ??= await this.#search(failures, this.#socket);
-    return copyOf(this.#template, { ...this.#socket, ...(await this.#sentinels.findPrimary()) });
+
+    const template = this.#template;
+    const socket = { ...this.#socket };
+    const address = await this.#sentinels.findPrimary();
+    return copyOf(template, { ...socket, ...address });
   }
 
   /** Closes the connections to sentinels. */
