@@ -48,10 +48,11 @@ export const CONNECTIONS =
 type ClientSpec = readonly [Client: typeof MongoClient, url: string, options?: MongoClientOptions];
 
 /** The connection options that are copied from the application's client. */
-const COPIED_OPTIONS = `appName dbName replicaSet directConnection serverApi maxPoolSize runtimeAdapters srvServiceName srvMaxHosts
-  srvAllowedHostsSuffix srvHostValidator proxyHost proxyPort proxyUsername proxyPassword family lookup hints localAddress autoSelectFamily
-  autoSelectFamilyAttemptTimeout tls tlsCAFile tlsCRLFile tlsCertificateKeyFile ca cert crl key pfx passphrase secureContext servername
-  rejectUnauthorized checkServerIdentity allowPartialTrustChain ciphers ecdhCurve minDHSize secureProtocol ALPNProtocols`;
+const COPIED_OPTIONS = `appName dbName replicaSet directConnection serverApi maxPoolSize runtimeAdapters srvServiceName
+  srvMaxHosts srvAllowedHostsSuffix srvHostValidator proxyHost proxyPort proxyUsername proxyPassword family lookup hints
+  localAddress autoSelectFamily autoSelectFamilyAttemptTimeout tls tlsCAFile tlsCRLFile tlsCertificateKeyFile ca cert
+  crl key pfx passphrase secureContext servername rejectUnauthorized checkServerIdentity allowPartialTrustChain ciphers
+  ecdhCurve minDHSize secureProtocol ALPNProtocols`;
 
 /** Creates the backend's client, without connecting it. @throws LockConfigError if the driver is missing or rejects the settings */
 export function createClient(settings: MongoSettings, { slowness = 1, logsInAtDbName }: Adjustments = {}): Link {

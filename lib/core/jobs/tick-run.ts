@@ -61,8 +61,8 @@ export class TickRun<T> {
     const { jobs, record } = this;
     const { time, next, catchUp = 0, origin } = this.tick;
     const lateAt = this.#lateAt();
-    // An immediate call is never retried. Any other call is retried until it is late and its `catchUp` has passed,
-    // but not beyond the next tick.
+    // An immediate call is never retried. In an outage, any other call is retried until it is late and its
+    // `catchUp` has passed, but not beyond the next tick.
     const until = this.#isImmediate ? 0 : Math.min(next, Math.max(time + catchUp, lateAt));
 
     for (; ; this.#attempts++) {

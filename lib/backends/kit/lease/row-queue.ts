@@ -51,10 +51,10 @@ export class RowQueue {
   readonly #onNotification: Wake = (next) => {
     const [first] = this.#waiters;
     const markId = first?.markId;
-    // The rank is 0 if there is no list or the waiter is a reader, and -1 if the list omits the waiter.
+    // The rank is the waiter's index in the list, or -1 if the list omits it. It is 0 without a list, and for a reader.
     const rank = next && markId !== undefined ? next.indexOf(markId) : 0;
-    const isNamedNext = next !== undefined && rank === 0;
-    if (isNamedNext) this.#isNotified = true;
+    const mayBeNext = next !== undefined && rank === 0;
+    if (mayBeNext) this.#isNotified = true;
 
     // Each waiter listed before `first` gets `RESERVATION` ms to acquire the lock. A list with fewer than `NOTIFIED_WAITERS` IDs is complete, so
     // if it omits `first`, that waiter has no entry in the row and must retry to add one.

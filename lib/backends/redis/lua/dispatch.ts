@@ -2,8 +2,8 @@
  * Running the operations of one call. Each operation tries the fast path first, and then the slow path.
  *
  * KEYS and ARGV contain the keys and arguments of all operations, one operation after another. An error in the slow
- * path becomes the operation's reply, and does not stop the others. Only READONLY and NOREPLICAS fail the whole call.
- * The fast path is not protected in this way: it uses `redis.pcall` where it expects errors.
+ * path becomes the operation's reply, and does not stop the others. Of these errors, only READONLY and NOREPLICAS fail
+ * the whole call. The fast path is not protected in this way: it uses `redis.pcall` where it expects errors.
  *
  * The operations for the records of `once` are implemented here. They use the key `:done`, the start time of the last
  * successful `once` call in µs. `remember` also gets the holder key.

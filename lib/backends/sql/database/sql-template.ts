@@ -40,6 +40,9 @@ function fold(part: string, { isFirst, isLast }: { isFirst: boolean; isLast: boo
   if (!isLast && UNFINISHED_COMMENT.test(part)) throw new Error(`Expected no value in a SQL comment, got: ${part}`);
 
   let text = part.replace(COMMENT, '');
+  // On a single line, a remaining comment would hide the rest of the statement, such as its WHERE clause.
+  if (text.includes('--')) throw new Error(`Expected a SQL comment to begin with " -- ", got: ${part}`);
+
   if (isFirst) text = text.trimStart();
   if (isLast) text = text.trimEnd();
 

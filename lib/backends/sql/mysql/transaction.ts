@@ -56,7 +56,9 @@ export class MysqlTransaction implements TransactionStatements {
   }
 
   async prepare(connection: Connection): Promise<void> {
-    this.#sessions.set(connection, await MysqlSession.read(connection, await this.#serverOf(connection)));
+    const server = await this.#serverOf(connection);
+    const session = await MysqlSession.read(connection, server);
+    this.#sessions.set(connection, session);
     if (!connection.isFresh) {
       // Changes nothing, but fails if the server has become read-only or the user's privileges are missing.
       await connection.query(`UPDATE ${this.names.table} SET used_at = used_at WHERE \`key\` = ''`);

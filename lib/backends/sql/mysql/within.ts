@@ -102,7 +102,10 @@ export class MysqlWithin implements WithinStatements {
     // reads the transaction's snapshot. If the snapshot lacks a row, compare with the row's initial token, which equals its `version`.
     const answer = await run(`SELECT \`key\` AS name, fence FROM ${indexed} ${where} UNION ALL SELECT '', ${NOW}`);
     const seen = new Map(answer.map((row) => [row['name'], textOf(row['fence'])]));
-    const isStale = locked.some(({ name, fence, version }) => (seen.get(name) ?? textOf(version)) !== textOf(fence));
+    const isStale = locked.some(({ name, fence, version }) => {
+      const inSnapshot = seen.get(name) ?? textOf(version);
+      return inSnapshot !== textOf(fence);
+    });
     if (isStale) return 'conflict';
 
     // Fencing tokens are timestamps. The time was read under the lock, so it exceeds all earlier tokens, even those that were rolled back.

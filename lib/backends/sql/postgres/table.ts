@@ -191,7 +191,7 @@ export class PostgresTables implements TableStatements {
         SELECT key FROM ${this.names.table}
         WHERE ${within(range)}
           AND used_at < ${before}
-          AND expires_at < ${before} -- keeps a held lease: taking an existing row does not update used_at
+          AND expires_at < ${before} -- keeps a held lease: taking an exclusive one does not update used_at
         FOR UPDATE SKIP LOCKED -- keeps a row that a transaction holds, without waiting for it
       ))
     `);

@@ -44,8 +44,8 @@ export function sectionClient<Client extends object>(
     const word = PLAIN.exec(sql)?.[1]!.toLowerCase();
     const isBegin = word === 'begin' || word === 'start';
     // Allow a BEGIN only outside a nested transaction, and a COMMIT or ROLLBACK only inside one.
-    const isAllowed = isNested ? !isBegin : isBegin;
-    if (word && isAllowed) {
+    const fitsNesting = isNested ? !isBegin : isBegin;
+    if (word && fitsNesting) {
       isNested = !isNested;
       return SAVEPOINTS[word]!;
     }

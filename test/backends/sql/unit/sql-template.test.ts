@@ -50,3 +50,12 @@ test('inserts the current values each time a template is evaluated', () => {
 test('throws for a value in a comment', () => {
   expect(() => sql`SELECT 1 -- at most ${2} rows`).toThrow('Expected no value in a SQL comment');
 });
+
+test('throws for a comment that it cannot remove, which would hide the rest of the statement', () => {
+  const update = (): string => sql`
+    UPDATE locks SET holder = NULL
+    --
+    WHERE key = $1
+  `;
+  expect(update).toThrow('Expected a SQL comment to begin with " -- "');
+});
