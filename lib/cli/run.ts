@@ -233,7 +233,9 @@ class Run {
     const { command } = this.args;
     const shown = JSON.stringify(command.words[0]);
     const reasons: Readonly<Record<string, string>> = {
-      ENOENT: `. There is no such program. To run a shell command line, quote it and pass it with -c, as in -c '${command.words[0]} …'`,
+      ENOENT:
+        '. There is no such program. To run a shell command line, quote it and pass it with -c, ' +
+        `as in -c '${command.words[0]} …'`,
       EACCES: '. The file is not a program, or is not executable',
     };
     const advice = reasons[code] ?? '';

@@ -50,7 +50,8 @@ function extraWordError(before: Token, key: string, word: string, hasCommand: bo
       return new LockConfigError(
         before.value === undefined
           ? `Expected no value after ${before.rawName}, ${butGot(word)}`
-          : `Expected one word after ${before.rawName}, got ${show(before.value)} and ${show(word)}. Put them in quotes.`,
+          : `Expected one word after ${before.rawName}, got ${show(before.value)} and ${show(word)}. ` +
+              'Put them in quotes.',
       );
   }
 

@@ -207,12 +207,14 @@ export class LockReentryError extends LockError {
 
 const REENTRY = {
   again:
-    'is held by the critical section that awaits this call, which would be a deadlock. Pass { reentrant: true } to join its lock.',
+    'is held by the critical section that awaits this call, which would be a deadlock. ' +
+    'Pass { reentrant: true } to join its lock.',
   handle:
-    'is held by the critical section that awaits this call, which would be a deadlock. Use run() with { reentrant: true } to join ' +
-    'its lock.',
+    'is held by the critical section that awaits this call, which would be a deadlock. ' +
+    'Use run() with { reentrant: true } to join its lock.',
   upgrade:
-    'is held shared by the critical section that awaits this call, and cannot become exclusive. Acquire it exclusively from the start.',
+    'is held shared by the critical section that awaits this call, and cannot become exclusive. ' +
+    'Acquire it exclusively from the start.',
 };
 
 /** Thrown if a lock key is invalid, for example because it is empty, is too long or lacks an interpolated value. */

@@ -187,7 +187,8 @@ export class LockModule
 
     throw new LockConfigError(
       instance === undefined
-        ? 'LockModule.forRoot() was imported twice. Import it once, in the root module, or give the second module a name: { instance }.'
+        ? 'LockModule.forRoot() was imported twice. ' +
+            'Import it once, in the root module, or give the second module a name: { instance }.'
         : `LockModule.forRoot({ instance: "${instance}" }) was imported twice. Import it once, in the root module.`,
     );
   }

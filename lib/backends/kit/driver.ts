@@ -30,7 +30,8 @@ export function loadDriver<T>({ caller, name, versions, load, alternative = '', 
   const isUnsupported = version !== undefined && !versions.includes(version.split('.')[0]!);
   if (isUnsupported) {
     throw new LockConfigError(
-      `${user} works with ${name} ${versions.join(' and ')}, found ${version}. Run: npm install ${name}@${versions.at(-1)}`,
+      `${user} works with ${name} ${versions.join(' and ')}, found ${version}. ` +
+        `Run: npm install ${name}@${versions.at(-1)}`,
     );
   }
 

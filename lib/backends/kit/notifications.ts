@@ -149,7 +149,8 @@ export class Notifications {
     this.#hasWarned = true;
     emitWarning(
       'NOTIFICATIONS',
-      `Notifications from ${this.transport.store} do not arrive (${messageOf(error)}), so waiters must poll for locks. ${advice}.`,
+      `Notifications from ${this.transport.store} do not arrive (${messageOf(error)}), ` +
+        `so waiters must poll for locks. ${advice}.`,
     );
   }
 }

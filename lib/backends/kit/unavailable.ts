@@ -8,7 +8,8 @@ export const USE_TLS = {
 };
 
 const CA_ADVICE =
-  'If it is your own certificate, pass its CA certificate as "ca" in the options "tls" (Redis) or "ssl" (SQL), or in "options" (MongoDB)';
+  'If it is your own certificate, pass its CA certificate as "ca" in the options "tls" (Redis) or "ssl" (SQL), ' +
+  'or in "options" (MongoDB)';
 
 /** TLS error patterns with advice. Sources: https://nodejs.org/api/tls.html#x509-certificate-error-codes and OpenSSL. */
 const TLS: readonly (readonly [RegExp, Advice])[] = [

@@ -43,7 +43,8 @@ export interface OrmConnection {
 }
 
 export const CONNECTIONS =
-  'a Mongoose Connection, a MongoClient or a Db (with MikroORM: orm.em.getConnection(); with TypeORM, pass the URL instead)';
+  'a Mongoose Connection, a MongoClient or a Db ' +
+  '(with MikroORM: orm.em.getConnection(); with TypeORM, pass the URL instead)';
 
 type ClientSpec = readonly [Client: typeof MongoClient, url: string, options?: MongoClientOptions];
 

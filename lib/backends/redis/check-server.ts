@@ -77,15 +77,16 @@ function* warningsFor(info: string, client: RedisClient, { replicas, grace }: Re
   const warnFromReplicas = grace === undefined ? 2 : 1;
   if (connected >= warnFromReplicas && field('min_slaves_good_slaves') === undefined) {
     yield (
-      'A primary that is cut off from its replicas keeps granting locks while a new primary replaces it. Set "min-replicas-to-write ' +
-      `${majorityOf(connected)}" in redis.conf: then it stops, but it also refuses all writes while fewer replicas are connected.`
+      'A primary that is cut off from its replicas keeps granting locks while a new primary replaces it. ' +
+      `Set "min-replicas-to-write ${majorityOf(connected)}" in redis.conf: ` +
+      'then it stops, but it also refuses all writes while fewer replicas are connected.'
     );
   }
 
   if (replicas && connected < replicas.atLeast) {
     yield (
-      `Expected at least ${replicas.atLeast} connected replicas, got ${connected}: until that changes, every lock fails with ` +
-      'LockUnavailableError. Add replicas, or lower "replicas.atLeast".'
+      `Expected at least ${replicas.atLeast} connected replicas, got ${connected}: ` +
+      'until that changes, every lock fails with LockUnavailableError. Add replicas, or lower "replicas.atLeast".'
     );
   }
 }
@@ -111,7 +112,8 @@ function assertUsable(field: (name: string) => string | undefined, client: Redis
 
   if (field('cluster_enabled') === '1' && !isCluster(client)) {
     throw new LockConfigError(
-      'This server is a node of a Cluster. Connect with redisBackend({ cluster: [{ host, port }] }), or pass a Cluster client.',
+      'This server is a node of a Cluster. ' +
+        'Connect with redisBackend({ cluster: [{ host, port }] }), or pass a Cluster client.',
     );
   }
 

@@ -86,6 +86,9 @@ export class Subscriber {
 
     const isFirstSilence = isSilent && !isRepeated;
     if (isFirstSilence || statusOf(this.settings.client) !== 'ready') return undefined;
-    return `Allow the user to SUBSCRIBE and PUBLISH to "nestlock:wake:*". Behind a proxy without pub/sub, ${adviceText(WITHOUT)}`;
+    return (
+      'Allow the user to SUBSCRIBE and PUBLISH to "nestlock:wake:*". ' +
+      `Behind a proxy without pub/sub, ${adviceText(WITHOUT)}`
+    );
   }
 }

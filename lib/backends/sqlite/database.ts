@@ -35,7 +35,8 @@ const TABLES = `
 export function openDatabase(path: string): Database {
   if (!HAS_MACHINE_CLOCK) {
     throw new LockConfigError(
-      'The SQLite backend does not support Bun or Deno, whose processes share no monotonic clock. Use Node.js, or another backend.',
+      'The SQLite backend does not support Bun or Deno, whose processes share no monotonic clock. ' +
+        'Use Node.js, or another backend.',
     );
   }
 
@@ -95,8 +96,9 @@ export function loadSqlite(): Driver {
     const { reason, isMissing } = loadFailure('better-sqlite3', cause);
     const message = isMissing
       ? `sqliteBackend() needs Node.js 22.13 or newer. On ${process.version}, run: npm install better-sqlite3@12`
-      : `sqliteBackend() cannot load better-sqlite3 (${reason}). Use Node.js 22.13 or newer, or install better-sqlite3@12 and build ` +
-        'its native addon: run "pnpm approve-builds" with pnpm, or "npm rebuild better-sqlite3" with npm.';
+      : `sqliteBackend() cannot load better-sqlite3 (${reason}). ` +
+        'Use Node.js 22.13 or newer, or install better-sqlite3@12 and build its native addon: ' +
+        'run "pnpm approve-builds" with pnpm, or "npm rebuild better-sqlite3" with npm.';
     throw new LockConfigError(message, { cause });
   }
 }

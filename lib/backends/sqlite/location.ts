@@ -44,8 +44,9 @@ export function checkLocation(file: string): void {
 
   if (isOn(NETWORKED, file)) {
     throw new LockConfigError(
-      `The file ${file} cannot keep locks, since several machines may share its file system. Use a local disk, or a volume ` +
-        'for containers. In WSL, use a path outside /mnt, such as ~/locks.db. For several machines, use another backend.',
+      `The file ${file} cannot keep locks, since several machines may share its file system. ` +
+        'Use a local disk, or a volume for containers. In WSL, use a path outside /mnt, such as ~/locks.db. ' +
+        'For several machines, use another backend.',
     );
   }
 

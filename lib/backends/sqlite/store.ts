@@ -78,7 +78,10 @@ export class SqliteStore implements LockStore {
       return this.warning?.();
     } catch (error) {
       if (error instanceof LockConfigError) throw error;
-      return `The locks are not available yet: until they are, each fails with LockUnavailableError. ${(error as Error).message}`;
+      return (
+        'The locks are not available yet: until they are, ' +
+        `each fails with LockUnavailableError. ${(error as Error).message}`
+      );
     }
   }
 

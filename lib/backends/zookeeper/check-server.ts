@@ -21,8 +21,9 @@ export async function checkServer(sessions: Sessions, settings: ZooKeeperSetting
 
   if (timeout === settings.sessionTimeout) return undefined;
   return (
-    `ZooKeeper granted a session timeout of ${timeout} ms instead of ${settings.sessionTimeout}. Locks stay held for that ` +
-    'long after a crash. Change "sessionTimeout", or minSessionTimeout and maxSessionTimeout of the servers.'
+    `ZooKeeper granted a session timeout of ${timeout} ms instead of ${settings.sessionTimeout}. ` +
+    'Locks stay held for that long after a crash. ' +
+    'Change "sessionTimeout", or minSessionTimeout and maxSessionTimeout of the servers.'
   );
 }
 

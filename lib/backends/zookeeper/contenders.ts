@@ -44,7 +44,8 @@ export function tagOf(recipe: Recipe, { mode, permits }: Pick<Contender, 'mode' 
   const tag = recipe.tags[mode];
   if (tag === undefined) {
     throw new LockConfigError(
-      `Locks with { curator: '${recipe.name}' } are exclusive. For shared locks and permits, use { curator: 'readWrite' }.`,
+      `Locks with { curator: '${recipe.name}' } are exclusive. ` +
+        "For shared locks and permits, use { curator: 'readWrite' }.",
     );
   }
 

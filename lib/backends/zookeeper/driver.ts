@@ -8,8 +8,8 @@ export type Driver = new (config: object) => ZooKeeperClient;
 export function loadZooKeeper(): Driver {
   if (!isMainThread) {
     throw new LockConfigError(
-      'zookeeperBackend() only works in the main thread: the process crashes if a second thread loads the native client. ' +
-        'Use child processes instead. In Jest, omit "workerThreads"; in Vitest, set pool: "forks".',
+      'zookeeperBackend() only works in the main thread: the process crashes if a second thread loads the native ' +
+        'client. Use child processes instead. In Jest, omit "workerThreads"; in Vitest, set pool: "forks".',
     );
   }
 

@@ -133,7 +133,8 @@ export function resolveZooKeeperOptions(target: string | OrUndefined<ZooKeeperBa
   if (typeof target === 'string') return resolveZooKeeperOptions({ connect: target });
   if (typeof target !== 'object' || target === null || Array.isArray(target)) {
     throw new LockConfigError(
-      `Expected the argument of zookeeperBackend() to be addresses such as "localhost:2181", or options, ${butGot(target)}`,
+      'Expected the argument of zookeeperBackend() to be addresses such as "localhost:2181", ' +
+        `or options, ${butGot(target)}`,
     );
   }
 

@@ -173,7 +173,7 @@ export function grantOf(lock: Lock, caller: string): Grant {
   const { grant } = hold;
   if (hold.isEntered) return grant;
   throw new LockConfigError(
-    `${caller} cannot be used with a handle of acquire() or tryAcquire(), which does not report whether the work failed. ` +
-      'Use run() or @DistributedLock.',
+    `${caller} cannot be used with a handle of acquire() or tryAcquire(), ` +
+      'which does not report whether the work failed. Use run() or @DistributedLock.',
   );
 }

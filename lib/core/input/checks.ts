@@ -151,7 +151,9 @@ export function unwrapped(text: string): string {
  */
 export function warnIfWrapped(option: string, value: string, warn?: (message: string) => void): void {
   if (value === unwrapped(value)) return;
-  const message = `The ${option} ${show(value)} has quotes or spaces around it. Instances whose ${option} lacks them use other locks.`;
+  const message =
+    `The ${option} ${show(value)} has quotes or spaces around it. ` +
+    `Instances whose ${option} lacks them use other locks.`;
   if (warn) warn(message);
   else warnOfMistake('ARGUMENT', message);
 }

@@ -149,6 +149,7 @@ export function markerCall(key: string, { time, next, period }: Tick, markers: M
 function clockError(recorded: number): Error {
   return new LockConfigError(
     `The job was not run, because its last tick is recorded for ${isoTime(recorded)}, which is in the future. ` +
-      "Correct the clocks of your instances. If this instance's clock is right, delete the record with locks.forget(key).",
+      'Correct the clocks of your instances. ' +
+      "If this instance's clock is right, delete the record with locks.forget(key).",
   );
 }

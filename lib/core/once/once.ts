@@ -113,8 +113,8 @@ export class Once {
     if (!hasEnded || isLost || this.#hasWarned) return;
     this.#hasWarned = true;
     this.warn(
-      `The work of once() for "${key}" has released its lock itself, so it is not remembered, and the next call repeats it. ` +
-        'Leave the release to once().',
+      `The work of once() for "${key}" has released its lock itself, so it is not remembered, ` +
+        'and the next call repeats it. Leave the release to once().',
     );
   }
 }

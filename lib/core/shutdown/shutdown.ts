@@ -140,7 +140,8 @@ function timeoutWarning(holds: readonly Hold[], shutdownTimeout: number): string
 
   return (
     `The application is shutting down, and work under ${locks} still runs after ${shutdownTimeout} ms. ` +
-    `Other callers may have to wait until its ttl passes. Raise "shutdownTimeout", or end the work when lock.signal aborts.` +
+    'Other callers may have to wait until its ttl passes. ' +
+    'Raise "shutdownTimeout", or end the work when lock.signal aborts.' +
     handleAdvice
   );
 }

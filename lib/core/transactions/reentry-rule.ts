@@ -53,6 +53,7 @@ export interface ReentryRule {
 /** Creates the error for a call that is not run because the critical section that made it has failed. */
 export function callerFailed(keys: readonly string[]): LockTransactionError {
   const message =
-    'This call was not run, because the critical section that made it has already failed and its transaction was rolled back.';
+    'This call was not run, because the critical section that made it has already ' +
+    'failed and its transaction was rolled back.';
   return new LockTransactionError(message, { key: keys.join(', '), outcome: 'rolledBack' });
 }

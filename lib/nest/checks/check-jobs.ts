@@ -15,7 +15,8 @@ export function checkJob(method: object, { job, template }: LockedMethod, where:
   const followsCron = job.period === undefined && typeof cronOptionsOf(method)?.cronTime === 'string';
   if (job.catchUp && !followsCron)
     throw new LockConfigError(
-      `The option "catchUp" of ${where} needs @Cron with an expression, and no "period". Use such a schedule, or remove "catchUp".`,
+      `The option "catchUp" of ${where} needs @Cron with an expression, and no "period". ` +
+        'Use such a schedule, or remove "catchUp".',
     );
 
   scheduleOf(method, where, job.period);

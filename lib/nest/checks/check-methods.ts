@@ -60,8 +60,8 @@ function checkScope(outlasting: readonly LockedMethod[], where: string, ref: Loc
   const scope = outlasting.find((locked) => locked.scope)?.scope;
   if (scope && ref.service?.canRetain === false) {
     throw new LockConfigError(
-      `${where} cannot have scope: '${scope}', because its lock is a transaction, which ends with the method. Remove "scope", or ` +
-        "use a backend with leases, such as Redis or the SQL strategy 'lease'.",
+      `${where} cannot have scope: '${scope}', because its lock is a transaction, which ends with the method. ` +
+        'Remove "scope", or use a backend with leases, such as Redis or the SQL strategy \'lease\'.',
     );
   }
 }
@@ -108,7 +108,8 @@ export function warnIfOnceUnsupported(modules: ModulesContainer, ref: LockServic
   if (names.size === 0) return;
 
   loggerOf('LockModule').warn(
-    `${[...names].join(' and ')} cannot run: "once" needs a backend that remembers what was done, and "${backend.name}" does not. ` +
+    `${[...names].join(' and ')} cannot run: ` +
+      `"once" needs a backend that remembers what was done, and "${backend.name}" does not. ` +
       ONCE_ADVICE,
   );
 }
@@ -129,7 +130,10 @@ function adviceForBackend(method: object, locked: LockedMethod, backend: LockBac
     // Of the stores with transactional locks, only MariaDB has shared locks.
     const mayShare = backend.name === 'mysql' && backend.attempts === undefined && options.permits === Infinity;
     if (options.mode === 'exclusive' || !backend.transactional || mayShare) return undefined;
-    return `cannot run: the backend "${backend.name}" does not support this shared lock with its strategy. Use the strategy 'lease'.`;
+    return (
+      `cannot run: the backend "${backend.name}" does not support this shared lock with its strategy. ` +
+      "Use the strategy 'lease'."
+    );
   } catch (error) {
     const problem = `cannot run: ${(error as Error).message}`;
     return isRepeated(method) ? `${problem} ${useOncePerTick(locked)}` : problem;

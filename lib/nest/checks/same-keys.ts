@@ -65,14 +65,15 @@ function logSharedKeys(methods: ReadonlyMap<string, KeyUsers>, leaders: Readonly
   for (const [shape, { template, names, waiting }] of methods) {
     if (names.length > 1)
       logger.warn(
-        `${names.join(' and ')} have the same key "${template}" with "once", so when one of them has run, the others do not. ` +
-          'Use different keys, or call all from one method.',
+        `${names.join(' and ')} have the same key "${template}" with "once", so when one of them has run, ` +
+          'the others do not. Use different keys, or call all from one method.',
       );
 
     const leader = leaders.get(shape);
     if (leader !== undefined && waiting.length > 0)
       logger.warn(
-        `${leader} holds the lock "${template}" while it is the leader, so ${waiting.join(' and ')} cannot run. Use different keys.`,
+        `${leader} holds the lock "${template}" while it is the leader, so ${waiting.join(' and ')} cannot run. ` +
+          'Use different keys.',
       );
   }
 }

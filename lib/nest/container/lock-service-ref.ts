@@ -173,8 +173,8 @@ export function locksOf(self: unknown, method: string, instance: string | undefi
   if (ref?.service) return ref.service;
   if (ref) {
     return fail(
-      'its LockService is not ready yet. Call it from onModuleInit or later, not from a constructor, nor from a factory that ' +
-        'the options of LockModule depend on.',
+      'its LockService is not ready yet. Call it from onModuleInit or later, not from a constructor, ' +
+        'nor from a factory that the options of LockModule depend on.',
     );
   }
 
@@ -190,8 +190,8 @@ export function locksOf(self: unknown, method: string, instance: string | undefi
     );
   }
   return fail(
-    `there is no LockModule, or it is not ready yet. In an application, ${importAdvice(instance)}, and call the method ` +
-      'from onModuleInit or later, not from a constructor. In a unit test, call attachLocks(instance, locks) from ' +
-      'nestlock/testing first, or add LockTestingModule.forRoot() to the imports.',
+    `there is no LockModule, or it is not ready yet. In an application, ${importAdvice(instance)}, ` +
+      'and call the method from onModuleInit or later, not from a constructor. In a unit test, call ' +
+      'attachLocks(instance, locks) from nestlock/testing first, or add LockTestingModule.forRoot() to the imports.',
   );
 }

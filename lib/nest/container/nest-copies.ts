@@ -90,7 +90,7 @@ function firstDefined(...found: unknown[]): unknown {
   const one = found.find((each) => each !== undefined);
   if (one) return one;
   throw new LockConfigError(
-    'nestlock and the application use different copies of @nestjs/core. Run npm dedupe. If nestlock is linked to a clone, ' +
-      'install the result of "npm pack" instead.',
+    'nestlock and the application use different copies of @nestjs/core. Run npm dedupe. ' +
+      'If nestlock is linked to a clone, install the result of "npm pack" instead.',
   );
 }

@@ -14,8 +14,8 @@ export function warnOfUnlockedOverrides(modules: ModulesContainer, ref: LockServ
   for (const prototype of classesWith(modules, ref)) {
     for (const { method, base } of unlockedOverrides(prototype, getServiceRefKey(ref.instance))) {
       loggerOf('LockModule').warn(
-        `${nameOf(prototype)}.${String(method)} overrides the locked ${nameOf(base)}.${String(method)} but is not locked ` +
-          'itself. Decorate it too, or rename it.',
+        `${nameOf(prototype)}.${String(method)} overrides the locked ${nameOf(base)}.${String(method)} ` +
+          'but is not locked itself. Decorate it too, or rename it.',
       );
     }
   }

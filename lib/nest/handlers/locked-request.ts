@@ -236,9 +236,9 @@ export class LockedRequest implements RequestProgress, Observer<unknown> {
     this.#stuckAlarm = new Alarm(callerClock).unref();
     this.#stuckAlarm.set(STUCK_INTERCEPTORS, () => {
       loggerOf('DistributedLock').warn(
-        `An interceptor of ${this.locks[0]!.where} has not finished ${STUCK_INTERCEPTORS / 1_000} s after a timeout or ` +
-          `disconnect. A commit may be in progress, so the lock ${JSON.stringify(this.#retained.key)} is kept until the ` +
-          `interceptor finishes, unless "maxHold" limits that time. ${USE_METHOD_SCOPE}`,
+        `An interceptor of ${this.locks[0]!.where} has not finished ${STUCK_INTERCEPTORS / 1_000} s after a ` +
+          `timeout or disconnect. A commit may be in progress, so the lock ${JSON.stringify(this.#retained.key)} ` +
+          `is kept until the interceptor finishes, unless "maxHold" limits that time. ${USE_METHOD_SCOPE}`,
       );
     });
   }
@@ -254,15 +254,20 @@ export class LockedRequest implements RequestProgress, Observer<unknown> {
 
 export const USE_METHOD_SCOPE = "If no interceptor needs the lock, set scope: 'method'.";
 
-const NOT_RECORDED = `has not recorded "once", because the request failed or timed out before the method returned. ${USE_METHOD_SCOPE}`;
+const NOT_RECORDED =
+  'has not recorded "once", because the request failed or timed out ' +
+  `before the method returned. ${USE_METHOD_SCOPE}`;
 
 const SLOW_RELEASE =
-  'was kept for slow interceptors while a waiting request failed. If waiting requests hold all connections of a pool that those ' +
-  `interceptors need, they deadlock. Set scope: 'request', so that requests wait before they begin a transaction. ${USE_METHOD_SCOPE}`;
+  'was kept for slow interceptors while a waiting request failed. ' +
+  'If waiting requests hold all connections of a pool that those interceptors need, they deadlock. ' +
+  `Set scope: 'request', so that requests wait before they begin a transaction. ${USE_METHOD_SCOPE}`;
 
 const RELEASED_FOR_CALL =
-  'was released before its interceptors had finished, so it did not protect their commit: an interceptor or pipe needs the same key for ' +
-  `acquire(), for "minHold", or in a stronger mode. Use run() there, which borrows the lock. ${USE_METHOD_SCOPE}`;
+  'was released before its interceptors had finished, so it did not protect their commit: ' +
+  'an interceptor or pipe needs the same key for acquire(), for "minHold", or in a stronger mode. ' +
+  `Use run() there, which borrows the lock. ${USE_METHOD_SCOPE}`;
 
 const CANCELLED =
-  'did not handle a message, because its sender disconnected, which cancels an Observable. To handle every message, return a promise.';
+  'did not handle a message, because its sender disconnected, which cancels an Observable. ' +
+  'To handle every message, return a promise.';

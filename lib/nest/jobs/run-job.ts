@@ -11,7 +11,8 @@ import { type Schedule, scheduleOf } from './schedule';
 import { TEST_TICK_WINDOW } from './timers';
 
 const SCHEDULED_TWICE =
-  'is scheduled more than once in this application. Import ScheduleModule.forRoot() in one module only, and give the provider no alias.';
+  'is scheduled more than once in this application. ' +
+  'Import ScheduleModule.forRoot() in one module only, and give the provider no alias.';
 
 /**
  * Runs one call of a method with `@OncePerTick`, unless its tick is done.
@@ -133,7 +134,8 @@ function isCallAwaited(
 async function runManually(call: MethodCall, isTest: boolean): Promise<unknown> {
   if (!isTest)
     loggerOf('DistributedLock').log(
-      `${call.method.where} was called outside its schedule, so other instances may run it too. If you reschedule it at run time, set "period".`,
+      `${call.method.where} was called outside its schedule, so other instances may run it too. ` +
+        'If you reschedule it at run time, set "period".',
     );
 
   return call.locks.run(call.key, call.body, call.options).catch((error: unknown) => {
@@ -144,7 +146,7 @@ async function runManually(call: MethodCall, isTest: boolean): Promise<unknown> 
 
 function warnOfSkip({ method, key }: MethodCall, reason: string): void {
   loggerOf('DistributedLock').warn(
-    `A direct call of ${method.where} was skipped, because ${reason}. To run the job manually, move its work to another ` +
-      `method, and call that method with locks.run(${JSON.stringify(key)}, …).`,
+    `A direct call of ${method.where} was skipped, because ${reason}. To run the job manually, ` +
+      `move its work to another method, and call that method with locks.run(${JSON.stringify(key)}, …).`,
   );
 }

@@ -53,8 +53,9 @@ export function compileRequestKey(key: unknown, where: string): KeyOf {
     if (typeof template === 'string' && !ARGUMENT_PLACEHOLDER.test(template))
       return compileTemplate(template, where, []);
     throw new LockConfigError(
-      `Expected the lock key of ${where} to be a string without arguments of the method, since scope: 'request' acquires the lock before ` +
-        `the pipes, got ${show(template)}. Read the request instead, as in 'stock:{req.params.id}'.`,
+      `Expected the lock key of ${where} to be a string without arguments of the method, ` +
+        `since scope: 'request' acquires the lock before the pipes, got ${show(template)}. ` +
+        "Read the request instead, as in 'stock:{req.params.id}'.",
     );
   });
   return () => templates.map((template) => template([]));
@@ -99,7 +100,8 @@ function compileTemplate(template: string, where: string, parameters: readonly P
     const isPropertyPath = NAME.test(root) && properties.every((name) => PROPERTY.test(name));
     if (!isPropertyPath)
       fail(
-        `has the placeholder {${path}}, which is not a property path, as in {order.id}. For anything else, use a function as the key.`,
+        `has the placeholder {${path}}, which is not a property path, as in {order.id}. ` +
+          'For anything else, use a function as the key.',
       );
 
     const read = rootReader(root, parameters) ?? fail(unknownRoot(root, parameters));
@@ -169,7 +171,8 @@ function keyPart(root: unknown, properties: readonly string[], path: string, whe
   const text = valueObjectToString(value);
   if (text !== undefined) return text;
   throw new LockKeyError(
-    `Expected {${path}} in the lock key of ${where} to be a non-empty string, a number or a boolean, got ${show(value)}. ` +
+    `Expected {${path}} in the lock key of ${where} to be a non-empty string, ` +
+      `a number or a boolean, got ${show(value)}. ` +
       adviceForValue(value, root, path),
   );
 }
@@ -205,8 +208,9 @@ function currentRequest(): unknown {
   const context = RequestContext.current();
   if (context) return context.request;
   throw new LockKeyError(
-    'A {req.…} lock key was used outside an HTTP or GraphQL request. It works in route handlers, resolvers and the methods ' +
-      "that they call. For GraphQL field resolvers, set fieldResolverEnhancers: ['interceptors'] in GraphQLModule. " +
+    'A {req.…} lock key was used outside an HTTP or GraphQL request. ' +
+      'It works in route handlers, resolvers and the methods that they call. ' +
+      "For GraphQL field resolvers, set fieldResolverEnhancers: ['interceptors'] in GraphQLModule. " +
       'With globalInterceptor: false, add @UseInterceptors(LockInterceptor) to the handler.',
   );
 }

@@ -104,7 +104,8 @@ export function streamOnce(
 
 const SUBSCRIBE_ERRORS = {
   subscribed:
-    'can be subscribed to only once, since its lock is held for one subscription. Return it from a method that is not async.',
+    'can be subscribed to only once, since its lock is held for one subscription. ' +
+    'Return it from a method that is not async.',
   timedOut: 'was subscribed to after its lock was released: it had no subscriber within the ttl. Subscribe earlier.',
 };
 

@@ -55,8 +55,8 @@ function mayBeEvent(type: string, handler: object | undefined): boolean {
 }
 
 const REMEDY =
-  ' The message is lost unless it is delivered again. To retry it, lock in a service that the handler calls, catch the error, and ' +
-  'requeue the message.';
+  ' The message is lost unless it is delivered again. ' +
+  'To retry it, lock in a service that the handler calls, catch the error, and requeue the message.';
 
 /** Warns once per handler that a RabbitMQ message may never be acknowledged. The context does not say whether `noAck` is set. */
 export function warnIfUnacknowledged(execution: ExecutionContext): void {
@@ -65,8 +65,8 @@ export function warnIfUnacknowledged(execution: ExecutionContext): void {
 
   warnOnce(
     execution.getHandler(),
-    `${execution.getClass().name}.${execution.getHandler().name} could not acknowledge a RabbitMQ message, because of a lock or ` +
-      '"once". With noAck: false, the consumer stops after "prefetchCount" such messages. Lock in a service that the handler calls, and ' +
-      'call ack() or nack() in the handler, also after an error.',
+    `${execution.getClass().name}.${execution.getHandler().name} could not acknowledge a RabbitMQ message, ` +
+      'because of a lock or "once". With noAck: false, the consumer stops after "prefetchCount" such messages. ' +
+      'Lock in a service that the handler calls, and call ack() or nack() in the handler, also after an error.',
   );
 }

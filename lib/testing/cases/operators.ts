@@ -95,7 +95,9 @@ export const operatorCases: readonly CaseDefinition[] = [
   },
   // Resuming with the same holder id issues no new fencing token. A new holder id can resume only with a higher token than the last.
   {
-    name: 'a holder that resumes its own lock keeps its token, and of two tries that with the greater token has the lock',
+    name:
+      'a holder that resumes its own lock keeps its token, ' +
+      'and of two tries that with the greater token has the lock',
     needs: ['acquire'],
     async run(t) {
       const [a, b] = await t.connectAll(2);

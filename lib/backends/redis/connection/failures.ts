@@ -165,7 +165,8 @@ export function describeTimeout(client: RedisClient, ms: number): string {
   };
   const isStarting = Boolean(tls ?? socket?.tls) && statusOf(client) !== 'ready';
   return isStarting
-    ? `did not complete the TLS handshake within ${ms} ms. If the server has no TLS, write "redis://" instead of "rediss://"`
+    ? `did not complete the TLS handshake within ${ms} ms. ` +
+        'If the server has no TLS, write "redis://" instead of "rediss://"'
     : `did not answer ${timeoutDetails(ms, addressOf(client))}`;
 }
 

@@ -137,8 +137,9 @@ export class Membership implements FailoverGate {
     this.#hasWarned = true;
     emitWarning(
       'GRACE',
-      `The lock ${JSON.stringify(key)} has a "ttl" of ${ttl} ms, but "grace" is ${this.settings.grace} ms: after a failover, another ` +
-        'process may get the lock of a process that was paused for longer. Set "grace" to the longest "ttl".',
+      `The lock ${JSON.stringify(key)} has a "ttl" of ${ttl} ms, but "grace" is ${this.settings.grace} ms: ` +
+        'after a failover, another process may get the lock of a process that was paused for longer. ' +
+        'Set "grace" to the longest "ttl".',
     );
   }
 
@@ -311,8 +312,8 @@ export class Membership implements FailoverGate {
   /** Disables the `grace` protection until the next connection, and warns about it. */
   #giveUp(reason: string): void {
     this.#report(
-      `"grace" has no effect, so a failover can give a held lock to another process: ${reason}. Let the user run INFO and WAIT, and ` +
-        `access the keys "${KEYS[0]!.replace('server', '*')}".`,
+      `"grace" has no effect, so a failover can give a held lock to another process: ${reason}. ` +
+        `Let the user run INFO and WAIT, and access the keys "${KEYS[0]!.replace('server', '*')}".`,
     );
 
     this.#round = undefined;

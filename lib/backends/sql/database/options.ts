@@ -136,8 +136,8 @@ export function resolveSqlOptions<Pool extends object, More extends object = obj
   const isClient = isObject && typeof (target as { query?: unknown }).query === 'function';
   if (!isObject || isClient) {
     throw new LockConfigError(
-      `Expected the argument of ${caller}() to be a URL such as "${exampleUrl}", a pool of ${driver}, a DataSource of TypeORM or ` +
-        `options, ${butGot(target)}`,
+      `Expected the argument of ${caller}() to be a URL such as "${exampleUrl}", a pool of ${driver}, ` +
+        `a DataSource of TypeORM or options, ${butGot(target)}`,
     );
   }
 

@@ -125,8 +125,8 @@ export class SessionLimit {
   #timeoutError(ms: number): Error {
     if (this.#running === 0) return new Error(`no connection became available ${timeoutDetails(ms)}`);
     return new Error(
-      `the server is still running ${this.#running} statements that have timed out, so nestlock opens no further connections. ` +
-        'Check whether a backup, a table lock or an unavailable synchronous standby blocks writes',
+      `the server is still running ${this.#running} statements that have timed out, so nestlock opens no further ` +
+        'connections. Check whether a backup, a table lock or an unavailable synchronous standby blocks writes',
     );
   }
 }

@@ -122,7 +122,8 @@ export class MysqlPools implements PoolDriver<MysqlPool> {
 
     connection.release();
     throw new Error(
-      "the server accepts no further connection, and the pool's connections have autocommit = 0. Allow the user more connections",
+      "the server accepts no further connection, and the pool's connections have autocommit = 0. " +
+        'Allow the user more connections',
     );
   }
 

@@ -247,8 +247,8 @@ export class PostgresTables implements TableStatements {
     const used = table.replaceAll('"', '');
     const other = tables.find((each) => each !== used)!;
     return (
-      `There are two lock tables, and processes that use different ones do not exclude each other. This process uses ${used}. ` +
-      `Restart the processes that use ${other}, then run: DROP TABLE ${other}`
+      'There are two lock tables, and processes that use different ones do not exclude each other. ' +
+      `This process uses ${used}. Restart the processes that use ${other}, then run: DROP TABLE ${other}`
     );
   }
 
@@ -308,8 +308,9 @@ export function within({ from, to }: RowRange): string {
 }
 
 const NO_SCHEMA =
-  'No schema in the search path of this PostgreSQL user exists, and several others have a lock table. Name one of them: ';
+  'No schema in the search path of this PostgreSQL user exists, and several others have a lock table. ' +
+  'Name one of them: ';
 
 const UNCLEAR_SCHEMA =
-  'The schema of the lock table is ambiguous: behind a pooler, the search path of the session differs from that of the user. Set ' +
-  'the schema: ';
+  'The schema of the lock table is ambiguous: ' +
+  'behind a pooler, the search path of the session differs from that of the user. Set the schema: ';

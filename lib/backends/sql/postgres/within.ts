@@ -91,5 +91,5 @@ export class PostgresWithin implements WithinStatements {
 }
 
 const WRONG_ISOLATION_LEVEL =
-  'acquireWithin() needs the isolation level READ COMMITTED. With other levels, the transaction may read data from before it had ' +
-  'the lock.';
+  'acquireWithin() needs the isolation level READ COMMITTED. ' +
+  'With other levels, the transaction may read data from before it had the lock.';

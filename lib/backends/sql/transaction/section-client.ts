@@ -96,11 +96,13 @@ function mapSql(given: unknown, change: (sql: string) => string): unknown {
 function refusalOf(sql: string): string {
   const statement = sql.trim().replace(/\s+/g, ' ').slice(0, 40);
   return /^(begin|start)/i.test(statement)
-    ? `Expected one transaction at a time in the transaction of the lock, without options, got "${statement}". Use the ` +
-        'transaction that is already open, or savepoints.'
-    : `"${statement}" would end the transaction of the lock, and later statements would run without the lock. The transaction ` +
-        'commits when the critical section returns, and rolls back when it throws. Use a savepoint to undo a part of it.';
+    ? `Expected one transaction at a time in the transaction of the lock, without options, got "${statement}". ` +
+        'Use the transaction that is already open, or savepoints.'
+    : `"${statement}" would end the transaction of the lock, and later statements would run without the lock. ` +
+        'The transaction commits when the critical section returns, and rolls back when it throws. ' +
+        'Use a savepoint to undo a part of it.';
 }
 
 const SECTION_ENDED =
-  'This statement was not sent, since its critical section and the transaction of the lock have ended. Await all statements.';
+  'This statement was not sent, since its critical section and the transaction of the lock have ended. ' +
+  'Await all statements.';

@@ -339,24 +339,25 @@ export function renewTransactions(grants: readonly Grant[]): ReturnType<LockBack
 
 function unknownOutcome(cause: unknown): LockTransactionError {
   return new LockTransactionError(
-    `The connection was lost during COMMIT (${messageOf(cause)}), so the critical section's writes may or may not have been committed. ` +
-      'Check them before you run it again.',
+    `The connection was lost during COMMIT (${messageOf(cause)}), ` +
+      "so the critical section's writes may or may not have been committed. Check them before you run it again.",
     { outcome: 'unknown', cause },
   );
 }
 
 function hiddenFailure(database: string): LockTransactionError {
   return new LockTransactionError(
-    `${database} rolled back the critical section's writes, because a statement failed and its error was caught. Rethrow such errors, ` +
-      'or use a savepoint.',
+    `${database} rolled back the critical section's writes, because a statement failed and its error was caught. ` +
+      'Rethrow such errors, or use a savepoint.',
     { outcome: 'rolledBack' },
   );
 }
 
 function endedBySection(database: string): LockTransactionError {
   return new LockTransactionError(
-    'The transaction of the lock ended before its critical section (by COMMIT or ROLLBACK; in MySQL also by a DDL statement or a ' +
-      `deadlock), so ${database} committed or rolled back too early, and later statements ran without the lock.`,
+    'The transaction of the lock ended before its critical section ' +
+      '(by COMMIT or ROLLBACK; in MySQL also by a DDL statement or a deadlock), ' +
+      `so ${database} committed or rolled back too early, and later statements ran without the lock.`,
     { outcome: 'unknown' },
   );
 }

@@ -75,8 +75,8 @@ function runnerOf(transaction: unknown, caller: string, clients: typeof CLIENTS)
 
   if (typeof transaction === 'function') return transaction as Run;
   throw new LockConfigError(
-    `Expected the argument of ${caller} to be a transaction of TypeORM, Prisma, Drizzle, Kysely, Knex, Sequelize, MikroORM, pg, ` +
-      `mysql2 or postgres.js, or a function that runs a statement in one, got ${show(transaction)}.`,
+    `Expected the argument of ${caller} to be a transaction of TypeORM, Prisma, Drizzle, Kysely, Knex, Sequelize, ` +
+      `MikroORM, pg, mysql2 or postgres.js, or a function that runs a statement in one, got ${show(transaction)}.`,
   );
 }
 

@@ -28,8 +28,8 @@ export class StaleVersionError extends LockConflictError {
   constructor(table: string, id: unknown) {
     const row = `${table} ${typeof id === 'object' ? Object.values(id as object).join(', ') : String(id)}`;
     const message =
-      `No row of "${table}" has this id and version: the row does not exist, or was changed after it was read. Check the id, or roll ` +
-      'back and run the transaction again.';
+      `No row of "${table}" has this id and version: the row does not exist, or was changed after it was read. ` +
+      'Check the id, or roll back and run the transaction again.';
     super(row, { attempts: 1, message });
   }
 }

@@ -107,9 +107,9 @@ export class InferredReentry implements ReentryRule {
     if (this.#hasWarned) return;
     this.#hasWarned = true;
     this.warn(
-      `A nested call for the lock "${key}" joined the critical section that made it, although nestlock cannot tell whether the call ` +
-        "is awaited. If it is not, both run concurrently and can lose updates. Set reentry: 'explicit', and pass { reentrant: true } " +
-        'to nested calls that you await.',
+      `A nested call for the lock "${key}" joined the critical section that made it, although nestlock ` +
+        'cannot tell whether the call is awaited. If it is not, both run concurrently and can lose updates. ' +
+        "Set reentry: 'explicit', and pass { reentrant: true } to nested calls that you await.",
     );
   }
 
