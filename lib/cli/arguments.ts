@@ -52,8 +52,9 @@ export function readArguments(args: readonly string[], env: NodeJS.ProcessEnv): 
   const { words, command } = splitAtDashes(positionals, args.slice(end + 1), values.command !== undefined);
   const { name, key } = subcommandOf(words);
   if (name !== 'run') warnOfRunOnlyOption(name, values);
-  if (name === 'list' && STORE_URL.test(key))
+  if (name === 'list' && STORE_URL.test(key)) {
     throw new LockConfigError('Expected the start of a key, got a URL. Write --url before it.');
+  }
 
   rejectConflicts(values);
 
@@ -93,8 +94,9 @@ function splitAtDashes(
 /** Reads the name of the subcommand and its key from the CLI's own words. */
 function subcommandOf(words: readonly string[]): Pick<CliOptions, 'name' | 'key'> {
   const [name, key = '', ...rest] = words;
-  if (name !== 'run' && name !== 'list' && name !== 'free' && name !== 'forget')
+  if (name !== 'run' && name !== 'list' && name !== 'free' && name !== 'forget') {
     throw new LockConfigError(`Expected run, list, free or forget, ${butGot(name ?? '')}`);
+  }
   if (key === '' && name !== 'list') throw new LockConfigError(`Expected a key: nestlock ${name} <key>.`);
   if (rest.length > 0) throw new LockConfigError(`Expected nothing after the key of ${name}, ${butGot(rest[0])}`);
   return { name, key };
@@ -102,14 +104,16 @@ function subcommandOf(words: readonly string[]): Pick<CliOptions, 'name' | 'key'
 
 function warnOfRunOnlyOption(name: CliOptions['name'], values: OptionValues): void {
   const runOnlyOption = Object.keys(RUN_OPTIONS).find((option) => Object.hasOwn(values, option));
-  if (runOnlyOption !== undefined)
+  if (runOnlyOption !== undefined) {
     warnOfMistake('ARGUMENT', `--${runOnlyOption} has no effect with ${name}, only with run.`);
+  }
 }
 
 function rejectConflicts({ skip, wait, once, shared, permits }: OptionValues): void {
   if (skip && wait !== undefined) throw new LockConfigError('Expected --skip or --wait, got both.');
-  if (once !== undefined && (shared || permits !== undefined))
+  if (once !== undefined && (shared || permits !== undefined)) {
     throw new LockConfigError('Expected --once without --shared and --permits: --once needs an exclusive lock.');
+  }
 }
 
 /** Validates the options that control how the lock is acquired, and applies their defaults. */
@@ -143,8 +147,9 @@ function commandOf(words: readonly string[], script: string | undefined, name: C
   }
 
   const first = script ?? words[0];
-  if (!hasScript && first?.startsWith('--'))
+  if (!hasScript && first?.startsWith('--')) {
     throw new LockConfigError(`Expected options before "--", got ${first.replace(/=.*/s, '')} after it.`);
+  }
   if (first?.trim() === '') throw new LockConfigError('Expected a command, got an empty string. Is a variable unset?');
 
   return hasScript ? { words: [script], isScript: true } : { words, isScript: false };

@@ -109,8 +109,9 @@ export class ProcessTree {
 
 /** @throws Error if the processes cannot be listed, in which case no command may start */
 export function checkProcessList(): void {
-  if (!IS_WINDOWS && !processes().some(({ pid }) => pid === process.pid))
+  if (!IS_WINDOWS && !processes().some(({ pid }) => pid === process.pid)) {
     throw new Error('the output of ps or /proc does not list the running processes');
+  }
 }
 
 function kill(pid: number, name: NodeJS.Signals): void {

@@ -135,8 +135,9 @@ class Run {
 
     const { ran } = await this.locks.once(key, work, { ...options, remember: once });
     const again = forgetCommand(key, { prefix, table });
-    if (!ran)
+    if (!ran) {
       this.#info('done before', `not run, since it was done before: ${this.#quotedKey}. To run it again: ${again}`);
+    }
     return 0;
   }
 
@@ -169,8 +170,9 @@ class Run {
   /** @throws CommandError unless the command has succeeded */
   #finish(code: number): void {
     const { wasInterrupted } = signals;
-    if (wasInterrupted && code === 0 && this.args.once !== undefined)
+    if (wasInterrupted && code === 0 && this.args.once !== undefined) {
       this.#info('interrupted', `not remembered as done, since the command was told to end: ${this.#quotedKey}`);
+    }
 
     if (wasInterrupted || code !== 0) throw new CommandError(code);
     this.#hasSucceeded = true;

@@ -22,10 +22,11 @@ export function rejectUnknownArguments(args: readonly string[], afterDashes: rea
   const tokens = tokensOf(args);
   const words = tokens.filter((token) => token.kind === 'positional');
   const dash = words.find(({ value }) => /^[–—]/.test(value));
-  if (dash)
+  if (dash) {
     throw new LockConfigError(
       `Expected two hyphens, as in "--wait", got "${dash.value}" with a dash. Type them again.`,
     );
+  }
 
   const options = tokens.filter((token) => token.kind === 'option');
   const unknown = options.find(({ name }) => !Object.hasOwn(OPTIONS, name));
@@ -46,13 +47,14 @@ function extraWordError(before: Token, key: string, word: string, hasCommand: bo
   if (before.kind === 'option') {
     const hasNumberOrNoValue = !/[^\d.]/.test(before.value ?? '');
     const belongsToOption = hasCommand ? hasNumberOrNoValue : before.name === 'command';
-    if (belongsToOption)
+    if (belongsToOption) {
       return new LockConfigError(
         before.value === undefined
           ? `Expected no value after ${before.rawName}, ${butGot(word)}`
           : `Expected one word after ${before.rawName}, got ${show(before.value)} and ${show(word)}. ` +
               'Put them in quotes.',
       );
+    }
   }
 
   return new LockConfigError(

@@ -69,8 +69,9 @@ export function serviceOptions(given: LockModuleOptions): LockServiceOptions {
 
   let filter = {};
   if (typeof exceptionFilter !== 'boolean') {
-    if (typeof exceptionFilter !== 'object' || exceptionFilter === null)
+    if (typeof exceptionFilter !== 'object' || exceptionFilter === null) {
       throw expected('exceptionFilter', 'true, false or { busyStatus }', exceptionFilter);
+    }
     filter = checkNames('exceptionFilter', exceptionFilter, { busyStatus });
   }
 

@@ -16,10 +16,12 @@ import { attachRef, type Locks, LockServiceRef } from '../nest/container/lock-se
  */
 export function attachLocks<T extends object>(object: T, locks: Locks, instance?: string): T {
   warnOfExtraArguments('attachLocks()', arguments, 3);
-  if (typeof object !== 'object' || object === null)
+  if (typeof object !== 'object' || object === null) {
     throw expected('object', 'an instance, such as new TicketService()', object);
-  if (typeof (locks as Partial<Locks> | undefined)?.run !== 'function')
+  }
+  if (typeof (locks as Partial<Locks> | undefined)?.run !== 'function') {
     throw expected('locks', 'a LockService, or a mock with run()', locks);
+  }
   checkInstance(instance);
 
   attachRef(object, new LockServiceRef(instance, locks));

@@ -64,10 +64,12 @@ function prepare(database: Database, file: string): void {
 
   database.exec('BEGIN IMMEDIATE');
   if (isNew()) database.exec(TABLES); // checked again, since another process may have created the tables meanwhile
-  if (read('PRAGMA application_id') !== APPLICATION)
+  if (read('PRAGMA application_id') !== APPLICATION) {
     throw new LockConfigError(`The file ${file} is another database. Give the locks a file of their own.`);
-  if ((read('PRAGMA user_version') as number) > VERSION)
+  }
+  if ((read('PRAGMA user_version') as number) > VERSION) {
     throw new LockConfigError(`A newer release of nestlock uses the file ${file}. Update this one.`);
+  }
 
   // A reboot resets the monotonic clock, so entries with a time in the future predate it. Delete them.
   const deleteFromBeforeReboot =

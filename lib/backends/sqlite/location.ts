@@ -35,12 +35,14 @@ export function realPathOf(path: string): string {
 
 /** Checks the file's location. `file` must be free of symlinks. @throws LockConfigError if locks there might not exclude other processes */
 export function checkLocation(file: string): void {
-  if (!existsSync(dirname(file)))
+  if (!existsSync(dirname(file))) {
     throw new LockConfigError(`There is no folder ${dirname(file)} for the file of the locks.`);
+  }
 
   const stat = statSync(file, { throwIfNoEntry: false });
-  if (stat?.isDirectory())
+  if (stat?.isDirectory()) {
     throw new LockConfigError(`${file} is a folder. Name a file in it, such as ${join(file, 'locks.db')}.`);
+  }
 
   if (isOn(NETWORKED, file)) {
     throw new LockConfigError(
@@ -84,10 +86,12 @@ export function locationWarning(path: string, file: string): string | undefined 
   }
 
   const advice = 'Use an absolute path outside the directories that a deployment replaces';
-  if (!isAbsolute(path) && process.env['NODE_ENV'] === 'production')
+  if (!isAbsolute(path) && process.env['NODE_ENV'] === 'production') {
     return warning('has a relative path, so processes in other working directories use other files', advice);
-  if (isInCurrentRelease(path, file))
+  }
+  if (isInCurrentRelease(path, file)) {
     return warning('is inside the "current" release, so the next release will use another file', advice);
+  }
   return undefined;
 }
 

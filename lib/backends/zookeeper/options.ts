@@ -81,8 +81,9 @@ const ensemble: Check<Ensemble & { readonly connect: string }> = (name, given) =
   });
 
   const fault = chroot === '' ? undefined : faultOf(chroot);
-  if (fault !== undefined)
+  if (fault !== undefined) {
     throw new LockConfigError(`Expected "connect" to end with a path, got ${show(chroot)}, ${fault}.`);
+  }
   return { connect, servers, chroot: chroot === '/' ? '' : chroot };
 };
 

@@ -13,17 +13,19 @@ export function checkJob(method: object, { job, template }: LockedMethod, where:
   if (!job) return;
 
   const followsCron = job.period === undefined && typeof cronOptionsOf(method)?.cronTime === 'string';
-  if (job.catchUp && !followsCron)
+  if (job.catchUp && !followsCron) {
     throw new LockConfigError(
       `The option "catchUp" of ${where} needs @Cron with an expression, and no "period". ` +
         'Use such a schedule, or remove "catchUp".',
     );
+  }
 
   scheduleOf(method, where, job.period);
-  if (isRepeated(method) && template.includes('{'))
+  if (isRepeated(method) && template.includes('{')) {
     throw new LockConfigError(
       `The key of ${where} has a placeholder, but a scheduled call has no arguments. Use a fixed key.`,
     );
+  }
 
   if (!backend) return;
   checkCapability(backend, 'jobs', `@OncePerTick on ${where}`);
@@ -58,15 +60,17 @@ export function useOncePerTick({ template, hasFilledKeys, instance, once, option
 /** Returns what goes wrong, and how to keep that behaviour without a warning. */
 function problemOf(locked: LockedMethod, method: object): readonly [string, string?] | undefined {
   const { once, options, hasBusyPolicy, hasFilledKeys, isQuiet, where } = locked;
-  if (!hasBusyPolicy)
+  if (!hasBusyPolicy) {
     return ['every instance waits for its lock and then runs it', ' If that is intended, set "waitTimeout".'];
+  }
 
   const defaults = { ...defaultsOf(SERVICE_OPTIONS), waitTimeout: 0 }; // only an explicit "waitTimeout" counts
   const { minHold, waitTimeout, mode } = resolveCall('run', options, defaults);
   const endsWithRun = once === undefined && options.minHold === undefined;
   const skipsIfBusy = isQuiet && waitTimeout === 0 && mode === 'exclusive';
-  if (endsWithRun && skipsIfBusy)
+  if (endsWithRun && skipsIfBusy) {
     return ['a short run is repeated by each instance that fires later', ' To prevent only overlaps, set minHold: 0.'];
+  }
 
   const onceMs = Number(once); // NaN without `once`, so that `minHold` applies
   const isOnceLonger = onceMs > minHold;
@@ -77,10 +81,12 @@ function problemOf(locked: LockedMethod, method: object): readonly [string, stri
   try {
     const schedule = scheduleOf(method, where);
     const gap = schedule.gap();
-    if (ms >= gap)
+    if (ms >= gap) {
       return [`ticks are dropped, because ${name} (${ms} ms) is not shorter than the ${gap} ms between them`];
-    if (!schedule.isAligned && ms < 0.9 * gap)
+    }
+    if (!schedule.isAligned && ms < 0.9 * gap) {
       return [`runs more than once per interval, because each instance has its own timer, and ${name} is too short`];
+    }
     if (waitTimeout > gap) return ['the ticks that fall during a slow run queue up, because of "waitTimeout"'];
     return undefined;
   } catch {

@@ -48,10 +48,11 @@ export function warnOfSameKeys(modules: ModulesContainer, ref: LockServiceRef): 
 function addKeyUser(methods: Map<string, KeyUsers>, { template, options, job }: LockedMethod, name: string): void {
   const shape = shapeOf(template);
   const same = methods.get(shape) ?? { template, names: [], waiting: [] };
-  if (job && same.job)
+  if (job && same.job) {
     throw new LockConfigError(
       `${same.job} and ${name} have the same key "${template}" for @OncePerTick. Use different keys.`,
     );
+  }
 
   if (job) same.job = name;
   same.names.push(name);
@@ -63,18 +64,20 @@ function addKeyUser(methods: Map<string, KeyUsers>, { template, options, job }: 
 function logSharedKeys(methods: ReadonlyMap<string, KeyUsers>, leaders: ReadonlyMap<string, string>): void {
   const logger = loggerOf('LockModule');
   for (const [shape, { template, names, waiting }] of methods) {
-    if (names.length > 1)
+    if (names.length > 1) {
       logger.warn(
         `${names.join(' and ')} have the same key "${template}" with "once", so when one of them has run, ` +
           'the others do not. Use different keys, or call all from one method.',
       );
+    }
 
     const leader = leaders.get(shape);
-    if (leader !== undefined && waiting.length > 0)
+    if (leader !== undefined && waiting.length > 0) {
       logger.warn(
         `${leader} holds the lock "${template}" while it is the leader, so ${waiting.join(' and ')} cannot run. ` +
           'Use different keys.',
       );
+    }
   }
 }
 

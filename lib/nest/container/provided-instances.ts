@@ -48,8 +48,9 @@ export function classesWith(modules: ModulesContainer, ref: LockServiceRef): Rea
 
 /** Yields the entries of Nest's container for all providers, controllers and enhancers. */
 export function* wrappersOf(modules: ModulesContainer) {
-  for (const { providers, controllers, injectables } of modules.values())
+  for (const { providers, controllers, injectables } of modules.values()) {
     yield* [...providers.values(), ...controllers.values(), ...injectables.values()];
+  }
 }
 
 /** Yields the undecorated methods that override a locked method. Considers only locks of the `LockModule` that `refToken` names. */

@@ -12,10 +12,11 @@ export function methodOf(
   if (typeof property === 'object') {
     throw new LockConfigError(`${decorator} needs "experimentalDecorators": true in tsconfig.json, as Nest does.`);
   }
-  if (property === undefined || typeof descriptor === 'number')
+  if (property === undefined || typeof descriptor === 'number') {
     throw new LockConfigError(
       `${decorator} is for methods, but was applied to ${className(target)} or a parameter of its methods.`,
     );
+  }
 
   const where = `${className(target)}.${String(property)}`;
   if (typeof target === 'function') {

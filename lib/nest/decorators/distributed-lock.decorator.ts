@@ -163,18 +163,20 @@ function rejectGenerator(method: AnyMethod, where: string): void {
 /** Checks that the return type fits the other options, and that `returns` fits the method. @throws LockConfigError */
 function checkReturns(method: AnyMethod, locked: LockedMethod, returns: DistributedLockOptions['returns']): void {
   if (locked.returns === 'observable') rejectStream(locked, 'returns', ' Return a promise.');
-  if (returns === 'observable' && types.isAsyncFunction(method))
+  if (returns === 'observable' && types.isAsyncFunction(method)) {
     throw new LockConfigError(`${locked.where} is async, so it returns a promise. Remove "returns".`);
+  }
 }
 
 /** Rejects a lock with the same key template as the lock decorator directly below it. @throws LockConfigError */
 function rejectSameKeyTwice(method: AnyMethod, locked: LockedMethod): void {
   const inner = decorated.get(method);
   const isSameLock = inner?.template === locked.template && inner.instance === locked.instance;
-  if (isSameLock && !inner.options.reentrant)
+  if (isSameLock && !inner.options.reentrant) {
     throw new LockConfigError(
       `${locked.where} has two locks with the same key, and would wait for itself. Remove one.`,
     );
+  }
 }
 
 /** Returns the function that replaces the method, and records its lock. */
@@ -203,8 +205,9 @@ function checkOptions({ instance, onBusy = 'throw', returns, once, scope, ...run
   if (returns !== undefined && returns !== 'promise' && returns !== 'observable') {
     throw expected('returns', '"promise" or "observable"', returns);
   }
-  if (scope !== undefined && !['method', 'handler', 'request'].includes(scope))
+  if (scope !== undefined && !['method', 'handler', 'request'].includes(scope)) {
     throw expected('scope', '"method", "handler" or "request"', scope);
+  }
 
   const { mode } = resolveCall('run', run, defaultsOf(SERVICE_OPTIONS));
   const options = onBusy === 'skip' ? { waitTimeout: 0, ...run } : run;
@@ -220,8 +223,9 @@ function checkOptions({ instance, onBusy = 'throw', returns, once, scope, ...run
 function checkOnBusy(onBusy: LockedMethod['onBusy']): void {
   if (onBusy === 'throw' || onBusy === 'skip') return;
   if (typeof onBusy !== 'function') throw expected('onBusy', '"throw", "skip" or a function', onBusy);
-  if (onBusy.prototype instanceof Error)
+  if (onBusy.prototype instanceof Error) {
     throw expected('onBusy', `a function that throws: () => { throw new ${onBusy.name}() }`, onBusy);
+  }
 }
 
 /** Reads the declared return type of the method. @throws LockConfigError if it is neither a promise nor an Observable */

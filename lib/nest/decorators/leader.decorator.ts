@@ -55,8 +55,9 @@ export function Leader(key: string, input: LeaderOptions = {}) {
     descriptor: TypedPropertyDescriptor<T>,
   ): void => {
     const { where } = methodOf('@Leader', target, property, descriptor);
-    if (Reflect.hasOwnMetadata(LEADER_METADATA, target, property))
+    if (Reflect.hasOwnMetadata(LEADER_METADATA, target, property)) {
       warnOfMistake('ARGUMENT', `${where} has @Leader twice. Only the upper one counts.`);
+    }
 
     Reflect.defineMetadata(LEADER_METADATA, { key, instance, options } satisfies LeaderMetadata, target, property);
     injectRef(target, instance);

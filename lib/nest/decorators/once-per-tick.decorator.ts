@@ -48,8 +48,9 @@ export function OncePerTick<A extends unknown[]>(
   options: OrUndefined<OncePerTickOptions> = {},
 ): LockDecorator<A, undefined> {
   checkCalled('@OncePerTick', arguments);
-  if (typeof key !== 'string' && typeof key !== 'function')
+  if (typeof key !== 'string' && typeof key !== 'function') {
     throw expected('key', "a string, as in @OncePerTick('report')", key);
+  }
 
   const { takeover = false, catchUp, period, ...others } = checkNames('@OncePerTick', options, OPTIONS);
   const job = {
@@ -59,8 +60,9 @@ export function OncePerTick<A extends unknown[]>(
     histories: new WeakMap(),
     firedAt: new WeakMap(), // for the `LockModule` of a copy of 0.3.0 in this process
   };
-  if (typeof catchUp === 'number' && catchUp < 60_000)
+  if (typeof catchUp === 'number' && catchUp < 60_000) {
     warnOfMistake('ARGUMENT', `"catchUp" is ${catchUp} ms. If you mean seconds, write catchUp: '${catchUp}s'.`);
+  }
 
   return lockDecorator('@OncePerTick', key, { ...others, onBusy: 'skip', scope: 'method' }, job);
 }

@@ -33,8 +33,9 @@ export function checkSetup(where: string, instance: string | undefined, { needsM
       }
 
       if (this.ref) return;
-      if (needsModule || !providedLocks(this, instance))
+      if (needsModule || !providedLocks(this, instance)) {
         throw new LockNotReadyError(`nestlock: ${importAdvice(instance)}. ${where} needs it for its lock.`);
+      }
     }
   }
 

@@ -132,11 +132,12 @@ function isCallAwaited(
 
 /** Runs a call that belongs to no tick, unless the job's lock is held. */
 async function runManually(call: MethodCall, isTest: boolean): Promise<unknown> {
-  if (!isTest)
+  if (!isTest) {
     loggerOf('DistributedLock').log(
       `${call.method.where} was called outside its schedule, so other instances may run it too. ` +
         'If you reschedule it at run time, set "period".',
     );
+  }
 
   return call.locks.run(call.key, call.body, call.options).catch((error: unknown) => {
     if (error instanceof LockTimeoutError && !call.hasStarted) warnOfSkip(call, 'its lock is held');

@@ -37,8 +37,9 @@ export function compileKey(
   };
 
   if (Array.isArray(key)) {
-    if (key.length === 0)
+    if (key.length === 0) {
       throw new LockKeyError(`Expected the key of ${where} to be a string or a non-empty array of strings, got [].`);
+    }
     const templates = key.map(compile);
     return (_, args) => templates.map((template) => template(args));
   }
@@ -50,8 +51,9 @@ export function compileKey(
 /** Compiles the key for `scope: 'request'`. @throws LockConfigError if the key uses method arguments, which do not exist at that point */
 export function compileRequestKey(key: unknown, where: string): KeyOf {
   const templates = [key].flat().map((template) => {
-    if (typeof template === 'string' && !ARGUMENT_PLACEHOLDER.test(template))
+    if (typeof template === 'string' && !ARGUMENT_PLACEHOLDER.test(template)) {
       return compileTemplate(template, where, []);
+    }
     throw new LockConfigError(
       `Expected the lock key of ${where} to be a string without arguments of the method, ` +
         `since scope: 'request' acquires the lock before the pipes, got ${show(template)}. ` +
@@ -81,12 +83,14 @@ function compileTemplate(template: string, where: string, parameters: readonly P
 
   const names = parameters?.flatMap(({ name }) => name ?? []) ?? [];
   const foreign = findForeignPlaceholder(template, names);
-  if (foreign)
+  if (foreign) {
     fail(`contains "${foreign.text}", which is not replaced. For the value of a parameter, write {${foreign.name}}.`);
+  }
 
   const unset = failedInterpolationIn(template.replace(/\{[^}]*\}/g, ''));
-  if (unset !== undefined)
+  if (unset !== undefined) {
     warnOfMistake('KEY', `The lock key ${show(template)} of ${where} contains "${unset}". Is a value missing?`);
+  }
 
   const [head = '', ...rest] = template.split('{');
   if (head.includes('}')) fail('has a "}" without a "{".');
@@ -98,11 +102,12 @@ function compileTemplate(template: string, where: string, parameters: readonly P
     const dottedPath = path.trim().replace(INDEX, '.$2').replaceAll('?.', '.');
     const [root = '', ...properties] = dottedPath.split('.');
     const isPropertyPath = NAME.test(root) && properties.every((name) => PROPERTY.test(name));
-    if (!isPropertyPath)
+    if (!isPropertyPath) {
       fail(
         `has the placeholder {${path}}, which is not a property path, as in {order.id}. ` +
           'For anything else, use a function as the key.',
       );
+    }
 
     const read = rootReader(root, parameters) ?? fail(unknownRoot(root, parameters));
     return { path, literal, read, properties };
@@ -110,8 +115,9 @@ function compileTemplate(template: string, where: string, parameters: readonly P
 
   return (args) => {
     let key = head;
-    for (const { path, literal, read, properties } of placeholders)
+    for (const { path, literal, read, properties } of placeholders) {
       key += keyPart(read(args), properties, path, where) + literal;
+    }
     return key;
   };
 }
@@ -146,8 +152,9 @@ function unknownRoot(root: string, parameters: readonly Parameter[] | undefined)
   }
 
   const byPosition = 'use its position instead: {0}, or {0.customer.id} for a property.';
-  if (!parameters)
+  if (!parameters) {
     return `uses the parameter "${root}", but the method's parameter names are not available here: ${byPosition}`;
+  }
 
   const names = parameters.flatMap(({ name }) => name ?? []);
   return (
@@ -179,12 +186,14 @@ function keyPart(root: unknown, properties: readonly string[], path: string, whe
 
 /** Returns what to do about a placeholder whose value cannot be part of a key. */
 function adviceForValue(value: unknown, root: unknown, path: string): string {
-  if (typeof value === 'object' && value !== null)
+  if (typeof value === 'object' && value !== null) {
     return `Name one of its properties, as in {${path}.id}, or use a function of the arguments as the key.`;
+  }
 
   const isMissingArgument = root === undefined && !/^\s*req\b/.test(path);
-  if (isMissingArgument)
+  if (isMissingArgument) {
     return 'If the parameter has a default value, which is unknown here, use a function of the arguments as the key.';
+  }
   return 'Make sure that it is set before the method runs, for example with a guard or a validation pipe.';
 }
 

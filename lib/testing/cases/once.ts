@@ -6,11 +6,12 @@ import type { CaseContext, CaseDefinition } from './case-context';
 /** Creates two services and warms up their connections, because a first request can take longer than the period under test. */
 async function warmedUpServices(t: CaseContext): Promise<readonly LockService[]> {
   const services = await t.services(2);
-  for (const service of services)
+  for (const service of services) {
     await t.settle(
       service.run(t.keyOf('first'), () => undefined),
       'run()',
     );
+  }
   return services;
 }
 

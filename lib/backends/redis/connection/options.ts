@@ -195,7 +195,8 @@ function resolveReplicas(replicas: unknown, commandTimeout: number): Replicas | 
   const given = replicas as NonNullable<RedisBackendOptions['replicas']>;
   const { atLeast, timeout } = checkNames('"replicas"', given, { atLeast: 0, timeout: 0 });
   const ms = duration(1)('replicas.timeout', timeout ?? commandTimeout / 2);
-  if (ms >= commandTimeout)
+  if (ms >= commandTimeout) {
     throw expected('replicas.timeout', `shorter than "commandTimeout", which is ${commandTimeout} ms`, ms);
+  }
   return { atLeast: integer(1, 100)('replicas.atLeast', atLeast), timeout: Math.ceil(ms) };
 }

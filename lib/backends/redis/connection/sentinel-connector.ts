@@ -26,11 +26,12 @@ interface SentinelClient extends OwnRedisClient {
 /** Creates an ioredis client. If the options list sentinels, the client connects to the newest primary that any of them reports. */
 export function followNewestPrimary(create: (options: object) => OwnRedisClient, options: Options): OwnRedisClient {
   if (!options.sentinels || options['Connector'] === SentinelConnector) return create(options);
-  if (options['Connector'])
+  if (options['Connector']) {
     warnOfMistake(
       'ARGUMENT',
       'With a custom "Connector", nestlock cannot detect a sentinel that names an old primary.',
     );
+  }
 
   let connectedAt = 0;
   const client = create({
@@ -54,8 +55,9 @@ class SentinelConnector {
 
   constructor(private readonly options: Options) {
     const { name, sentinels, natMap } = options;
-    if (!name || !sentinels?.length)
+    if (!name || !sentinels?.length) {
       throw new LockConfigError('Sentinel needs a "name" and at least one address in "sentinels".');
+    }
 
     this.#sentinels = new Sentinels({
       name,

@@ -137,8 +137,9 @@ export class Sentinels {
       connection.close();
 
       const next = Math.min(2 * delay, RECONNECT_DELAY[1]);
-      if (onSwitch && search === this.#search)
+      if (onSwitch && search === this.#search) {
         systemClock.setTimeout(() => this.#watch(address, search, next), delay).unref?.();
+      }
     };
     const connection = connect(address, close);
     search.connections.add(connection);

@@ -36,10 +36,11 @@ export const plainUrl: Check<string> = (name, value) => {
 
   const { url: clean, mode } = takeTls(networkUrl(name, value));
   const asksForTls = mode !== undefined && mode !== 'off';
-  if (asksForTls && clean.startsWith('redis:'))
+  if (asksForTls && clean.startsWith('redis:')) {
     throw new LockConfigError(
       `The URL in "${name}" asks for TLS. Then it begins with "rediss://", not with "redis://".`,
     );
+  }
 
   const { pathname } = new URL(clean);
   if (/^\/?\d*$/.test(pathname)) return clean;

@@ -71,8 +71,9 @@ export class NodeRedisCluster extends NodeRedisCommands implements RedisClusterC
   async #refresh(): Promise<void> {
     try {
       if (this.#discoveryClient.isOpen) this.#discoveryClient.destroy(); // node-redis only discovers the nodes when it connects
-      if (this.#attempts > 0)
+      if (this.#attempts > 0) {
         this.#discoveryClient = discoveryClientOf(this.client, connectTimeoutAfter(this.#attempts, this.timeout));
+      }
       await connected(this.#discoveryClient);
       if (this.#isClosed) return;
 
