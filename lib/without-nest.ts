@@ -1,4 +1,5 @@
-// The entry point `nestlock/core`: the API that does not depend on Nest, for scripts and workers outside a Nest application.
+// The entry point `nestlock/core`: the API that does not depend on Nest, for scripts and workers outside a
+// Nest application.
 export { memoryBackend } from './backends/memory/memory.backend';
 export type { MemoryBackendOptions } from './backends/memory/memory.backend';
 export type {

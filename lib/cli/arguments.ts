@@ -74,8 +74,8 @@ export function readArguments(args: readonly string[], env: NodeJS.ProcessEnv): 
 }
 
 /**
- * Splits the arguments around the first "--" into the CLI's own words and the command to run. For `run`, the command follows the "--",
- * unless the key is still missing: a key that starts with a dash is also written after a "--".
+ * Splits the arguments around the first "--" into the CLI's own words and the command to run. For `run`, the command
+ * follows the "--", unless the key is still missing: a key that starts with a dash is also written after a "--".
  */
 function splitAtDashes(
   before: readonly string[],

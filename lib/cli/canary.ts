@@ -3,23 +3,30 @@ import { once } from 'node:events';
 import { stdioFor } from './files';
 
 /**
- * Detects signals that were sent to the CLI's whole process group, such as Ctrl+C. It runs an idle child process (`cat`) in that group.
- * If a signal terminates this child, the user's command has received the signal too, so the CLI must not forward it.
+ * Detects signals that were sent to the CLI's whole process group, such as Ctrl+C. It runs an idle child process
+ * (`cat`) in that group. If a signal terminates this child, the user's command has received the signal too, so the CLI
+ * must not forward it.
  */
 export class Canary {
   #process = start();
 
-  /** Checks whether the signal has terminated the idle child process, and starts a new child to detect the next signal. */
+  /**
+   * Checks whether the signal has terminated the idle child process, and starts a new child to detect the next signal.
+   */
   async hasDiedOf(name: NodeJS.Signals): Promise<boolean> {
     const old = this.#process;
     this.#process = start();
 
-    // `cat` could not be started. Assume that SIGINT and SIGQUIT came from the keyboard, which signals the whole process group.
+    // `cat` could not be started. Assume that SIGINT and SIGQUIT came from the keyboard, which signals the whole
+    // process group.
     if (old.pid === undefined) return name === 'SIGINT' || name === 'SIGQUIT';
     return (await stop(old)) === name;
   }
 
-  /** Returns the signal that has terminated the idle child process, if any. `hasDiedOf()` still detects that signal afterwards. */
+  /**
+   * Returns the signal that has terminated the idle child process, if any.
+   * `hasDiedOf()` still detects that signal afterwards.
+   */
   async fatalSignal(): Promise<NodeJS.Signals | null> {
     const old = this.#process;
     if (old.pid === undefined) return null;

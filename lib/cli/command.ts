@@ -20,8 +20,8 @@ export interface Command {
 }
 
 /**
- * Runs a command under its lock. Resolves with its shell-style exit code when it exits. If the command has crashed or was asked to
- * terminate, also waits until all its descendants have exited.
+ * Runs a command under its lock. Resolves with its shell-style exit code when it exits.
+ * If the command has crashed or was asked to terminate, also waits until all its descendants have exited.
  *
  * @param guard - the watchdog process that terminates the command. Await `guard.ready()` first
  * @param onRemaining - called periodically while descendants are still running
@@ -34,8 +34,8 @@ export async function runCommand(
   onRemaining: (left: readonly string[]) => void,
   log: Log,
 ): Promise<number> {
-  // In a terminal, the command stays in the foreground, so that it can prompt for a password and receives Ctrl+C directly. Otherwise it
-  // gets its own session, so that a signal reaches all its descendants at once.
+  // In a terminal, the command stays in the foreground, so that it can prompt for a password and receives Ctrl+C
+  // directly. Otherwise it gets its own session, so that a signal reaches all its descendants at once.
   const detached = !IS_WINDOWS && !hasTerminal();
   const deadline = new Deadline(lock, guard);
   const terminate = (signal: NodeJS.Signals, reason: string): void =>
@@ -86,8 +86,9 @@ export async function runCommand(
 }
 
 /**
- * If a signal reaches the CLI and the command together, Node.js can report the command's exit before the signal. The signal usually
- * follows in the same turn of the event loop. In a terminal, the canary also detects a signal that follows later.
+ * If a signal reaches the CLI and the command together, Node.js can report the command's exit before the signal. The
+ * signal usually follows in the same turn of the event loop. In a terminal, the canary also detects a signal that
+ * follows later.
  */
 async function collectLateSignals(canary?: Canary): Promise<void> {
   await endOfTurn();
@@ -96,9 +97,10 @@ async function collectLateSignals(canary?: Canary): Promise<void> {
 }
 
 /**
- * Whether to assume that a signal was sent to the CLI's whole process group. `Canary` detects that by the death of an idle process in the
- * group, but the signals below terminate no process. With `false`, the CLI always forwards the signal, so the command may receive it twice.
- * SIGTSTP is always forwarded, because the command must not keep running while the CLI is suspended.
+ * Whether to assume that a signal was sent to the CLI's whole process group. `Canary` detects that by the death of an
+ * idle process in the group, but the signals below terminate no process. With `false`, the CLI always forwards the
+ * signal, so the command may receive it twice. SIGTSTP is always forwarded, because the command must not keep running
+ * while the CLI is suspended.
  */
 const ASSUME_GROUP_RECEIVED: { readonly [name in NodeJS.Signals]?: boolean } = {
   SIGTSTP: false,

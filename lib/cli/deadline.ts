@@ -5,7 +5,9 @@ import type { LockLostError } from '../core/errors';
 import type { Lock } from '../core/lock';
 import { GRACE_PERIOD, type Guard } from './guard';
 
-/** How long before the lock expires the command is killed, in ms. The margin allows for late timers on a busy machine. */
+/**
+ * How long before the lock expires the command is killed, in ms. The margin allows for late timers on a busy machine.
+ */
 const MARGIN = 1_000;
 
 const RENEWAL_OVERDUE = 'The store does not answer, and the lock would end before the command.';
@@ -21,9 +23,9 @@ export class StoppedError extends Error {
 }
 
 /**
- * Ensures that the command has exited by the time its lock expires. If renewals fail, the command gets SIGTERM when at most a third of the
- * TTL remains, and SIGKILL just before expiry. If the lock is taken away, the command gets SIGTERM immediately, and SIGKILL after {@link
- * GRACE_PERIOD}.
+ * Ensures that the command has exited by the time its lock expires. If renewals fail, the command gets SIGTERM when
+ * at most a third of the TTL remains, and SIGKILL just before expiry. If the lock is taken away, the command gets
+ * SIGTERM immediately, and SIGKILL after {@link GRACE_PERIOD}.
  */
 export class Deadline {
   stopped: StoppedError | undefined;
@@ -69,7 +71,8 @@ export class Deadline {
   };
 
   readonly #onLoss = (): void => {
-    // `onKill()` handles an expired lock: only the command's exit event shows whether the command finished or the watchdog killed it.
+    // `onKill()` handles an expired lock: only the command's exit event shows whether the command finished or the
+    // watchdog killed it.
     if (!this.isClosed && this.#loss.reason !== 'expired') this.#lose();
   };
 
@@ -88,7 +91,10 @@ export class Deadline {
     this.stopped ??= error;
   }
 
-  /** Handles a killed command. If the watchdog's deadline has passed, assumes that the watchdog killed the command, and reports why. */
+  /**
+   * Handles a killed command. If the watchdog's deadline has passed, assumes that the watchdog killed the command,
+   * and reports why.
+   */
   onKill(): void {
     if (!this.lock.held) this.#lose();
     else if (machineNow() >= this.#killAt) this.#stop(new StoppedError(RENEWAL_OVERDUE, 'expired'));

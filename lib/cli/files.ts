@@ -2,7 +2,10 @@ import type { StdioOptions } from 'node:child_process';
 import { fstatSync, openSync, readdirSync, readFileSync, readlinkSync } from 'node:fs';
 import { devNull } from 'node:os';
 
-/** Inherited file descriptors to pass on to the command, as in `3<file`. They are listed at startup, before a driver opens its own. */
+/**
+ * Inherited file descriptors to pass on to the command, as in `3<file`.
+ * They are listed at startup, before a driver opens its own.
+ */
 export const INHERITED_FDS: readonly number[] = inheritedFds();
 
 type FileType = 'inherit' | 'ignore' | 'pipe' | 'ipc';
@@ -12,8 +15,8 @@ let nullFd: number | undefined;
 /**
  * Builds the `stdio` option for a child process.
  *
- * The ZooKeeper driver leaks its sockets to child processes, and cannot reconnect while a child has them open. So the child gets the null
- * device in place of each socket.
+ * The ZooKeeper driver leaks its sockets to child processes, and cannot reconnect while a child has them open.
+ * So the child gets the null device in place of each socket.
  */
 export function stdioFor(first: readonly FileType[], inherited = INHERITED_FDS): StdioOptions {
   nullFd ??= openSync(devNull, 'r+');
@@ -75,7 +78,10 @@ function targetsOf(process: number | 'self'): ReadonlyMap<number, string> {
   }
 }
 
-/** Returns the target of a file descriptor, or `undefined` if it is closed. The descriptor that listed /proc/self/fd is closed by now. */
+/**
+ * Returns the target of a file descriptor, or `undefined` if it is closed.
+ * The descriptor that listed /proc/self/fd is closed by now.
+ */
 function targetOf(path: string): string | undefined {
   try {
     return readlinkSync(path);

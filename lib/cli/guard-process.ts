@@ -1,5 +1,5 @@
-// The guard: a watchdog process that runs alongside the CLI. It forwards signals to the command's process tree, and kills the tree when the
-// lock expires, even if the CLI is suspended or was killed.
+// The guard: a watchdog process that runs alongside the CLI. It forwards signals to the command's process tree, and
+// kills the tree when the lock expires, even if the CLI is suspended or was killed.
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Alarm } from '../core/runtime/alarm';
 import { machineNow, systemClock } from '../core/runtime/clock';
@@ -20,16 +20,20 @@ function killAt(time: number): void {
 
 function kill(): void {
   tree.signal('SIGKILL');
-  if (tree.find().length > 0) alarm.set(100, kill); // repeat, in case a process spawned a child just before it was killed
+  // Repeat, in case a process spawned a child just before it was killed.
+  if (tree.find().length > 0) alarm.set(100, kill);
 }
 
 /**
- * The time at which this watchdog last forwarded or received each signal. The watchdog has its own process group, so a signal that
- * reaches it directly was sent to all processes, including the command, and needs no forwarding.
+ * The time at which this watchdog last forwarded or received each signal. The watchdog has its own process group, so a
+ * signal that reaches it directly was sent to all processes, including the command, and needs no forwarding.
  */
 const lastSignalAt = new Map<string, number>();
 
-/** Whether a SIGTSTP is pending. It is forwarded after a delay, so that processes that handle it can finish their work first. */
+/**
+ * Whether a SIGTSTP is pending. It is forwarded after a delay, so that processes that handle it can finish
+ * their work first.
+ */
 let isStopping = false;
 
 async function forwardSignal(name: NodeJS.Signals, hasGroupHeard: boolean): Promise<void> {
@@ -44,10 +48,14 @@ async function forwardSignal(name: NodeJS.Signals, hasGroupHeard: boolean): Prom
   if (isDuplicate) return;
 
   lastSignalAt.set(name, now);
-  tree.signal(isStop ? 'SIGSTOP' : name, hasGroupHeard ? process.ppid : undefined); // SIGSTOP, as detached processes ignore SIGTSTP
+  // Stop with SIGSTOP, because detached processes ignore SIGTSTP.
+  tree.signal(isStop ? 'SIGSTOP' : name, hasGroupHeard ? process.ppid : undefined);
 }
 
-/** Sends a report to the CLI. Ignores errors: if the CLI has just died, this watchdog process must survive to terminate the command. */
+/**
+ * Sends a report to the CLI. Ignores errors: if the CLI has just died, this watchdog process must survive to
+ * terminate the command.
+ */
 function sendReport(report: Report): void {
   if (process.connected) process.send!(report, () => undefined);
 }

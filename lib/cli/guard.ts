@@ -4,9 +4,14 @@ import { once } from 'node:events';
 import { HAS_MACHINE_CLOCK, machineNow } from '../core/runtime/clock';
 import { stdioFor } from './files';
 
-/** How long a command has to exit after the CLI was killed or lost the lock, in ms. After that, the command is killed. */
+/**
+ * How long a command has to exit after the CLI was killed or lost the lock, in ms. After that, the command is killed.
+ */
 export const GRACE_PERIOD = 10_000;
-/** Repeats of a signal within this period count as one signal, in ms. Repeats occur if it is sent twice, or sent to all processes. */
+/**
+ * Repeats of a signal within this period count as one signal, in ms.
+ * Repeats occur if it is sent twice, or sent to all processes.
+ */
 export const DUPLICATE_WINDOW = 300;
 /** How long the watchdog process may take to start, in ms. */
 const START_TIMEOUT = 20_000;
@@ -19,7 +24,9 @@ export interface Instruction {
   readonly until?: number | undefined;
   /** A signal to send to the process tree. */
   readonly tell?: NodeJS.Signals;
-  /** A signal that the CLI received. The watchdog forwards it, unless the command's processes have already received it. */
+  /**
+   * A signal that the CLI received. The watchdog forwards it, unless the command's processes have already received it.
+   */
   readonly pass?: NodeJS.Signals;
   /** Whether the CLI's whole process group has already received the signal in `pass`. */
   readonly hasGroupHeard?: boolean;
@@ -27,12 +34,18 @@ export interface Instruction {
   readonly report?: true | undefined;
 }
 
-/** An IPC message from the watchdog to the CLI. The first says whether the watchdog is ready. Later ones list the command's processes. */
+/**
+ * An IPC message from the watchdog to the CLI. The first says whether the watchdog is ready.
+ * Later ones list the command's processes.
+ */
 export interface Report {
   readonly left?: readonly string[];
   /** The processes that have received the signal in `tell`. */
   readonly told?: readonly string[];
-  /** The first report has either `now`, the time on the watchdog's clock, or `failure`, the reason why the watchdog cannot work. */
+  /**
+   * The first report has either `now`, the time on the watchdog's clock, or `failure`, the reason why the
+   * watchdog cannot work.
+   */
   readonly now?: number;
   readonly failure?: string;
 }
@@ -40,16 +53,25 @@ export interface Report {
 /** The watchdog process could not be started, for example because the process limit was reached. */
 export class GuardError extends Error {}
 
-/** Controls the watchdog process (guard-process.ts), which terminates the command if the CLI cannot. Restarts a killed watchdog. */
+/**
+ * Controls the watchdog process (guard-process.ts), which terminates the command if the CLI cannot.
+ * Restarts a killed watchdog.
+ */
 export class Guard {
   /** The id of this run. The watchdog recognises the command's descendants by this id in their environment. */
   readonly run = randomUUID();
   /** Receives the processes that the watchdog has signalled for a `tell` instruction. */
   onTold: ((processes: readonly string[]) => void) | undefined;
   #process!: ChildProcess;
-  /** The instructions to send when the watchdog starts or restarts: the lasting ones, such as the deadline, and any undelivered ones. */
+  /**
+   * The instructions to send when the watchdog starts or restarts: the lasting ones, such as the deadline, and any
+   * undelivered ones.
+   */
   #state: Instruction = {};
-  /** How far the watchdog's clock is ahead of the CLI's, in ms. It is never overestimated, so the command is never killed late. */
+  /**
+   * How far the watchdog's clock is ahead of the CLI's, in ms.
+   * It is never overestimated, so the command is never killed late.
+   */
   #offset = 0;
   #isReady = false;
   #onReady: (() => void) | undefined;

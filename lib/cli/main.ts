@@ -60,7 +60,8 @@ function onWarnings(warn: (message: string) => void, json: boolean): void {
   const nodeListeners = process.listeners('warning');
   process.removeAllListeners('warning');
   process.on('warning', (warning) => {
-    if (warning.name === 'ExperimentalWarning' && warning.message.includes('SQLite')) return; // cron would email it on every run
+    // Hide Node's warning about SQLite, which cron would email on every run.
+    if (warning.name === 'ExperimentalWarning' && warning.message.includes('SQLite')) return;
 
     const belongsInLog = warning.name === 'NestlockWarning' || (json && nodeListeners.length > 0);
     if (belongsInLog) {
@@ -71,7 +72,10 @@ function onWarnings(warn: (message: string) => void, json: boolean): void {
   });
 }
 
-/** Maps a failed write to an exit code. EPIPE counts as success, because a reader such as `head` may close the pipe early. */
+/**
+ * Maps a failed write to an exit code. EPIPE counts as success, because a reader such as `head` may close
+ * the pipe early.
+ */
 function exitCodeOfWriteError(error: NodeJS.ErrnoException): number {
   if (error.syscall !== 'write') throw error;
   if (error.code === 'EPIPE') return 0;

@@ -6,7 +6,10 @@ import { visible } from '../core/input/visible';
 /** The delay before retrying a write to a full pipe, in ms. */
 const RETRY_DELAY = 10;
 
-/** Writes synchronously. Node's streams would make a pipe non-blocking, and writes by other processes would then fail on a full pipe. */
+/**
+ * Writes synchronously. Node's streams would make a pipe non-blocking, and writes by other processes would then fail
+ * on a full pipe.
+ */
 function write(fd: number, data: Buffer): void {
   let rest = data;
   while (rest.length > 0) {
@@ -20,7 +23,10 @@ function write(fd: number, data: Buffer): void {
   }
 }
 
-/** Replaces `process.stdout` and `process.stderr`. Node's own streams make their pipe non-blocking as soon as a driver accesses them. */
+/**
+ * Replaces `process.stdout` and `process.stderr`.
+ * Node's own streams make their pipe non-blocking as soon as a driver accesses them.
+ */
 export function replaceStreams(): void {
   for (const [name, fd] of Object.entries({ stdout: 1, stderr: 2 })) {
     const stream = new Writable({

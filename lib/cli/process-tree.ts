@@ -2,7 +2,10 @@ import { execFileSync, spawnSync } from 'node:child_process';
 import { readdirSync, readFileSync } from 'node:fs';
 import { TERMINATING, IS_WINDOWS } from './signals';
 
-/** The environment variable that lists the ids of all enclosing `nestlock run` calls. All descendants of a command inherit it. */
+/**
+ * The environment variable that lists the ids of all enclosing `nestlock run` calls.
+ * All descendants of a command inherit it.
+ */
 export const RUNS = 'NESTLOCK_RUNS';
 
 interface Process {
@@ -21,7 +24,10 @@ interface Process {
 /** A command and all its descendants, including orphans. */
 export class ProcessTree {
   #members: readonly Process[] = [];
-  /** The pid of the command. It is cleared when the command's session or process group is empty, because the pid can then be reused. */
+  /**
+   * The pid of the command. It is cleared when the command's session or process group is empty, because the pid can
+   * then be reused.
+   */
   #rootPid: number | undefined;
   /** Caches the ids of processes whose environment lacks the id of this run. */
   readonly #unrelated = new Set<string>();
@@ -54,7 +60,10 @@ export class ProcessTree {
     return this.#members;
   }
 
-  /** Returns the last result of `find()` if the first process in that result is still running. Otherwise, scans all processes again. */
+  /**
+   * Returns the last result of `find()` if the first process in that result is still running.
+   * Otherwise, scans all processes again.
+   */
   findCached(): readonly Process[] {
     const [first] = this.#members;
     if (process.platform !== 'linux' || !first) return this.find();
@@ -75,7 +84,11 @@ export class ProcessTree {
     return isMember;
   }
 
-  /** Signals the tree, and returns the recipients. @param exceptGroupOf - the pid of a process whose group already has the signal */
+  /**
+   * Signals the tree, and returns the recipients.
+   *
+   * @param exceptGroupOf - the pid of a process whose group already has the signal
+   */
   signal(name: NodeJS.Signals, exceptGroupOf?: number): readonly Process[] {
     if (IS_WINDOWS && (name === 'SIGTERM' || name === 'SIGKILL')) this.#terminateOnWindows();
 
@@ -87,7 +100,8 @@ export class ProcessTree {
     // Signal whole groups where possible, so that no member can spawn a child between two signals.
     const isLedByMember = (group: number): boolean => members.some(({ pid }) => pid === group);
     const groups = new Set(recipients.map(({ group }) => group).filter(isLedByMember));
-    const names = TERMINATING.includes(name) ? [name, 'SIGCONT' as const] : [name]; // stopped processes need SIGCONT to react
+    // Stopped processes need SIGCONT to react.
+    const names = TERMINATING.includes(name) ? [name, 'SIGCONT' as const] : [name];
     for (const each of names) {
       for (const group of groups) kill(-group, each);
       for (const { pid, group } of recipients) {
@@ -97,7 +111,10 @@ export class ProcessTree {
     return recipients;
   }
 
-  /** Terminates the process tree at once. Windows has no signals to forward: its console sends Ctrl+C to every attached process. */
+  /**
+   * Terminates the process tree at once. Windows has no signals to forward: its console sends Ctrl+C to every
+   * attached process.
+   */
   #terminateOnWindows(): void {
     const pid = this.#rootPid;
     if (pid === undefined) return;

@@ -14,7 +14,10 @@ import { Guard, GuardError } from './guard';
 import { labelOf, type Log } from './output';
 import { signals } from './signals';
 
-/** The CLI's own exit codes. 75 and 76 are EX_TEMPFAIL and EX_PROTOCOL from sysexits.h. 126 and 127 follow the shell convention. */
+/**
+ * The CLI's own exit codes. 75 and 76 are EX_TEMPFAIL and EX_PROTOCOL from sysexits.h.
+ * 126 and 127 follow the shell convention.
+ */
 export const ExitCode = { notRun: 75, lost: 76, usage: 2, notExecutable: 126, notFound: 127 } as const;
 
 /** The delay before a retry while the store is unavailable, in ms. */
@@ -34,8 +37,9 @@ export function run(locks: LockService, args: CliOptions, log: Log): Promise<num
 }
 
 /**
- * Patches `backend.recall()` to always return the store time of its first reply, so that the `--once` period counts from the first attempt.
- * Otherwise, a retry could repeat work that another process did while the store was unavailable to this one.
+ * Patches `backend.recall()` to always return the store time of its first reply, so that the `--once` period counts
+ * from the first attempt. Otherwise, a retry could repeat work that another process did while the store was
+ * unavailable to this one.
  */
 function countFromFirstAttempt(backend: LockBackend): void {
   const recall = backend.recall?.bind(backend);
@@ -55,7 +59,10 @@ class Run {
   #hasAnswered = false;
   #isRunning = false;
   #hasSucceeded = false;
-  /** The watchdog process, started while the CLI connects. It uses about 40 MB, so it is terminated if the CLI has to wait for the lock. */
+  /**
+   * The watchdog process, started while the CLI connects.
+   * It uses about 40 MB, so it is terminated if the CLI has to wait for the lock.
+   */
   #guard: Guard | undefined;
 
   constructor(

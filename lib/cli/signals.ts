@@ -21,7 +21,10 @@ const HARMLESS: readonly NodeJS.Signals[] = ['SIGCONT', 'SIGWINCH'];
 /** The signals that are forwarded to the command. SIGTSTP is handled separately, because it also suspends the CLI. */
 const SIGNALS = [...TERMINATING, ...FATAL_BY_DEFAULT, ...HARMLESS];
 
-/** Handles the CLI's signals. Before the command starts, a signal aborts the wait for the lock. Afterwards, signals are forwarded. */
+/**
+ * Handles the CLI's signals. Before the command starts, a signal aborts the wait for the lock.
+ * Afterwards, signals are forwarded.
+ */
 class Signals {
   readonly #waiting = new AbortController();
   /** Read-only outside this class. */
@@ -68,7 +71,9 @@ class Signals {
     this.#waiting.abort(new Error(`Stopped by ${name}`));
   };
 
-  /** Handles Ctrl+Z: suspends the CLI as the default handler would. The command is suspended and resumed with the CLI. */
+  /**
+   * Handles Ctrl+Z: suspends the CLI as the default handler would. The command is suspended and resumed with the CLI.
+   */
   readonly #suspend = (): void => {
     this.onSignal?.('SIGTSTP');
     process.off('SIGTSTP', this.#suspend);
@@ -83,7 +88,10 @@ class Signals {
     process.off('SIGTSTP', this.#suspend);
   }
 
-  /** Re-raises SIGINT if Ctrl+C terminated the command. A shell only breaks out of a loop if its child dies from the signal. */
+  /**
+   * Re-raises SIGINT if Ctrl+C terminated the command.
+   * A shell only breaks out of a loop if its child dies from the signal.
+   */
   finish(code: number): void {
     const hasEndedBySigint = code === exitCodeOf('SIGINT') && this.received.has('SIGINT');
     if (!hasEndedBySigint || IS_WINDOWS) return;

@@ -13,8 +13,9 @@ export function hasTerminal(): boolean {
 }
 
 /**
- * Closes the terminal's file descriptors, so that Node does not restore the initial terminal modes on exit. A killed command cannot
- * restore the modes itself, so in that case the descriptors stay open, provided that the CLI is still in the foreground.
+ * Closes the terminal's file descriptors, so that Node does not restore the initial terminal modes on exit. A killed
+ * command cannot restore the modes itself, so in that case the descriptors stay open, provided that the CLI is still in
+ * the foreground.
  */
 export function leaveTerminal(wasKilled: boolean): void {
   const [own] = process.platform === 'linux' ? processOf(process.pid) : [];

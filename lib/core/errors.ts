@@ -35,8 +35,8 @@ interface ErrorDetails {
 }
 
 /**
- * The base class of all nestlock errors. The lock key is in the `key` property and not in the message, because some frameworks send
- * error messages to clients.
+ * The base class of all nestlock errors. The lock key is in the `key` property and not in the message, because some
+ * frameworks send error messages to clients.
  */
 export abstract class LockError extends Error {
   /** Identifies the type of error. */
@@ -67,14 +67,16 @@ abstract class LockHttpError extends LockError {
   }
 }
 
-/** Thrown if the lock is still held when `waitTimeout` expires. The HTTP status is 423, or the configured `busyStatus`. */
+/**
+ * Thrown if the lock is still held when `waitTimeout` expires. The HTTP status is 423, or the configured `busyStatus`.
+ */
 export class LockTimeoutError extends LockHttpError {
   readonly code = 'LOCK_TIMEOUT';
   /** How long the caller waited, in ms. */
   readonly waited: number;
   /**
-   * The `label` of the lock's holder, for logging: by default its host name, process ID and method. Absent if the store does not
-   * know the holder, or does not report it promptly.
+   * The `label` of the lock's holder, for logging: by default its host name, process ID and method.
+   * Absent if the store does not know the holder, or does not report it promptly.
    */
   declare readonly holder?: string;
 
@@ -101,8 +103,8 @@ export class LockTimeoutError extends LockHttpError {
 }
 
 /**
- * Thrown if the store is unreachable, responds too slowly or rejects requests, so that the state of the lock is unknown. The HTTP
- * status is 503.
+ * Thrown if the store is unreachable, responds too slowly or rejects requests, so that the state of the lock is
+ * unknown. The HTTP status is 503.
  */
 export class LockUnavailableError extends LockHttpError {
   readonly code = 'LOCK_UNAVAILABLE';
@@ -112,7 +114,9 @@ export class LockUnavailableError extends LockHttpError {
   }
 }
 
-/** Thrown if a lock was lost while it was held. The critical section may have overlapped with that of the next holder. */
+/**
+ * Thrown if a lock was lost while it was held. The critical section may have overlapped with that of the next holder.
+ */
 export class LockLostError extends LockError {
   readonly code = 'LOCK_LOST';
   /** Why the lock was lost. */
@@ -126,7 +130,10 @@ export class LockLostError extends LockError {
     if (result !== undefined) this.result = result;
   }
 
-  /** Returns a copy for `JSON.stringify()`. BigInts in `result` become strings, and a `result` that cannot be serialised is omitted. */
+  /**
+   * Returns a copy for `JSON.stringify()`. BigInts in `result` become strings, and a `result` that cannot be
+   * serialised is omitted.
+   */
   toJSON(): object {
     return { ...this, result: jsonOf(this.result) };
   }
@@ -154,8 +161,8 @@ const LOST_BECAUSE: Record<LockLostReason, string> = {
 };
 
 /**
- * Thrown if a concurrent write caused a conflict: in every attempt of the strategy `'optimistic'`, in `updateVersioned()`, or in
- * the transaction passed to `acquireWithin()`. The HTTP status is 409.
+ * Thrown if a concurrent write caused a conflict: in every attempt of the strategy `'optimistic'`, in
+ * `updateVersioned()`, or in the transaction passed to `acquireWithin()`. The HTTP status is 409.
  */
 export class LockConflictError extends LockHttpError {
   readonly code = 'LOCK_CONFLICT';
@@ -174,8 +181,9 @@ export class LockConflictError extends LockHttpError {
 }
 
 /**
- * Thrown if the lock's transaction was rolled back, or if the result of its commit is unknown. If the database rejects the commit
- * because of the data, for example for a deferred constraint, the call rejects with the database's error instead.
+ * Thrown if the lock's transaction was rolled back, or if the result of its commit is unknown. If the database
+ * rejects the commit because of the data, for example for a deferred constraint, the call rejects with the database's
+ * error instead.
  */
 export class LockTransactionError extends LockError {
   readonly code = 'LOCK_TRANSACTION';
@@ -183,7 +191,8 @@ export class LockTransactionError extends LockError {
    * The state of the transaction's writes:
    *
    * - `'rolledBack'`: nothing was written.
-   * - `'unknown'`: all writes may have been committed, or only some if the critical section ended the transaction itself.
+   * - `'unknown'`: all writes may have been committed, or only some if the critical section ended the
+   *   transaction itself.
    */
   readonly outcome: 'rolledBack' | 'unknown';
 
@@ -194,8 +203,8 @@ export class LockTransactionError extends LockError {
 }
 
 /**
- * Thrown if a critical section would deadlock with itself: it awaits a call that acquires the same key without `reentrant: true`,
- * or that upgrades its shared lock to an exclusive lock.
+ * Thrown if a critical section would deadlock with itself: it awaits a call that acquires the same key without
+ * `reentrant: true`, or that upgrades its shared lock to an exclusive lock.
  */
 export class LockReentryError extends LockError {
   readonly code = 'LOCK_REENTRY';
@@ -233,8 +242,8 @@ export class LockNotReadyError extends LockError {
 }
 
 /**
- * Thrown if a lock cannot be acquired because the application is shutting down. The HTTP status is 503, so clients can retry. The
- * error's `name` is `'LockNotReadyError'`.
+ * Thrown if a lock cannot be acquired because the application is shutting down.
+ * The HTTP status is 503, so clients can retry. The error's `name` is `'LockNotReadyError'`.
  */
 export class LockShutdownError extends LockNotReadyError {
   /** The HTTP status code of the response. */
@@ -263,7 +272,8 @@ const CLASSES = {
   LockNotReadyError,
 };
 for (const [name, type] of Object.entries(CLASSES)) {
-  // Restore the names, because minifiers rename classes. The prototype needs one too: `stack` is captured before `this.name` is set.
+  // Restore the names, because minifiers rename classes.
+  // The prototype needs one too: `stack` is captured before `this.name` is set.
   Object.defineProperty(type, 'name', { value: name, configurable: true });
   Object.defineProperty(type.prototype, 'name', { value: name, writable: true, configurable: true });
   sameInAllCopies(name, type);

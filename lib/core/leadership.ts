@@ -38,14 +38,18 @@ export class Leadership {
     this.#ended = this.#run(key, work).then(campaign.onEnd);
   }
 
-  /** Whether this process is the leader. Compares the local clock with the lock's deadline, and does not query the store. */
+  /**
+   * Whether this process is the leader. Compares the local clock with the lock's deadline, and does not
+   * query the store.
+   */
   get isLeader(): boolean {
     return this.#lock?.held === true && !this.#lock.signal.aborted;
   }
 
   /**
-   * Leaves the election permanently. If this process is the leader, aborts `lock.signal` and resolves when the work has finished
-   * and another process can take over. Resolves immediately if called from the work itself. This method is idempotent.
+   * Leaves the election permanently. If this process is the leader, aborts `lock.signal` and resolves when the work
+   * has finished and another process can take over. Resolves immediately if called from the work itself. This method
+   * is idempotent.
    */
   stop(): Promise<void> {
     this.#stopping.abort();
@@ -99,7 +103,10 @@ export class Leadership {
   }
 }
 
-/** Checks whether the work failed only because its signal aborted. That needs no warning, since a lost lock is already logged. */
+/**
+ * Checks whether the work failed only because its signal aborted.
+ * That needs no warning, since a lost lock is already logged.
+ */
 function isAbort(error: unknown): boolean {
   if (error instanceof LockLostError) return true;
   const name = String((error as Error | null)?.name);

@@ -1,5 +1,5 @@
-// The metadata that `lib/nest` attaches to the function that it passes to `LockService.run`. The decorator and the service can belong to
-// different copies of nestlock, so the property names are fixed within a minor version.
+// The metadata that `lib/nest` attaches to the function that it passes to `LockService.run`. The decorator and the
+// service can belong to different copies of nestlock, so the property names are fixed within a minor version.
 
 /** Describes the decorated method that runs as a critical section. */
 export interface LockedBy {
@@ -7,9 +7,15 @@ export interface LockedBy {
   readonly where: string;
   /** The key template, which events report as their `name`. */
   readonly template?: string | undefined;
-  /** Whether the keys come from a key template. If so, `run` skips its check for missing values, such as in `order:undefined`. */
+  /**
+   * Whether the keys come from a key template.
+   * If so, `run` skips its check for missing values, such as in `order:undefined`.
+   */
   readonly hasFilledKeys?: boolean;
-  /** Whether a `LockTimeoutError` never reaches the caller, as in `tryRun`. If so, nestlock does not look up the holder for its message. */
+  /**
+   * Whether a `LockTimeoutError` never reaches the caller, as in `tryRun`.
+   * If so, nestlock does not look up the holder for its message.
+   */
   readonly isQuiet?: boolean;
   /** Whether the lock belongs to `@OncePerTick`. If so, tracing does not report a busy lock as an error. */
   readonly isJob?: boolean;
@@ -20,12 +26,21 @@ export interface LockedBody {
   method?: LockedBy;
   /** Returns whether any code waits for the method's promise: see `ReentryRule.watch`. */
   isTaken?: () => boolean;
-  /** Whether the lock stays held after the function has returned, until the request's interceptors have finished: see `RetainedLocks`. */
+  /**
+   * Whether the lock stays held after the function has returned, until the request's interceptors have finished: see
+   * `RetainedLocks`.
+   */
   retains?: boolean;
-  /** Whether the function runs the request handler itself. With several lock decorators, only the innermost lock's function does. */
+  /**
+   * Whether the function runs the request handler itself.
+   * With several lock decorators, only the innermost lock's function does.
+   */
   isHandler?: boolean;
   requester?: Requester | undefined;
-  /** Receives the function that records the success of `once`, and calls it only if the whole request succeeds. Await the result. */
+  /**
+   * Receives the function that records the success of `once`, and calls it only if the whole request succeeds.
+   * Await the result.
+   */
   deferRecord?: ((record: () => Promise<void>) => unknown) | undefined;
 }
 
@@ -33,6 +48,9 @@ export interface LockedBody {
 export interface Requester {
   /** Whether `goneSignal` is aborted. */
   readonly isGone: boolean;
-  /** Aborts when the client disconnects. Creating an `AbortSignal` is expensive, so read it only if the call has to wait. */
+  /**
+   * Aborts when the client disconnects. Creating an `AbortSignal` is expensive, so read it only if the
+   * call has to wait.
+   */
   readonly goneSignal: AbortSignal;
 }

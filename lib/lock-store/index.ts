@@ -1,6 +1,8 @@
-// Adapts a backend to the `LockStore` of `@nestjs/locks`. The adapter keeps no state: holder ids are derived from the owner.
+// Adapts a backend to the `LockStore` of `@nestjs/locks`.
+// The adapter keeps no state: holder ids are derived from the owner.
 // - `acquire` uses the owner's id prefix with a random suffix, so a second call by the same owner finds the lock held.
-// - `renew` and `release` find the lock by that prefix, with `LockBackend.resume`. The store then compares the owner and checks the expiry.
+// - `renew` and `release` find the lock by that prefix, with `LockBackend.resume`.
+//   The store then compares the owner and checks the expiry.
 import { createHash, randomUUID } from 'node:crypto';
 import { type Claim, holderPrefixOf, type LockBackend } from '../core/backend';
 import { checkCapability } from '../core/capabilities';
@@ -16,7 +18,10 @@ import { BackendUse } from '../core/shutdown/backend-use';
 /** Options of `lockStore()`. */
 export type LockStoreOptions = OrUndefined<Pick<LockServiceOptions, 'prefix'>>;
 
-/** The `LockStore` of `@nestjs/locks`, with Nest's lifecycle hooks. Calls reject with `LockUnavailableError` if the store is unavailable. */
+/**
+ * The `LockStore` of `@nestjs/locks`, with Nest's lifecycle hooks.
+ * Calls reject with `LockUnavailableError` if the store is unavailable.
+ */
 export interface LockStore {
   /** Acquires the lock for `ttl` ms, unless it is held, even by the same owner. */
   acquire(
@@ -38,10 +43,11 @@ export interface LockStore {
 const RELEASE_TTL = 5_000;
 
 /**
- * Creates a store for `@nestjs/locks`. Its locks exclude those of nestlock with the same key and `prefix`. Return the store from a
- * provider, so that Nest opens and closes it.
+ * Creates a store for `@nestjs/locks`. Its locks exclude those of nestlock with the same key and `prefix`.
+ * Return the store from a provider, so that Nest opens and closes it.
  *
- * @throws LockConfigError if an option is invalid, or with ZooKeeper and the SQL strategies `'transaction'` and `'optimistic'`
+ * @throws LockConfigError if an option is invalid, or with ZooKeeper and the SQL strategies `'transaction'` and
+ *   `'optimistic'`
  * @example
  * const store = lockStore(redisBackend(url));
  * locksStorage.registerSource(store);
@@ -59,7 +65,8 @@ export function lockStore(backend: LockBackend, options: LockStoreOptions = {}):
 
     const holder = ownerPrefix(owner, key) + (suffix ?? '0'.repeat(12));
     const details = { holder, isRepeated: suffix === undefined }; // `renew` may shorten the lock
-    return new OwnClaim(settings.prefix + key, { ...defaults, ttl, minHold: ttl }, details); // `minHold`: outlives the process
+    // `minHold` makes the lock outlive the process.
+    return new OwnClaim(settings.prefix + key, { ...defaults, ttl, minHold: ttl }, details);
   };
 
   return {

@@ -20,12 +20,14 @@ const MESSAGES: Record<string, string> = {
 const RETRY_AFTER = '1';
 
 /**
- * Maps lock errors to responses: `LockTimeoutError` (423, or `busyStatus`), `LockConflictError` (409), `LockUnavailableError` and
- * `LockShutdownError` (503). The response has a `Retry-After` header and does not contain the key. A GraphQL client receives the same
- * message, and `extensions.code`. Other errors are not caught. Logs the cause of a 503, at a bounded rate, and each message that is lost.
+ * Maps lock errors to responses: `LockTimeoutError` (423, or `busyStatus`), `LockConflictError` (409),
+ * `LockUnavailableError` and `LockShutdownError` (503). The response has a `Retry-After` header and does not contain
+ * the key. A GraphQL client receives the same message, and `extensions.code`. Other errors are not caught. Logs the
+ * cause of a 503, at a bounded rate, and each message that is lost.
  *
- * `LockModule` registers this filter globally unless `exceptionFilter` is `false`. Nest does not apply global filters to gateways or to
- * the message handlers of hybrid applications: put `@UseFilters(LockExceptionFilter)` on those classes.
+ * `LockModule` registers this filter globally unless `exceptionFilter` is `false`. Nest does not apply global
+ * filters to gateways or to the message handlers of hybrid applications: put `@UseFilters(LockExceptionFilter)` on
+ * those classes.
  */
 @Injectable()
 @Catch(LockTimeoutError, LockUnavailableError, LockConflictError, LockShutdownError)
@@ -59,7 +61,10 @@ export class LockExceptionFilter implements ExceptionFilter<TemporaryError> {
   }
 }
 
-/** Copies the error with its class and properties, since GraphQL servers send `message`, `extensions` and sometimes `stack` to clients. */
+/**
+ * Copies the error with its class and properties, since GraphQL servers send `message`, `extensions` and sometimes
+ * `stack` to clients.
+ */
 function forGraphql(cause: TemporaryError, message: string | undefined): Error {
   const error = new Error(message, { cause });
   Object.setPrototypeOf(error, Object.getPrototypeOf(cause) as object);
@@ -72,7 +77,10 @@ interface WsClient {
   emit?(event: string, data: unknown): void;
 }
 
-/** Sends the error as Nest's own filter does. Native WebSockets need `send`, since their `emit` only calls local listeners. */
+/**
+ * Sends the error as Nest's own filter does.
+ * Native WebSockets need `send`, since their `emit` only calls local listeners.
+ */
 function emit(client: WsClient, data: unknown): void {
   if (typeof client.readyState === 'number' && client.send) client.send(JSON.stringify({ event: 'exception', data }));
   else client.emit?.('exception', data);

@@ -9,20 +9,22 @@ import { checkInstance } from './container/lock.tokens';
 /** Options of `LockModule.forRoot()`, and the result of a `forRootAsync()` factory. */
 export interface LockModuleOptions extends Omit<LockServiceOptions, 'busyStatus'> {
   /**
-   * The backend that stores the locks, such as `redisBackend(url)`. Default: `memoryBackend()`, with a warning that it does not exclude
-   * other processes. An explicit `undefined`, for example from an unset environment variable, throws `LockConfigError`.
+   * The backend that stores the locks, such as `redisBackend(url)`. Default: `memoryBackend()`, with a warning that it
+   * does not exclude other processes. An explicit `undefined`, for example from an unset environment variable, throws
+   * `LockConfigError`.
    */
   backend?: LockBackend;
   /**
-   * Registers `LockExceptionFilter` globally. `{ busyStatus }` also changes the HTTP status of `LockTimeoutError` from 423. Default: `true`.
-   * Set `false` if your own `APP_FILTER` handles lock errors, because Nest tries the filters of imported modules first. Filters from
-   * `@UseFilters` and `app.useGlobalFilters()` always take precedence.
+   * Registers `LockExceptionFilter` globally. `{ busyStatus }` also changes the HTTP status of `LockTimeoutError`
+   * from 423. Default: `true`. Set `false` if your own `APP_FILTER` handles lock errors, because Nest tries the filters
+   * of imported modules first. Filters from `@UseFilters` and `app.useGlobalFilters()` always take precedence.
    */
   exceptionFilter?: boolean | { busyStatus?: number };
   /**
-   * Whether `LockInterceptor` is registered as the first global interceptor. Default: `true`. Set `false` on every `LockModule` if your
-   * `@Sse` routes or custom transports behave differently with any global interceptor. The lock of a handler then does not cover global
-   * interceptors, and `{req.…}` keys work only in locked handlers and in handlers with `@UseInterceptors(LockInterceptor)`.
+   * Whether `LockInterceptor` is registered as the first global interceptor. Default: `true`. Set `false` on every
+   * `LockModule` if your `@Sse` routes or custom transports behave differently with any global interceptor. The lock of
+   * a handler then does not cover global interceptors, and `{req.…}` keys work only in locked handlers and in handlers
+   * with `@UseInterceptors(LockInterceptor)`.
    */
   globalInterceptor?: boolean;
 }
@@ -37,7 +39,10 @@ export interface LockOptionsFactory {
 export interface LockModuleExtras {
   /** Names an additional `LockModule` registration, for example for a second backend. Default: none. */
   instance?: string | undefined;
-  /** Makes the module available everywhere. With `false`, import it in one of your modules and re-export it. Default: `true`. */
+  /**
+   * Makes the module available everywhere. With `false`, import it in one of your modules and re-export it.
+   * Default: `true`.
+   */
   isGlobal?: boolean;
 }
 

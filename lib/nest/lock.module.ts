@@ -34,12 +34,13 @@ import { useGuardForRoutes } from './requests/route-guard';
 import { warnOfSameKeys } from './checks/same-keys';
 
 /**
- * Provides `LockService`, and enables `@DistributedLock` in every class that Nest creates. Import it in the root module:
- * `LockModule.forRoot({ backend: redisBackend(url) })`. The module is global unless `isGlobal` is `false`.
+ * Provides `LockService`, and enables `@DistributedLock` in every class that Nest creates. Import it in the root
+ * module: `LockModule.forRoot({ backend: redisBackend(url) })`. The module is global unless `isGlobal` is `false`.
  *
  * For a second backend or other defaults, register a named module: `LockModule.forRoot({ instance: 'ledger', … })`.
  *
- * Call `app.enableShutdownHooks()`. Otherwise, SIGTERM terminates the process at once, and its locks stay held until their `ttl` expires.
+ * Call `app.enableShutdownHooks()`. Otherwise, SIGTERM terminates the process at once, and its locks stay held until
+ * their `ttl` expires.
  */
 @Module({})
 export class LockModule
@@ -60,9 +61,9 @@ export class LockModule
   }
 
   /**
-   * Configures the module with options from a factory: `useFactory` with `inject`, or `useClass` or `useExisting` with a
-   * `LockOptionsFactory`. Pass `instance` and `isGlobal` next to the factory, not in its result. If the factory returns invalid options,
-   * startup fails with a `LockConfigError`.
+   * Configures the module with options from a factory: `useFactory` with `inject`, or `useClass` or `useExisting` with
+   * a `LockOptionsFactory`. Pass `instance` and `isGlobal` next to the factory, not in its result. If the factory
+   * returns invalid options, startup fails with a `LockConfigError`.
    *
    * @throws LockConfigError if there is not exactly one factory
    */
@@ -101,7 +102,10 @@ export class LockModule
     }
   }
 
-  /** Removes the global interceptor from HTTP routes that do not need it. Nest calls this method just before it builds the routes. */
+  /**
+   * Removes the global interceptor from HTTP routes that do not need it.
+   * Nest calls this method just before it builds the routes.
+   */
   configure(_consumer: MiddlewareConsumer): void {
     this.restoreInterceptor ??= useGuardForRoutes(this.config!, this.interceptor!);
   }
@@ -140,15 +144,17 @@ export class LockModule
   }
 
   /**
-   * Adds lifecycle hooks to every module, so that leaders and jobs start last at boot, and stop first at shutdown. Hooks on
-   * `LockModule` itself could run too early or too late: Nest runs the hooks module by module, in an order that depends on its version.
+   * Adds lifecycle hooks to every module, so that leaders and jobs start last at boot, and stop first at shutdown.
+   * Hooks on `LockModule` itself could run too early or too late: Nest runs the hooks module by module, in an order
+   * that depends on its version.
    */
   private addHooks(): void {
     const { modules, ref, locks } = this;
     const deepestFirst = [...modules.values()].sort((a, b) => b.distance - a.distance);
     const root = deepestFirst.at(-1);
 
-    // Leaders must resign before any of the application's `onModuleDestroy` hooks runs, since such a hook may wait for a leader's work.
+    // Leaders must resign before any of the application's `onModuleDestroy` hooks runs, since such a hook may wait for
+    // a leader's work.
     const onModuleDestroy = (): void => {
       locks?.resign?.();
       jobsOf.get(locks!)?.stop();
@@ -160,7 +166,8 @@ export class LockModule
       catchUpJobs(modules, ref, root!.instance as object);
     };
 
-    // The first `onModuleInit` hook runs after Nest has built the routes, and before `GraphQLModule` builds the resolvers.
+    // The first `onModuleInit` hook runs after Nest has built the routes, and before `GraphQLModule` builds
+    // the resolvers.
     const onModuleInit = (): void => {
       this.restoreInterceptor?.();
       this.restoreInterceptor = undefined;
@@ -178,7 +185,10 @@ export class LockModule
     }
   }
 
-  /** Rejects a second `LockModule` registration with the same name, since the locks of the two would not exclude each other. */
+  /**
+   * Rejects a second `LockModule` registration with the same name, since the locks of the two would not
+   * exclude each other.
+   */
   private checkUnique(): void {
     const { instance } = this.ref;
     const token = getServiceRefToken(instance);

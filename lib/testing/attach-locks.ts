@@ -4,8 +4,9 @@ import { checkInstance } from '../nest/container/lock.tokens';
 import { attachRef, type Locks, LockServiceRef } from '../nest/container/lock-service-ref';
 
 /**
- * Attaches a `LockService` to an object that Nest did not create, so that its decorated methods work, for example in a unit test.
- * With `memoryBackend()` or `TestLockBackend`, a direct call of a method with `@OncePerTick` then runs at any time of day.
+ * Attaches a `LockService` to an object that Nest did not create, so that its decorated methods work, for example in a
+ * unit test. With `memoryBackend()` or `TestLockBackend`, a direct call of a method with `@OncePerTick` then runs at
+ * any time of day.
  *
  * @param locks - a `LockService`, or a mock with a `run()` method
  * @param instance - the `instance` option of the decorators. Omit it for the default module

@@ -34,8 +34,8 @@ const ALL_CASES = [
 ];
 
 /**
- * Returns the conformance test cases that a backend with these capabilities must pass. The cases work with any test runner. Each
- * case uses its own keys, opens and closes its backends, and fails if it leaves anything in the store.
+ * Returns the conformance test cases that a backend with these capabilities must pass. The cases work with any test
+ * runner. Each case uses its own keys, opens and closes its backends, and fails if it leaves anything in the store.
  *
  * @example
  * import { lockBackendCases, type LockBackendHarness } from 'nestlock/testing';

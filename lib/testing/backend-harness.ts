@@ -1,19 +1,22 @@
 import type { LockBackend } from '../core/backend';
 
 /**
- * An optional feature of a backend. If a backend lacks a feature, the conformance cases check the behaviour that is described
- * under "Without it".
+ * An optional feature of a backend. If a backend lacks a feature, the conformance cases check the behaviour that is
+ * described under "Without it".
  *
- * - `'acquire'`: a grant excludes other holders. Without it, the backend is optimistic, and `release()` detects conflicts.
+ * - `'acquire'`: a grant excludes other holders.
+ *   Without it, the backend is optimistic, and `release()` detects conflicts.
  * - `'shared'`: the backend grants shared claims. Without it, they reject with `LockConfigError`.
- * - `'permits'`: the backend limits the number of shared holders. Without it, such claims reject with `LockConfigError`.
+ * - `'permits'`: the backend limits the number of shared holders.
+ *   Without it, such claims reject with `LockConfigError`.
  * - `'fifo'`: waiters from different processes are served in order. Without it, all waiters are served, in any order.
  * - `'handoff'`: a grant can reserve several consecutive fencing tokens. Without it, every grant has exactly one token.
- * - `'leases'`: a grant that is not renewed expires after its TTL, even if its process is alive. Without it, a grant lasts as long
- *   as the session of its process.
- * - `'fair'`: shared claims wait behind earlier exclusive claims. Implied by `'fifo'`. Without it, readers can starve a writer.
- * - `'reacquire'`: a holder can acquire its lock again without waiting, and the TTL of the new claim applies. Without it, a lock
- *   with `minHold` may stay held longer after a shutdown.
+ * - `'leases'`: a grant that is not renewed expires after its TTL, even if its process is alive.
+ *   Without it, a grant lasts as long as the session of its process.
+ * - `'fair'`: shared claims wait behind earlier exclusive claims. Implied by `'fifo'`.
+ *   Without it, readers can starve a writer.
+ * - `'reacquire'`: a holder can acquire its lock again without waiting, and the TTL of the new claim applies.
+ *   Without it, a lock with `minHold` may stay held longer after a shutdown.
  */
 export type LockBackendCapability =
   'acquire' | 'shared' | 'permits' | 'fifo' | 'handoff' | 'leases' | 'fair' | 'reacquire';
@@ -21,26 +24,27 @@ export type LockBackendCapability =
 /** Gives the conformance cases access to a store, and control over its clock and connections. */
 export interface LockBackendHarness {
   /**
-   * The TTL of locks that expire during a case, in ms. Choose it as short as the store allows, but much longer than any stall of
-   * the test machine: 2,000 to 3,000 for a database server, or a third of the session timeout for a store with sessions.
+   * The TTL of locks that expire during a case, in ms. Choose it as short as the store allows, but much longer than
+   * any stall of the test machine: 2,000 to 3,000 for a database server, or a third of the session timeout for a store
+   * with sessions.
    */
   readonly ttl: number;
 
   /**
-   * The TTL of locks that are renewed during a case, in ms. Set it if the test machine can stall for longer than `ttl`. A higher
-   * value makes these cases slower. Default: `ttl`.
+   * The TTL of locks that are renewed during a case, in ms. Set it if the test machine can stall for longer than `ttl`.
+   * A higher value makes these cases slower. Default: `ttl`.
    */
   readonly renewedTtl?: number;
 
   /**
-   * The maximum number of locks that one backend can hold at the same time, at least 16. Set it if each lock needs a connection.
-   * Default: 120.
+   * The maximum number of locks that one backend can hold at the same time, at least 16.
+   * Set it if each lock needs a connection. Default: 120.
    */
   readonly maxHolds?: number;
 
   /**
-   * Creates a backend on the same store, to simulate another process. The case opens and closes the backend. For an in-process
-   * store, this method can return the same object each time.
+   * Creates a backend on the same store, to simulate another process. The case opens and closes the backend.
+   * For an in-process store, this method can return the same object each time.
    */
   connect(): Promise<LockBackend>;
 
@@ -54,8 +58,8 @@ export interface LockBackendHarness {
   advance(ms: number): Promise<void>;
 
   /**
-   * Lists everything that remains in the store, such as holders, waiters, nodes, rows and timers. The list must be empty after
-   * every case. Omit data that is meant to outlive a lock, such as fencing tokens.
+   * Lists everything that remains in the store, such as holders, waiters, nodes, rows and timers.
+   * The list must be empty after every case. Omit data that is meant to outlive a lock, such as fencing tokens.
    */
   residue(): Promise<readonly string[]>;
 }

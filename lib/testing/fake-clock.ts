@@ -35,7 +35,9 @@ export class FakeClock implements Clock {
     this.#timers.delete(timer as FakeTimer);
   }
 
-  /** Advances the clock by `ms` milliseconds. Fires the due timers in order, and lets promises settle after each timer. */
+  /**
+   * Advances the clock by `ms` milliseconds. Fires the due timers in order, and lets promises settle after each timer.
+   */
   async advance(ms: number): Promise<void> {
     const until = this.#now + toMs(ms);
     await settle();

@@ -11,10 +11,12 @@ export interface Fault {
   /** Delays the reply by this many milliseconds. */
   readonly delayReply?: number;
   /**
-   * Drops a message. The call rejects with `LockUnavailableError`, or a renewal resolves with `undefined` for each grant.
+   * Drops a message. The call rejects with `LockUnavailableError`, or a renewal resolves with `undefined`
+   * for each grant.
    *
    * - `'request'`: the request does not reach the store.
-   * - `'reply'`: the store executes the request, but the reply is lost. A lock that was granted stays held until its TTL expires.
+   * - `'reply'`: the store executes the request, but the reply is lost.
+   *   A lock that was granted stays held until its TTL expires.
    */
   readonly lose?: 'request' | 'reply';
   /** Rejects the request with this error before it reaches the store. */
@@ -36,8 +38,8 @@ export interface BackendFaults {
 }
 
 /**
- * Wraps a backend and injects faults. Use it to test how an application handles a store that is slow, is unreachable or loses
- * replies.
+ * Wraps a backend and injects faults. Use it to test how an application handles a store that is slow, is unreachable or
+ * loses replies.
  *
  * @param faults - the faults to inject. The object is read on every request, so a test can change it at any time
  * @throws LockConfigError if `faults` has an unknown property

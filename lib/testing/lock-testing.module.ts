@@ -16,15 +16,18 @@ export interface LockTestingModuleOptions extends Omit<LockModuleOptions, 'backe
  * Replaces `LockModule` in tests. Locks behave as usual, but use an in-memory `TestLockBackend` that the test controls.
  *
  * @example
- * const app = await Test.createTestingModule({ imports: [LockTestingModule.forRoot()], providers: [TicketService] }).compile();
+ * const app = await Test.createTestingModule({
+ *   imports: [LockTestingModule.forRoot()],
+ *   providers: [TicketService],
+ * }).compile();
  * await app.get(TestLockBackend).holdElsewhere('event:7');
  * await expect(app.get(TicketService).reserve('7', 2)).rejects.toThrow(LockTimeoutError);
  */
 @Module({})
 export class LockTestingModule {
   /**
-   * Registers the providers of `LockModule.forRoot()`, and a `TestLockBackend` with its class as the injection token. With several
-   * named modules, get the backend of each with `app.get(getLockBackendToken(instance))`.
+   * Registers the providers of `LockModule.forRoot()`, and a `TestLockBackend` with its class as the injection token.
+   * With several named modules, get the backend of each with `app.get(getLockBackendToken(instance))`.
    *
    * @throws LockConfigError if an option is invalid
    */

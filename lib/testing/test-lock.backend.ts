@@ -36,7 +36,9 @@ export interface ElsewhereOptions {
   readonly mode?: LockMode;
   /** The maximum number of shared holders. Default: no limit. */
   readonly permits?: number;
-  /** Expires the lock after this many milliseconds, as if its holder had crashed. Default: held until it is released. */
+  /**
+   * Expires the lock after this many milliseconds, as if its holder had crashed. Default: held until it is released.
+   */
   readonly ttl?: number;
 }
 
@@ -45,8 +47,8 @@ const { mode, permits } = CALL_OPTIONS.run;
 const ELSEWHERE = { mode, permits, ttl: option(duration(0), MAX_TIMER_MS) };
 
 /**
- * An in-memory backend for application tests. It simulates locks that other processes hold, lost and expired locks, and store
- * outages. The methods that control and observe it take keys without the module's prefix.
+ * An in-memory backend for application tests. It simulates locks that other processes hold, lost and expired locks, and
+ * store outages. The methods that control and observe it take keys without the module's prefix.
  *
  * @example
  * const backend = new TestLockBackend();
@@ -107,7 +109,9 @@ export class TestLockBackend implements LockBackend {
     };
   }
 
-  /** Takes the lock away from the application. `lock.signal` aborts immediately, with a `LockLostError` (`'stolen'`). */
+  /**
+   * Takes the lock away from the application. `lock.signal` aborts immediately, with a `LockLostError` (`'stolen'`).
+   */
   lose(key: string): void {
     for (const grant of this.#grantsOf(key, this.#local)) {
       grant.lose({ reason: 'stolen' }); // before forget(), which may grant the lock to the next waiter
@@ -116,8 +120,8 @@ export class TestLockBackend implements LockBackend {
   }
 
   /**
-   * Expires the lock in the store, so that the next waiter acquires it. The holder is not notified: it detects the loss at its next
-   * renewal, in `assertHeld()` after the TTL, or on release.
+   * Expires the lock in the store, so that the next waiter acquires it. The holder is not notified: it detects the loss
+   * at its next renewal, in `assertHeld()` after the TTL, or on release.
    */
   expire(key: string): void {
     for (const grant of this.#grantsOf(key, this.#local, this.#elsewhere)) grant.forget();
@@ -134,8 +138,9 @@ export class TestLockBackend implements LockBackend {
   }
 
   /**
-   * Returns the application's claims (its requests to acquire the lock) for the key, in order. There can be fewer claims than
-   * callers, because callers that wait for the same lock in one process share a claim and can hand the lock off to each other.
+   * Returns the application's claims (its requests to acquire the lock) for the key, in order. There can be fewer
+   * claims than callers, because callers that wait for the same lock in one process share a claim and can hand the lock
+   * off to each other.
    */
   asked(key: string): readonly Claim[] {
     return this.#asked.filter((claim) => claim.key === this.#prefix + key);

@@ -19,21 +19,27 @@ export interface UrlFormat {
 /** Splits a URL into its scheme, its authority and the rest (path and parameters). */
 const PARTS = /^(?<scheme>[a-z][\w+.-]*):\/\/(?<authority>[^/?#]*)(?<rest>.*)$/is;
 
-/** Matches a missing value in a URL: an interpolated `undefined`, `null`, `NaN` or `[object …]`, or an unexpanded `${VARIABLE}`. */
+/**
+ * Matches a missing value in a URL: an interpolated `undefined`, `null`, `NaN` or `[object …]`, or an unexpanded
+ * `${VARIABLE}`.
+ */
 const UNSET = /(?<=^|[/:@])(?:undefined|null|NaN)(?=[/:@]|$)|\[object \w+\]|\$\{\w*\}/;
 
 /** Matches an unexpanded placeholder in a host: `$HOST`, `{{host}}`, `<host>`. */
 const PLACEHOLDER = /\$\{?\w+\}?|\{.*\}|<.*>/s;
 
-/** Redacts an invalid URL for error messages. Keeps only the scheme or a prefix such as `URL=`, since the rest may contain a password. */
+/**
+ * Redacts an invalid URL for error messages.
+ * Keeps only the scheme or a prefix such as `URL=`, since the rest may contain a password.
+ */
 export function withoutPassword(value: unknown): unknown {
   if (typeof value !== 'string' || butGot(value).endsWith('?') || /^[\w.-]+:\d+$/.test(value)) return value;
   return value.replace(/^\s*((?:jdbc:)?[a-z][\w+.-]*\s*:\s*\/\/?|\w+[ =](?=["']?\w+:\/\/))?.*$/is, '$1…');
 }
 
 /**
- * Returns a check that normalises a user-supplied URL for the driver. The check throws a LockConfigError that names the cause, and omits
- * every part of the URL that could be a password.
+ * Returns a check that normalises a user-supplied URL for the driver.
+ * The check throws a LockConfigError that names the cause, and omits every part of the URL that could be a password.
  */
 export function connectionUrl(format: UrlFormat): Check<string> {
   return (name, value) => {
@@ -53,7 +59,8 @@ export function connectionUrl(format: UrlFormat): Check<string> {
     checkParts(name, { credentials, host, rest });
 
     const url = `${known}://${authority}${rest}`.replace(/%(?![\da-f]{2})/gi, '%25');
-    // Encode "@" in a password. Otherwise the MongoDB driver treats the rest of the password as the host, and shows it in errors.
+    // Encode "@" in a password. Otherwise the MongoDB driver treats the rest of the password as the host, and
+    // shows it in errors.
     if (format.allowsSeveralHosts) return url.replace(/(?<=^[^/]*\/\/[^/?]*)@(?=[^/?]*@)/g, '%40');
 
     if (host.includes(',')) {
@@ -95,13 +102,18 @@ function partsOf(text: string): { readonly scheme: string; readonly authority: s
   return { scheme, authority, rest };
 }
 
-/** Returns whether the part after the host has `@` outside a parameter value: a sign of an unencoded user, password or database. */
+/**
+ * Returns whether the part after the host has `@` outside a parameter value: a sign of an unencoded user,
+ * password or database.
+ */
 function hasUnencodedDelimiter(rest: string): boolean {
   const [path = '', query = ''] = rest.split(/\?(.*)/s, 2);
   return path.includes('@') || /#.*@/s.test(query) || query.split('&').some((parameter) => /^[^=]*@/.test(parameter));
 }
 
-/** Removes nestlock's own parameters, which the driver does not know, from a URL. Returns them with the remaining URL. */
+/**
+ * Removes nestlock's own parameters, which the driver does not know, from a URL. Returns them with the remaining URL.
+ */
 export function takeParameters(
   url: string,
   isOurs: (name: string) => boolean = () => true,

@@ -10,9 +10,9 @@ interface DriverPackage {
   /** The major versions that the backend is tested with, oldest first. */
   readonly versions: readonly string[];
   /**
-   * Loads the package or its package.json. On an error, returns the result of `fail`. Implementations must call `require` with a string
-   * literal, which bundlers and Jest look for. They must do so inside `try`, so that bundlers tolerate a missing package: users who pass
-   * their own client do not need it.
+   * Loads the package or its package.json. On an error, returns the result of `fail`. Implementations must call
+   * `require` with a string literal, which bundlers and Jest look for. They must do so inside `try`, so that bundlers
+   * tolerate a missing package: users who pass their own client do not need it.
    */
   load(part: 'driver' | 'manifest', fail: (error: unknown) => unknown): unknown;
   /** An alternative to installing the package, suggested if it is missing. */
@@ -52,7 +52,10 @@ export function loadFailure(name: string, error: unknown): { reason: string; isM
   return { reason, isMissing: new RegExp(`Cannot find (module|package) '${name}['/]`).test(reason) };
 }
 
-/** Returns the driver's own class, even for an instance of a subclass, by finding the topmost prototype that defines `method`. */
+/**
+ * Returns the driver's own class, even for an instance of a subclass, by finding the topmost prototype that
+ * defines `method`.
+ */
 export function driverClassOf(instance: object, method: string): new (...args: unknown[]) => unknown {
   let found = instance;
   for (let level: unknown = instance; level; level = Object.getPrototypeOf(level)) {

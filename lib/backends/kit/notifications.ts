@@ -9,18 +9,26 @@ import type { Timeouts } from './timeouts';
 export interface NotificationTransport {
   /** The name of the store, for the warning. */
   readonly store: string;
-  /** `timeout` limits `listen` and the wait for a test notification. The other two are the delays before the next test. All in ms. */
+  /**
+   * `timeout` limits `listen` and the wait for a test notification. The other two are the delays before the next test.
+   * All in ms.
+   */
   readonly times: { readonly timeout: number; readonly afterSuccess: number; readonly afterFailure: number };
   hasWaiters(): boolean;
   /**
-   * Subscribes to notifications, unless already subscribed. Resolves with `false` if a test notification cannot be sent now.
+   * Subscribes to notifications, unless already subscribed.
+   * Resolves with `false` if a test notification cannot be sent now.
    *
    * @param isRetry - whether this call follows a period in which notifications did not work
    */
   listen(isRetry: boolean): Promise<boolean>;
   /** Sends a notification to this process, over a different connection from the subscribed one. */
   send(text: string): Promise<unknown>;
-  /** Handles a failed delivery test. Returns advice if the user should be warned. @param isRepeated - whether the last test failed too */
+  /**
+   * Handles a failed delivery test. Returns advice if the user should be warned.
+   *
+   * @param isRepeated - whether the last test failed too
+   */
   onFailure(error: unknown, isRepeated: boolean): string | undefined;
   /** Called when notifications start or stop arriving. Some may have been lost, so all waiters must retry. */
   onChange(): void;
@@ -33,9 +41,9 @@ export class NoResponseError extends Error {}
 export class NoEchoError extends NoResponseError {}
 
 /**
- * Monitors whether notifications arrive. While there are waiters, it subscribes, sends itself a test notification and waits for it. A
- * successful subscription proves nothing: a proxy or pooler may drop notifications, the user may lack the permission to send them, or the
- * connection may die without an error.
+ * Monitors whether notifications arrive. While there are waiters, it subscribes, sends itself a test notification and
+ * waits for it. A successful subscription proves nothing: a proxy or pooler may drop notifications, the user may lack
+ * the permission to send them, or the connection may die without an error.
  */
 export class Notifications {
   /** Whether the last test notification arrived. Read-only outside this class. */
@@ -63,7 +71,10 @@ export class Notifications {
     if (!this.#nextTest.isSet) void this.test();
   }
 
-  /** Tests whether notifications arrive, unless a test is in progress. Repeats the test periodically while there are waiters. */
+  /**
+   * Tests whether notifications arrive, unless a test is in progress.
+   * Repeats the test periodically while there are waiters.
+   */
   async test(isRetry = false): Promise<void> {
     if (this.#test || this.#isClosed) return;
     const { transport } = this;
@@ -77,7 +88,8 @@ export class Notifications {
       const canTest = await this.#withTimeout(transport.listen(isRetry), noResponse);
       if (canTest && this.#test === test) {
         const echo = new Promise<void>((resolve) => (this.#test!.onEcho = resolve));
-        await this.#withTimeout(transport.send(test.text), noResponse); // a stalled store says nothing about notifications
+        // A stalled store says nothing about notifications.
+        await this.#withTimeout(transport.send(test.text), noResponse);
         if (this.#test !== test) return;
         await this.#withTimeout(echo, () => new NoEchoError(`a test notification did not arrive ${late}`));
       }
@@ -88,7 +100,10 @@ export class Notifications {
     }
   }
 
-  /** Returns whether a notification is one of this instance's tests, which waiters must ignore. Call it for every notification. */
+  /**
+   * Returns whether a notification is one of this instance's tests, which waiters must ignore.
+   * Call it for every notification.
+   */
   isEcho(text: string): boolean {
     if (text === this.#test?.text) this.#test.onEcho?.();
     return text.startsWith(this.#prefix);

@@ -2,7 +2,10 @@ import type { Claim, Grant } from '../../core/backend';
 import { OwnClaim } from '../../core/claim';
 import { withoutAsyncContext } from '../../core/runtime/clock';
 
-/** A claim that awaits the store's reply. It settles once: when the backend resolves or rejects it, or when it is withdrawn. */
+/**
+ * A claim that awaits the store's reply. It settles once: when the backend resolves or rejects it, or when
+ * it is withdrawn.
+ */
 export class PendingClaim {
   readonly result: Promise<Grant | null>;
   isSettled = false;
@@ -11,7 +14,8 @@ export class PendingClaim {
 
   /** @param onWithdraw - called when the claim was withdrawn and `result` has been rejected */
   constructor(claim: Claim, onWithdraw: () => void) {
-    // Create the promise outside the caller's async context, which the promise could otherwise retain while the lock is held.
+    // Create the promise outside the caller's async context, which the promise could otherwise retain while
+    // the lock is held.
     this.result = withoutAsyncContext(
       () =>
         new Promise((resolve, reject) => {

@@ -8,7 +8,8 @@ export async function renewalAnswers(renewals: readonly Promise<number | null>[]
     return undefined;
   };
 
-  // Avoid `Promise.allSettled`: the application may have replaced `Promise` with a library whose results have a different shape.
+  // Avoid `Promise.allSettled`: the application may have replaced `Promise` with a library whose results have a
+  // different shape.
   const answers = await Promise.all(renewals.map((renewal) => renewal.catch(onError)));
   if (errors.length > 0 && errors.length === renewals.length) throw errors[0];
   return answers;

@@ -1,13 +1,17 @@
 import type { Check, Option } from '../../core/input/checks';
 import { LockConfigError } from '../../core/errors';
 
-/** Defines an option that says where to connect. Rejects an explicit `undefined`, which may come from an unset environment variable. */
+/**
+ * Defines an option that says where to connect.
+ * Rejects an explicit `undefined`, which may come from an unset environment variable.
+ */
 export function source<T>(check: Check<T>): Option<T | undefined> {
   return { check, otherwise: undefined, refusesUndefined: true };
 }
 
 /**
- * Checks that `given` says where to connect: with exactly one source option, such as "url", or with the driver's "options" alone.
+ * Checks that `given` says where to connect: with exactly one source option, such as "url", or with the driver's
+ * "options" alone.
  *
  * @param names - the names of the source options. The first is the option that takes the application's own client
  * @throws LockConfigError if the check fails

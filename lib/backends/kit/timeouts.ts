@@ -8,13 +8,18 @@ const BLOCKED_MS = 100;
 
 /** An operation that is abandoned if its response does not arrive in time. */
 export interface Timeout extends Indexed {
-  /** The timeout in ms, or 0 once it has been extended because the event loop was blocked. `Timeouts` sets this field and `due`. */
+  /**
+   * The timeout in ms, or 0 once it has been extended because the event loop was blocked.
+   * `Timeouts` sets this field and `due`.
+   */
   ms: number;
   due: number;
   onTimeout(): void;
 }
 
-/** Tracks response timeouts with one shared timer, because timers are expensive and nearly all timeouts are cancelled. */
+/**
+ * Tracks response timeouts with one shared timer, because timers are expensive and nearly all timeouts are cancelled.
+ */
 export class Timeouts<T extends Timeout = Timeout> {
   readonly pending = new IndexedSet<T>();
   readonly #alarm: Alarm;
@@ -34,7 +39,8 @@ export class Timeouts<T extends Timeout = Timeout> {
 
   stop(timeout: T): void {
     this.pending.delete(timeout);
-    if (this.pending.size === 0) this.#alarm.unref(); // cheaper than stopping the timer, which the next timeout can reuse
+    // `unref` is cheaper than stopping the timer, which the next timeout can reuse.
+    if (this.pending.size === 0) this.#alarm.unref();
   }
 
   /** Calls `onTimeout` after `ms`, like `start`. Returns a function that cancels the timeout. */
@@ -62,7 +68,10 @@ export class Timeouts<T extends Timeout = Timeout> {
     });
   }
 
-  /** Fires the timeouts that are due. `AsyncResource.bind` keeps them out of the async context of the call that started the timer. */
+  /**
+   * Fires the timeouts that are due. `AsyncResource.bind` keeps them out of the async context of the call that
+   * started the timer.
+   */
   readonly #tick = AsyncResource.bind((due: number): void => {
     const now = this.clock.now();
     const wasBlocked = now - due > BLOCKED_MS;

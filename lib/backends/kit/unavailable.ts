@@ -11,7 +11,9 @@ const CA_ADVICE =
   'If it is your own certificate, pass its CA certificate as "ca" in the options "tls" (Redis) or "ssl" (SQL), ' +
   'or in "options" (MongoDB)';
 
-/** TLS error patterns with advice. Sources: https://nodejs.org/api/tls.html#x509-certificate-error-codes and OpenSSL. */
+/**
+ * TLS error patterns with advice. Sources: https://nodejs.org/api/tls.html#x509-certificate-error-codes and OpenSSL.
+ */
 const TLS: readonly (readonly [RegExp, Advice])[] = [
   [
     /RSA public key/,
@@ -41,7 +43,10 @@ const TLS: readonly (readonly [RegExp, Advice])[] = [
   ],
 ];
 
-/** Creates an error with the message `<what>: <cause>. <advice>.`, such as "Redis did not answer: ECONNREFUSED. Start the server." */
+/**
+ * Creates an error with the message `<what>: <cause>. <advice>.`, such as "Redis did not answer: ECONNREFUSED.
+ * Start the server."
+ */
 export function unavailable(what: string, cause?: unknown, advice = adviceForTls(cause)): LockUnavailableError {
   const reason = cause === undefined ? '' : reasonOf(cause);
   const because = reason === '' ? '' : `: ${reason}`;
@@ -55,7 +60,10 @@ export function adviceForTls(error: unknown): string | undefined {
   return advice && adviceText(advice);
 }
 
-/** Adds a hint to a connection error if `options.host` is present but empty, because drivers then fall back to localhost. */
+/**
+ * Adds a hint to a connection error if `options.host` is present but empty, because drivers then fall
+ * back to localhost.
+ */
 export function explainHost(error: unknown, options: { readonly host?: unknown } = {}): unknown {
   const isHostEmpty = Object.hasOwn(options, 'host') && !options.host;
   if (!isHostEmpty || !(error as Error | undefined)?.message) return error;
@@ -70,7 +78,11 @@ const TIMEOUT_ADVICE: Advice = {
   inCommand: 'If it needs longer, for example to wake up, try again',
 };
 
-/** Appends the address to a connection error, unless the message has the host. @param address - `host:port`, or `''` if unknown */
+/**
+ * Appends the address to a connection error, unless the message has the host.
+ *
+ * @param address - `host:port`, or `''` if unknown
+ */
 export function withAddress(error: unknown, address: string): unknown {
   const { message } = (error ?? {}) as Partial<Error>;
   if (!message) return error;
@@ -80,13 +92,20 @@ export function withAddress(error: unknown, address: string): unknown {
   return Object.assign(error as Error, { message: `${message} (${address})` });
 }
 
-/** Returns the end of a timeout message: "within … ms", the address and advice. @param address - `host:port`, if known */
+/**
+ * Returns the end of a timeout message: "within … ms", the address and advice.
+ *
+ * @param address - `host:port`, if known
+ */
 export function timeoutDetails(ms: number, address = ''): string {
   const where = address && ` (${address})`;
   return `within ${ms} ms${where}. ${adviceText(TIMEOUT_ADVICE)}`;
 }
 
-/** Returns the timeout advice if the driver timed out while connecting. SQL drivers use `commandTimeout` as their connection timeout. */
+/**
+ * Returns the timeout advice if the driver timed out while connecting.
+ * SQL drivers use `commandTimeout` as their connection timeout.
+ */
 export function adviceForTimeout(error: unknown): string | undefined {
   return /connection timeout|trying to connect|ETIMEDOUT/.test(messageOf(error))
     ? adviceText(TIMEOUT_ADVICE)
@@ -97,11 +116,15 @@ export function capitalized(text: string): string {
   return text[0]!.toUpperCase() + text.slice(1);
 }
 
-/** Returns the message of any driver's error. Avoids `instanceof`, because Jest runs tests in a realm with a different `Error`. */
+/**
+ * Returns the message of any driver's error.
+ * Avoids `instanceof`, because Jest runs tests in a realm with a different `Error`.
+ */
 export function messageOf(error: unknown): string {
   const { message, code, errors, lastNodeError } = (error ?? {}) as Record<string, unknown>;
   if (typeof message !== 'string') return String(error);
-  if (message !== '') return lastNodeError ? `${message} ${messageOf(lastNodeError)}` : message; // a Redis Cluster error field
+  // `lastNodeError` is a field of Redis Cluster errors.
+  if (message !== '') return lastNodeError ? `${message} ${messageOf(lastNodeError)}` : message;
   if (Array.isArray(errors) && errors.length > 0) return messageOf(errors[0]); // an AggregateError
   return typeof code === 'string' ? code : message;
 }

@@ -1,10 +1,18 @@
-/** The TLS mode of a URL: none, encryption only, certificate verification, or certificate and host name verification. */
+/**
+ * The TLS mode of a URL: none, encryption only, certificate verification, or certificate and host name verification.
+ */
 export type TlsMode = 'off' | 'encrypted' | 'verified' | 'identified';
 
-/** Matches the spellings of the TLS parameter. Most drivers recognise only one, and connect without TLS if the URL uses another. */
+/**
+ * Matches the spellings of the TLS parameter.
+ * Most drivers recognise only one, and connect without TLS if the URL uses another.
+ */
 const NAME = /^(?:ssl[-_]?(?:mode|accept|enabled)?|(?:use|require)[-_]?(?:ssl|tls)|tls)$/i;
 
-/** Maps the TLS parameter values of MySQL, PostgreSQL and Prisma URLs to a mode. Values are in lower case, without `-` and `_`. */
+/**
+ * Maps the TLS parameter values of MySQL, PostgreSQL and Prisma URLs to a mode.
+ * Values are in lower case, without `-` and `_`.
+ */
 const VALUES: readonly (readonly [TlsMode, RegExp])[] = [
   ['off', /^(disabled?|false|0|off|no|prefer(red)?|allow)$/],
   ['encrypted', /^(required?|noverify|skipverify|acceptinvalidcerts)$/],

@@ -6,7 +6,10 @@ interface DoneRecord {
   readonly until: number;
 }
 
-/** Expired records are removed once the map has this many entries, or twice as many as the last sweep left, whichever is more. */
+/**
+ * Expired records are removed once the map has this many entries, or twice as many as the last sweep left,
+ * whichever is more.
+ */
 const SWEEP_AT = 512;
 
 /** Records the successful runs of `once`, by key. */

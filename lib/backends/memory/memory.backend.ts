@@ -14,8 +14,8 @@ export interface MemoryBackendOptions {
 }
 
 /**
- * Creates a backend that keeps locks in the memory of this process. Use it for a single instance, in development and in tests. It
- * provides no mutual exclusion between processes.
+ * Creates a backend that keeps locks in the memory of this process.
+ * Use it for a single instance, in development and in tests. It provides no mutual exclusion between processes.
  *
  * Services that share one backend object exclude each other, like processes that share a server.
  *
@@ -44,25 +44,34 @@ interface Entry {
   /** The current holders, by holder ID. */
   readonly holders: Map<string, Holder>;
   readonly queue: Set<Waiter>;
-  /** Cached lower bounds of the holders' expiry times and of their `permits` limits. They spare most operations a loop over all holders. */
+  /**
+   * Cached lower bounds of the holders' expiry times and of their `permits` limits.
+   * They spare most operations a loop over all holders.
+   */
   firstExpiry: number;
   fewestPermits: number;
-  /** Whether the lock was detached from its process (see `resume`). Its holder might never release it, so a timer must clean it up. */
+  /**
+   * Whether the lock was detached from its process (see `resume`).
+   * Its holder might never release it, so a timer must clean it up.
+   */
   isDetached?: boolean;
   /** Fires when the earliest holder expires. Set only while claims are queued, or if the lock was detached. */
   alarm?: Alarm;
 }
 
 /**
- * Each key has its holders and a queue of claims, strictly first come, first served. A claim is granted if no other claim is
- * queued before it and no holder excludes it. Every change of a key ends with `#advance`, which removes expired holders, grants
- * claims from the head of the queue, and deletes the entry if it is empty.
+ * Each key has its holders and a queue of claims, strictly first come, first served. A claim is granted if no other
+ * claim is queued before it and no holder excludes it. Every change of a key ends with `#advance`, which removes
+ * expired holders, grants claims from the head of the queue, and deletes the entry if it is empty.
  */
 class MemoryBackend implements LockBackend {
   readonly name = 'memory';
   readonly place = 'the memory of this process';
   readonly #entries = new Map<string, Entry>();
-  /** The last fencing token of any key. Starts at the current time in microseconds, so that tokens keep increasing after a restart. */
+  /**
+   * The last fencing token of any key. Starts at the current time in microseconds, so that tokens keep increasing
+   * after a restart.
+   */
   #lastFence = epochMicros();
 
   readonly #done: DoneWork;
@@ -93,7 +102,10 @@ class MemoryBackend implements LockBackend {
     return grants.map((grant) => (grant as MemoryGrant).renew());
   }
 
-  /** Takes over the lock from the previous holder: `claim.from`, or a holder with the same ID prefix. See `LockBackend.resume`. */
+  /**
+   * Takes over the lock from the previous holder: `claim.from`, or a holder with the same ID prefix.
+   * See `LockBackend.resume`.
+   */
   async resume(claim: Claim): Promise<Grant | null> {
     const entry = this.#entries.get(claim.key);
     if (!entry) return null;
@@ -143,7 +155,8 @@ class MemoryBackend implements LockBackend {
   }
 
   async remember(key: string, work: Parameters<DoneWork['remember']>[1], holding: Holding): Promise<void> {
-    // The check for a lost lock is skipped if `isHeld` is undefined: the caller passed no grant, or a wrapping backend passed its own.
+    // The check for a lost lock is skipped if `isHeld` is undefined: the caller passed no grant, or a wrapping backend
+    // passed its own.
     const { isHeld } = 'grant' in holding ? (holding.grant as Partial<MemoryGrant>) : {};
     if (isHeld === false) throw new LockLostError(key, { reason: 'stolen' });
     this.#done.remember(key, work);

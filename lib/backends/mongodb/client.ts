@@ -1,5 +1,5 @@
-// The backend always has its own client. The application's pool may be full when a renewal is due, its timeouts may be too long for a
-// failover, and it may be closed at shutdown before the last lock is released.
+// The backend always has its own client. The application's pool may be full when a renewal is due, its timeouts may be
+// too long for a failover, and it may be closed at shutdown before the last lock is released.
 import * as os from 'node:os';
 import type { Db, MongoClient, MongoClientOptions, ReadConcern } from 'mongodb';
 import { expected } from '../../core/input/checks';
@@ -19,14 +19,19 @@ export interface MongoSettings {
 export interface Adjustments {
   /** The factor by which the timeouts for connecting are extended. Default: 1. */
   readonly slowness?: number;
-  /** Whether `options.dbName` is also the default `authSource`, which programs written for version 0.1.0 may rely on. */
+  /**
+   * Whether `options.dbName` is also the default `authSource`, which programs written for version 0.1.0 may rely on.
+   */
   readonly logsInAtDbName?: boolean;
 }
 
 /** The backend's client. */
 export interface Link {
   readonly client: MongoClient;
-  /** Returns the database of the locks, or `undefined` while Mongoose is still connecting and has not revealed its database. */
+  /**
+   * Returns the database of the locks, or `undefined` while Mongoose is still connecting and has not
+   * revealed its database.
+   */
   db(): Db | undefined;
   /** Whether the driver has found a standalone server, rather than a replica set or `mongos`. */
   isStandalone: boolean;
@@ -55,14 +60,18 @@ const COPIED_OPTIONS = `appName dbName replicaSet directConnection serverApi max
   crl key pfx passphrase secureContext servername rejectUnauthorized checkServerIdentity allowPartialTrustChain ciphers
   ecdhCurve minDHSize secureProtocol ALPNProtocols`;
 
-/** Creates the backend's client, without connecting it. @throws LockConfigError if the driver is missing or rejects the settings */
+/**
+ * Creates the backend's client, without connecting it.
+ *
+ * @throws LockConfigError if the driver is missing or rejects the settings
+ */
 export function createClient(settings: MongoSettings, { slowness = 1, logsInAtDbName }: Adjustments = {}): Link {
   const { target, commandTimeout } = settings;
   const { dbName, ...options } = settings.options ?? {};
   const [Client, url, copied] = clientSpecOf(target);
 
-  // Much shorter than commandTimeout. A lease's ttl counts from before its request is sent, so one request that waited for an election
-  // would use up the ttl. The call retries instead.
+  // Much shorter than commandTimeout. A lease's ttl counts from before its request is sent, so one request that waited
+  // for an election would use up the ttl. The call retries instead.
   const selection = slowness * Math.ceil(Math.max(commandTimeout / 10, Math.min(commandTimeout / 2, 2_000)));
 
   try {
@@ -76,7 +85,8 @@ export function createClient(settings: MongoSettings, { slowness = 1, logsInAtDb
       maxIdleTimeMS: 60_000,
       ...options,
       ...(logsInAtDbName && { dbName }),
-      retryWrites: false, // `LeaseStrategy` retries instead, since a driver's retry would hide whether a failed request was ever sent
+      // `LeaseStrategy` retries instead, since a driver's retry would hide whether a failed request was ever sent.
+      retryWrites: false,
     });
     return linkTo(client, url, dbName, settings);
   } catch (error) {
@@ -88,7 +98,8 @@ export function createClient(settings: MongoSettings, { slowness = 1, logsInAtDb
 /** Selects the database of the locks, and tracks whether the client's server is a standalone one. */
 function linkTo(client: MongoClient, url: string, dbName: string | undefined, settings: MongoSettings): Link {
   const { target, commandTimeout } = settings;
-  const readConcern = { level: 'local' } as ReadConcern; // enough, since a compare-and-set confirms the read before a lock is granted
+  // 'local' is enough, since a compare-and-set confirms the read before a lock is granted.
+  const readConcern = { level: 'local' } as ReadConcern;
   const writeConcern = { w: 'majority', journal: true, wtimeoutMS: Math.ceil(commandTimeout) } as const;
   const dbOptions = { readPreference: 'primary', readConcern, writeConcern } as const;
   const open = (name: string | undefined): Db | undefined => (name ? client.db(name, dbOptions) : undefined);
@@ -114,7 +125,10 @@ function linkTo(client: MongoClient, url: string, dbName: string | undefined, se
   return link;
 }
 
-/** Passes the module `os` to drivers that accept it, because they would otherwise load it with `import()`, which fails under Jest. */
+/**
+ * Passes the module `os` to drivers that accept it, because they would otherwise load it with `import()`, which
+ * fails under Jest.
+ */
 function newClient(Client: typeof MongoClient, url: string, options: MongoClientOptions): MongoClient {
   try {
     return new Client(url, { runtimeAdapters: { os }, ...options });
@@ -154,7 +168,8 @@ function copyOf(client: MongoClient): ClientSpec {
     ...(username && { auth: { username, password } }),
     authMechanism: mechanism,
     authMechanismProperties: mechanismProperties,
-    // Do not copy a default authSource before the client has resolved its SRV host: it would override the one in the host's TXT record.
+    // Do not copy a default authSource before the client has resolved its SRV host: it would override the one in the
+    // host's TXT record.
     authSource: hosts.length === 0 && source === dbName ? undefined : source,
   } as MongoClientOptions;
 

@@ -1,4 +1,5 @@
-// Records successful runs for the `once` option in the lock's document, so that one atomic update checks the holder and writes the record.
+// Records successful runs for the `once` option in the lock's document, so that one atomic update checks the holder and
+// writes the record.
 import type { LockBackend } from '../../core/backend';
 import { LockLostError } from '../../core/errors';
 import type { LeaseGrant } from '../kit/lease/grant';
@@ -16,7 +17,8 @@ export function doneWork({ retry }: LockCollection): Pick<LockBackend, 'recall' 
     },
 
     async remember(key, { began, ms }, holding) {
-      // The check for a lost lock is skipped if `claim` is undefined: the caller passed no grant, or a wrapping backend passed its own.
+      // The check for a lost lock is skipped if `claim` is undefined: the caller passed no grant, or a wrapping backend
+      // passed its own.
       const { claim } = ('grant' in holding ? holding.grant : {}) as Partial<LeaseGrant>;
 
       const { matchedCount } = await retry(async (locks, serverTime) => {
@@ -29,7 +31,10 @@ export function doneWork({ retry }: LockCollection): Pick<LockBackend, 'recall' 
       if (claim && matchedCount === 0) throw new LockLostError(key, { reason: 'stolen' });
     },
 
-    /** Reads the record, then removes it only if it is unchanged, so that a late or retried request cannot remove a newer record. */
+    /**
+     * Reads the record, then removes it only if it is unchanged, so that a late or retried request cannot remove
+     * a newer record.
+     */
     async forget(key) {
       const [{ _id, began, doneUntil = 0 }, now] = await retry(find(rowName('lease', key)));
       if (began !== undefined) {

@@ -1,11 +1,18 @@
 import type { MongoClient, Timestamp } from 'mongodb';
 
-/** The positions in the oplog that a primary reports: its last write, and the last write that a majority has confirmed. */
+/**
+ * The positions in the oplog that a primary reports: its last write, and the last write that a majority has confirmed.
+ */
 type LastWrite = Record<'opTime' | 'majorityOpTime', { readonly ts?: Timestamp } | undefined>;
 
-/** Detects from the driver's heartbeats that a replica set does not confirm writes. Sends no request, and only serves error messages. */
+/**
+ * Detects from the driver's heartbeats that a replica set does not confirm writes.
+ * Sends no request, and only serves error messages.
+ */
 export class Replication {
-  /** Whether the primary's last heartbeat showed that a write from before the previous heartbeat was still unconfirmed. */
+  /**
+   * Whether the primary's last heartbeat showed that a write from before the previous heartbeat was still unconfirmed.
+   */
   isStalled = false;
 
   watch(client: MongoClient): void {

@@ -1,4 +1,5 @@
-// The statements for the shared holders in a document's field `shared`. The expressions work on lists of `{ k: id, v: entry }`.
+// The statements for the shared holders in a document's field `shared`.
+// The expressions work on lists of `{ k: id, v: entry }`.
 import { randomUUID } from 'node:crypto';
 import { entryIdsOf, limitOf, micros } from '../kit/lease/row';
 import type { Share } from '../kit/lease/statements';
@@ -10,7 +11,10 @@ const valueAt = (index: number) => ({ $arrayElemAt: ['$$this.v', index] });
 const valuesAt = (index: number, input: unknown) => ({ $map: { input, in: valueAt(index) } });
 const holdersIn = (input: unknown) => ({ $filter: { input, cond: { $gt: [valueAt(1), 0] } } });
 
-/** The filter of an upsert cannot contain `$expr`, so the pipeline has the condition. The stamp shows whether the condition was met. */
+/**
+ * The filter of an upsert cannot contain `$expr`, so the pipeline has the condition.
+ * The stamp shows whether the condition was met.
+ */
 export async function share(collection: LockCollection, { row, claims, yields, needed, limit, fences }: Share) {
   const isLive = { $gt: [{ $max: [valueAt(0), valueAt(3)] }, NOW] };
   const isOther = { $not: [{ $in: ['$$this.k', { $literal: entryIdsOf(claims) }] }] };
@@ -43,7 +47,8 @@ export async function remove(collection: LockCollection, row: string, ids: reado
   const pipeline = [{ $unset: ids.map((id) => `shared.${id}`) }, { $set }];
   const found = await modify(collection, having(row, ids), pipeline, false);
 
-  // Wake the waiters with a plain update. A change stream may report a pipeline as a replacement, without its removed fields.
+  // Wake the waiters with a plain update. A change stream may report a pipeline as a replacement, without its
+  // removed fields.
   const wake = { $set: { stamp: randomUUID() }, $unset: { awaited: true as const } };
   if (found?.awaited && !found.holder) await collection.use((locks) => locks.updateOne({ _id: row }, wake));
 

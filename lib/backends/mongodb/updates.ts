@@ -6,8 +6,8 @@ import type { RowClaim } from '../kit/row-names';
 import { codeOf, type LockCollection, type LockDocument, type Request } from './collection';
 
 /**
- * How long an unused document is kept, in ms. A recreated document takes its fencing token from the server's clock, so the token keeps
- * increasing unless the clock is set back by more than this.
+ * How long an unused document is kept, in ms. A recreated document takes its fencing token from the server's clock, so
+ * the token keeps increasing unless the clock is set back by more than this.
  */
 const RETENTION = 24 * 60 * 60_000;
 /** The codes with which a server rejects a pipeline or `$$NOW`: a parse error, a wrong type, an unsupported feature. */
@@ -39,7 +39,10 @@ export function having(row: string, ids: readonly string[]): Filter<LockDocument
   return { _id: row, ...entries };
 }
 
-/** Updates a document with a pipeline. Resolves with `null` if no document matches, and with `undefined` if the server has no pipelines. */
+/**
+ * Updates a document with a pipeline. Resolves with `null` if no document matches, and with `undefined` if the server
+ * has no pipelines.
+ */
 export function modify(collection: LockCollection, filter: Filter<LockDocument>, pipeline: object[], upsert: boolean) {
   const options = { upsert, returnDocument: 'after', projection: { shared: 0 }, includeResultMetadata: true } as const;
   return withPipeline(collection, async (locks) => {

@@ -8,9 +8,9 @@ const FIRST_DELAY = 250;
 const MAX_DELAY = 2_000;
 
 /**
- * After a failover, up to `MAX_REPEATED` recent releases are repeated, if they were within `MAX_AGE` ms of the latest release. For a lock
- * taken over with `resume`, the release is repeated until the lock's TTL has elapsed. Otherwise, with the `grace` option, the process that
- * detached the lock would restore it.
+ * After a failover, up to `MAX_REPEATED` recent releases are repeated, if they were within `MAX_AGE` ms of the latest
+ * release. For a lock taken over with `resume`, the release is repeated until the lock's TTL has elapsed. Otherwise,
+ * with the `grace` option, the process that detached the lock would restore it.
  */
 const MAX_REPEATED = 1_024;
 const MAX_AGE = 5_000;
@@ -21,17 +21,25 @@ export interface Released {
   /** The claim's id in Redis. */
   readonly id: string;
   readonly ttl: number;
-  /** The holder's fencing token. Set only after `resume`: if a failover undoes that takeover, the previous holder must be removed too. */
+  /**
+   * The holder's fencing token. Set only after `resume`: if a failover undoes that takeover, the previous holder must
+   * be removed too.
+   */
   readonly last?: bigint;
   /** Whether the lock was force-released. A holder that has not noticed this may restore the lock after a failover. */
   readonly isForced?: boolean;
 }
 
-/** Removes cancelled claims from Redis, retries failed releases, and repeats the releases that a failover may have lost. */
+/**
+ * Removes cancelled claims from Redis, retries failed releases, and repeats the releases that a failover may have lost.
+ */
 export class BackgroundReleases {
   readonly #tasks = new PendingTasks();
   #isClosed = false;
-  /** A ring buffer of the latest completed releases. It stores copies, since an `Attempt` would keep much more in memory. */
+  /**
+   * A ring buffer of the latest completed releases.
+   * It stores copies, since an `Attempt` would keep much more in memory.
+   */
   readonly #latest: (Released & { readonly at: number })[] = [];
   #count = 0;
 
@@ -88,7 +96,8 @@ export class BackgroundReleases {
 
   /** Sends a release, and retries after any error until the claim must have expired. */
   async #release({ key, id, ttl, last, isForced }: Released, request?: Promise<unknown>): Promise<void> {
-    if (request) await request.catch(() => undefined); // wait, or the release could overtake the acquire request and miss it
+    // Wait, or the release could overtake the acquire request and miss it.
+    if (request) await request.catch(() => undefined);
 
     // Retry a force-release for longer, because the `grace` option delays it after a failover.
     const until = this.clock.now() + 2 * Math.max(ttl, isForced ? 10_000 : 1_000);

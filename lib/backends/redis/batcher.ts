@@ -18,19 +18,26 @@ const SHA = createHash('sha1').update(SCRIPT).digest('hex');
 /** The maximum number of operations in one command. A full batch blocks Redis for less than a millisecond. */
 const MAX_BATCH = 128;
 
-/** A large queue is split into this many commands, so that the server runs one command while the client prepares the next. */
+/**
+ * A large queue is split into this many commands, so that the server runs one command while the client
+ * prepares the next.
+ */
 const BATCHES = 4;
 const MIN_BATCH = 32;
 
-/** The minimum delay before a Cluster client silently resends a command, in ms. A slower reply may mean that the command ran twice. */
+/**
+ * The minimum delay before a Cluster client silently resends a command, in ms.
+ * A slower reply may mean that the command ran twice.
+ */
 const RESEND_DELAY = 100;
 
 /** The delay before the topology is checked again after a temporary error, such as LOADING, in ms. */
 const RECHECK_AFTER = 10_000;
 
 /**
- * Batches the operations of one event loop iteration into shared script calls, if the server has shown that it is a single Redis.
- * Sends nothing before the client is ready, since the client would queue commands for as long as the server is down.
+ * Batches the operations of one event loop iteration into shared script calls, if the server has shown that it is a
+ * single Redis. Sends nothing before the client is ready, since the client would queue commands for as long as the
+ * server is down.
  */
 export class Batcher implements OperationOwner {
   readonly #isCluster: boolean;
@@ -40,7 +47,10 @@ export class Batcher implements OperationOwner {
   readonly #timeouts = new Timeouts<Operation>(systemClock);
   readonly #probe: ConnectionProbe;
   readonly #waits: ReplicaWaits | undefined;
-  /** The releases that were sent while a failover blocked new locks. They were sent as `drop`, which does not pass the lock to a waiter. */
+  /**
+   * The releases that were sent while a failover blocked new locks.
+   * They were sent as `drop`, which does not pass the lock to a waiter.
+   */
   readonly #dropped: Operation[] = [];
   #onIdle: (() => void) | undefined;
   /** The number of lost connections. After a reconnection, the client may resend the requests that were in flight. */
@@ -74,7 +84,8 @@ export class Batcher implements OperationOwner {
     });
     client.on('close', () => {
       this.#disconnects++;
-      // The address may lead to another server next. An interrupted check is not repeated at once: INFO makes some proxies disconnect.
+      // The address may lead to another server next.
+      // An interrupted check is not repeated at once: INFO makes some proxies disconnect.
       if (this.#topology === 'single') this.#topology = undefined;
       else if (this.#topology) this.#topology = 'unknown';
     });
@@ -105,7 +116,9 @@ export class Batcher implements OperationOwner {
     return this.membership?.blockReason ?? describeTimeout(this.client, this.settings.commandTimeout);
   }
 
-  /** If the server is reachable but `Membership` blocks new locks, an error that explains why. Otherwise `undefined`. */
+  /**
+   * If the server is reachable but `Membership` blocks new locks, an error that explains why. Otherwise `undefined`.
+   */
   get refusal(): Error | undefined {
     const blockReason = this.membership?.blockReason;
     return blockReason === undefined ? undefined : unavailable(`Redis ${blockReason}`);
@@ -138,7 +151,9 @@ export class Batcher implements OperationOwner {
     for (const operation of this.#timeouts.pending) operation.fail(backendClosed());
   }
 
-  /** Queues an operation for the end of this turn of the event loop, or holds it back while the client is disconnected. */
+  /**
+   * Queues an operation for the end of this turn of the event loop, or holds it back while the client is disconnected.
+   */
   enqueue(operation: Operation): void {
     if (this.#isClosed) {
       nextTick(() => operation.fail(backendClosed()));
@@ -153,7 +168,8 @@ export class Batcher implements OperationOwner {
     this.#queue.push(operation);
     if (this.#queue.length > 1) return; // the first operation has scheduled the flush
 
-    // Under load, flush with `setImmediate`: each incoming HTTP request runs in its own tick, so `nextTick` would not batch across them.
+    // Under load, flush with `setImmediate`: each incoming HTTP request runs in its own tick, so `nextTick` would not
+    // batch across them.
     const schedule = this.#timeouts.pending.size > 1 ? setImmediate : nextTick;
     schedule(this.#flush);
   }
@@ -229,7 +245,8 @@ export class Batcher implements OperationOwner {
     const dropped: Operation[] = [];
     for (const operation of batch) {
       keys.push(...operation.keys);
-      // After a failover, a release must not grant the lock to a waiter until all locks are restored: another process may hold the lock.
+      // After a failover, a release must not grant the lock to a waiter until all locks are restored: another process
+      // may hold the lock.
       const isDropped = operation.isRelease && this.membership?.blockReason !== undefined;
       if (isDropped) {
         args.push('drop', operation.args[1]!);
@@ -240,7 +257,8 @@ export class Batcher implements OperationOwner {
     }
 
     const script = command === 'eval' ? SCRIPT : SHA;
-    // Skip the wait for replicas if the batch is one two-argument operation, such as `release`: a lost release only prolongs the lock.
+    // Skip the wait for replicas if the batch is one two-argument operation, such as `release`: a lost release only
+    // prolongs the lock.
     const request =
       this.#waits && args.length > 2
         ? this.#replicate([command, script, keys.length, ...keys, ...args], batch)
@@ -272,14 +290,20 @@ export class Batcher implements OperationOwner {
     });
   }
 
-  /** Disables batching, since there are several shards. Requeues the operations of a batch that CROSSSLOT has rejected before they ran. */
+  /**
+   * Disables batching, since there are several shards.
+   * Requeues the operations of a batch that CROSSSLOT has rejected before they ran.
+   */
   #split(batch: readonly Operation[]): void {
     if (!this.hasSeveralSlots) this.membership?.warnOfShards();
     this.hasSeveralSlots = true;
     for (const operation of batch) this.enqueue(operation);
   }
 
-  /** Resends the releases in `#dropped` once a failover no longer blocks new locks, so that the released locks pass to their waiters. */
+  /**
+   * Resends the releases in `#dropped` once a failover no longer blocks new locks, so that the released locks pass to
+   * their waiters.
+   */
   #grantDropped(): void {
     if (this.#dropped.length === 0 || this.membership?.blockReason) return;
     for (const { keys, args } of this.#dropped.splice(0)) this.request(keys, args).catch(() => undefined);

@@ -15,7 +15,11 @@ import {
 import type { RedisSettings } from './connection/options';
 import { majorityOf } from './failover/replicas';
 
-/** Checks the server at boot. Resolves with any warnings. @throws LockConfigError if the server cannot be used with these options */
+/**
+ * Checks the server at boot. Resolves with any warnings.
+ *
+ * @throws LockConfigError if the server cannot be used with these options
+ */
 export async function checkServer(client: OwnRedisClient, settings: RedisSettings): Promise<string | undefined> {
   const timeouts = new Timeouts(systemClock); // these timeouts allow for a blocked event loop, which is common at boot
   try {
@@ -50,7 +54,10 @@ export async function checkServer(client: OwnRedisClient, settings: RedisSetting
   }
 }
 
-/** Sends INFO. Returns `''` if the command is unknown, as on some managed servers and proxies. The boot checks are then skipped. */
+/**
+ * Sends INFO. Returns `''` if the command is unknown, as on some managed servers and proxies.
+ * The boot checks are then skipped.
+ */
 async function infoOf(node: RedisClient): Promise<string> {
   try {
     return await node.info();
@@ -126,7 +133,10 @@ function assertUsable(field: (name: string) => string | undefined, client: Redis
   }
 }
 
-/** Waits for the connection. Rejects with the client's last error after `timeout` ms, or at once for a configuration error. */
+/**
+ * Waits for the connection. Rejects with the client's last error after `timeout` ms, or at once for a
+ * configuration error.
+ */
 function untilReady(client: OwnRedisClient, timeout: number, timeouts: Timeouts): Promise<void> {
   return new Promise((resolve, reject) => {
     let last: unknown;

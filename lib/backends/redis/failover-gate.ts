@@ -1,4 +1,6 @@
-/** The part of the option `grace` that the lock protocol uses. `Membership` in `failover/` implements and documents it. */
+/**
+ * The part of the option `grace` that the lock protocol uses. `Membership` in `failover/` implements and documents it.
+ */
 export interface FailoverGate {
   readonly isPrimary: boolean;
   readonly blockReason: string | undefined;

@@ -19,17 +19,26 @@ export interface OperationOwner {
   end(operation: Operation): void;
 }
 
-/** Receives an operation's outcome exactly once, unless the operation is cancelled. Callbacks are measurably faster than promises. */
+/**
+ * Receives an operation's outcome exactly once, unless the operation is cancelled.
+ * Callbacks are measurably faster than promises.
+ */
 export interface OperationCallbacks {
   onReply(operation: Operation): void;
   /** Called with a LockUnavailableError, within `commandTimeout`. */
   onError(error: Error): void;
 }
 
-/** One operation of the Lua script on one lock. Operations are idempotent, so they are retried until `commandTimeout` has elapsed. */
+/**
+ * One operation of the Lua script on one lock.
+ * Operations are idempotent, so they are retried until `commandTimeout` has elapsed.
+ */
 export class Operation implements Timeout {
   readonly isRelease: boolean;
-  /** The last Redis command that carried this operation. Until the first send, a retried lock request keeps its previous command here. */
+  /**
+   * The last Redis command that carried this operation.
+   * Until the first send, a retried lock request keeps its previous command here.
+   */
   request: Promise<unknown> | undefined;
   /** The local time just before `request` was sent. */
   sentAt = 0;
@@ -41,7 +50,10 @@ export class Operation implements Timeout {
   unconfirmed: Error | undefined;
   /** Whether the operation has succeeded, failed or been cancelled. */
   isDone = false;
-  /** Whether the operation is held back because the client is disconnected, the server is being checked, or `Membership` blocks it. */
+  /**
+   * Whether the operation is held back because the client is disconnected, the server is being checked, or
+   * `Membership` blocks it.
+   */
   isWaiting = false;
   // The fields that `Timeouts` manages: see the `Timeout` interface.
   setIndex = -1;

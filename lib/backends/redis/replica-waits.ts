@@ -9,8 +9,8 @@ interface Pipeline {
 }
 
 /**
- * Runs commands, and waits for replicas on the same connection. WAIT blocks its connection, so simultaneous commands share one WAIT,
- * except on a Cluster, where a pipeline reaches only one node.
+ * Runs commands, and waits for replicas on the same connection. WAIT blocks its connection, so simultaneous commands
+ * share one WAIT, except on a Cluster, where a pipeline reaches only one node.
  */
 export class ReplicaWaits {
   /** The shared pipeline, from its first command until its replies have arrived. */

@@ -16,14 +16,19 @@ const RETRY_AFTER = 50;
 
 type ScanPage = [next: unknown, names: string[]];
 
-/** Yields the keys of all locks with holders or waiters, in batches. May include a few other keys. @throws LockUnavailableError */
+/**
+ * Yields the keys of all locks with holders or waiters, in batches. May include a few other keys.
+ *
+ * @throws LockUnavailableError
+ */
 export async function* lockKeys(
   client: OwnRedisClient,
   prefix: string,
   commandTimeout: number,
 ): AsyncGenerator<readonly string[]> {
   const send = createSender(client, commandTimeout);
-  const [known] = keysOf(prefix) as [string]; // a sample key for ECHO, within `prefix` since an ACL may forbid other keys
+  // A sample key for ECHO, within `prefix` since an ACL may forbid other keys.
+  const [known] = keysOf(prefix) as [string];
   let echo: unknown;
   while (echo === undefined) echo = await send(() => client.eval(ECHO, 1, known));
   const before = String(echo).slice(0, -known.length);
@@ -34,7 +39,8 @@ export async function* lockKeys(
       let cursor = '';
       while (cursor !== '0') {
         const page = (await send(() => scan(node, cursor || '0', pattern))) as ScanPage | undefined;
-        const [next, names] = page ?? ['', []]; // after an error, restart the scan: the cursor may belong to another server
+        // After an error, restart the scan: the cursor may belong to another server.
+        const [next, names] = page ?? ['', []];
 
         const keys = names.map((name) => lockKeyIn(name.slice(before.length))).filter((key) => key !== undefined);
         const found = [...new Set(keys)].filter((key) => !seen.has(key));
@@ -47,7 +53,10 @@ export async function* lockKeys(
   }
 }
 
-/** Sends SCAN directly, not from a script: behind a proxy with several shards, a script would see the keys of only one shard. */
+/**
+ * Sends SCAN directly, not from a script: behind a proxy with several shards, a script would see the keys of
+ * only one shard.
+ */
 async function scan(node: RedisClient, cursor: string, pattern: string): Promise<unknown> {
   const replies = await node.pipeline([['scan', cursor, 'MATCH', pattern, 'COUNT', COUNT]]).exec();
   const [error, page] = replies?.[0] ?? [];
@@ -56,8 +65,8 @@ async function scan(node: RedisClient, cursor: string, pattern: string): Promise
 }
 
 /**
- * Returns a function that sends a request, and resolves with `undefined` after a transient error so that the caller can retry. The function
- * rejects once errors have persisted for `commandTimeout`.
+ * Returns a function that sends a request, and resolves with `undefined` after a transient error so that the caller can
+ * retry. The function rejects once errors have persisted for `commandTimeout`.
  */
 function createSender(client: OwnRedisClient, commandTimeout: number) {
   const timeouts = new Timeouts(systemClock);

@@ -17,7 +17,10 @@ interface SubscriberSettings extends Pick<NotificationTransport, 'hasWaiters' | 
   readonly onMessage: (text: string) => void;
 }
 
-/** Receives this process's notifications, on one connection and one channel. Connects only when a lock request first has to wait. */
+/**
+ * Receives this process's notifications, on one connection and one channel.
+ * Connects only when a lock request first has to wait.
+ */
 export class Subscriber {
   readonly channel = `nestlock:wake:${randomUUID()}`;
   readonly notifications: Notifications;
@@ -36,7 +39,8 @@ export class Subscriber {
       onFailure: (error, isRepeated) => this.#onFailure(error, isRepeated),
     };
     this.notifications = new Notifications(transport, systemClock, new Timeouts(systemClock));
-    this.#follow(client); // retest when the main client reconnects: after a failover, the subscription may still be on the old primary
+    // Retest when the main client reconnects: after a failover, the subscription may still be on the old primary.
+    this.#follow(client);
   }
 
   close(): void {
@@ -76,7 +80,8 @@ export class Subscriber {
   async #publish(text: string): Promise<void> {
     const { client } = this.settings;
     const subscribers = await client.publish(this.channel, text);
-    // A subscriber on a replica receives messages, but the primary does not count it, so the lock script would skip this process's waiters.
+    // A subscriber on a replica receives messages, but the primary does not count it, so the lock script would skip
+    // this process's waiters.
     if (Number(subscribers) === 0 && !isCluster(client)) throw new NoEchoError('a test notification did not arrive');
   }
 

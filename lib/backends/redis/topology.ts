@@ -7,9 +7,10 @@ const RUN_ID = "return redis.call('INFO', 'server'):match('run_id:%w+')";
 const SAMPLES = 32;
 
 /**
- * Finds out whether one Redis server is behind the connection. A sharding proxy sends a script to the server of its first key, so a batch
- * would store the other locks on the wrong server. INFO alone proves nothing, because a proxy may forward it to one of its servers.
- * Scripts for random keys must therefore also reach the server that answers INFO. Nothing is written.
+ * Finds out whether one Redis server is behind the connection. A sharding proxy sends a script to the server of its
+ * first key, so a batch would store the other locks on the wrong server. INFO alone proves nothing, because a proxy may
+ * forward it to one of its servers. Scripts for random keys must therefore also reach the server that answers INFO.
+ * Nothing is written.
  *
  * @param key - a key that the Redis user may access. The random keys differ from it only at the end of its hash tag
  */

@@ -10,7 +10,11 @@ import { type RedisSettings, resolveRedisOptions } from './connection/options';
 import { doneKeyOf } from './keys';
 import { RedisStore } from './store';
 
-/** Creates the CLI's backend from a URL. Unlike in `redisBackend`, the URL may name a Cluster node. @throws LockConfigError */
+/**
+ * Creates the CLI's backend from a URL. Unlike in `redisBackend`, the URL may name a Cluster node.
+ *
+ * @throws LockConfigError
+ */
 export function redisAt(url: string): LockBackend {
   const settings = resolveRedisOptions(url);
   // ioredis would silently ignore a misspelt name.
@@ -21,7 +25,10 @@ export function redisAt(url: string): LockBackend {
   return new ConnectingBackend('redis', () => new UrlStore(settings), features);
 }
 
-/** Delegates to a `RedisStore` for a single server or a Cluster. The first call queries the server to find out which is needed. */
+/**
+ * Delegates to a `RedisStore` for a single server or a Cluster.
+ * The first call queries the server to find out which is needed.
+ */
 class UrlStore implements LockStore {
   readonly #client: OwnRedisClient;
   /** The store for a single server. Replaced if the server turns out to be a Cluster node. */
@@ -95,7 +102,8 @@ class UrlStore implements LockStore {
 
   /**
    * Detects a Cluster.
-   * @param key - the prefix of the keys to probe. Pass the caller's key, since the Redis user may have no access to other keys.
+   * @param key - the prefix of the keys to probe.
+   *   Pass the caller's key, since the Redis user may have no access to other keys.
    * @throws LockUnavailableError
    */
   async #detectCluster(key: string): Promise<RedisStore> {
@@ -103,8 +111,8 @@ class UrlStore implements LockStore {
     const recall = ['recall', '-', '-'];
     let cause: unknown;
     try {
-      // Read two keys in one command, which a Cluster rejects with CROSSSLOT. With a hash tag in `key` or `keyPrefix`, the keys share a
-      // slot: the node then replies MOVED, or owns the slot and can be used like a single server.
+      // Read two keys in one command, which a Cluster rejects with CROSSSLOT. With a hash tag in `key` or `keyPrefix`,
+      // the keys share a slot: the node then replies MOVED, or owns the slot and can be used like a single server.
       await single.batcher.request([doneKeyOf(`${key}1`), doneKeyOf(`${key}2`)], [...recall, ...recall]);
     } catch (error) {
       cause = (error as Error).cause;
@@ -120,7 +128,10 @@ class UrlStore implements LockStore {
     return this.#store;
   }
 
-  /** Checks whether a server that replied CROSSSLOT is a sharding proxy rather than a Cluster node. Assumes a node if INFO fails. */
+  /**
+   * Checks whether a server that replied CROSSSLOT is a sharding proxy rather than a Cluster node.
+   * Assumes a node if INFO fails.
+   */
   async #hidesShards(): Promise<boolean> {
     const { commandTimeout } = this.settings;
     const late = (): Error => unavailable(`Redis ${describeTimeout(this.#client, commandTimeout)}`);

@@ -8,9 +8,14 @@ import type { StrategyContext } from './database/strategy';
 import type { TransactionGrant } from './transaction/transaction-grant';
 import { statementsIn } from './within/application-transaction';
 
-/** The SQL that records successful runs for the `once` option. Has no placeholders, so any ORM can run it. Times are strings in µs. */
+/**
+ * The SQL that records successful runs for the `once` option. Has no placeholders, so any ORM can run it.
+ * Times are strings in µs.
+ */
 export interface DoneStatements {
-  /** Selects the server's time as `now`, the start of the recorded run as `began`, and the record's expiry as `ends`. */
+  /**
+   * Selects the server's time as `now`, the start of the recorded run as `began`, and the record's expiry as `ends`.
+   */
   find(row: string): string;
   /** Upserts the record, keeping the later `began`. If `lease` is given, writes only while that lease is held. */
   set(row: string, began: string, ms: number, lease?: RowClaim): string;
@@ -19,8 +24,9 @@ export interface DoneStatements {
 }
 
 /**
- * Records successful runs for the `once` option, in one extra row per key. The column `version` holds the run's start time. `expires_at`
- * and `used_at` both hold the record's expiry, so that no version of nestlock purges the row too early.
+ * Records successful runs for the `once` option, in one extra row per key. The column `version` holds the run's
+ * start time. `expires_at` and `used_at` both hold the record's expiry, so that no version of nestlock purges the
+ * row too early.
  */
 export class DoneWork {
   constructor(private readonly context: StrategyContext<DoneStatements>) {}
@@ -42,13 +48,14 @@ export class DoneWork {
       const { count } = await this.#run(key, set, holding);
       if (lease && count === 0) throw new LockLostError(key, { reason: 'stolen' });
     } catch (error) {
-      if (this.context.dialect.diagnose(error) !== 'aborted') throw error; // in an aborted transaction, the commit reports the failure
+      // In an aborted transaction, the commit reports the failure.
+      if (this.context.dialect.diagnose(error) !== 'aborted') throw error;
     }
   }
 
   /**
-   * Reads the record, then deletes it only if it is unchanged. The DELETE may wait, even beyond the timeout, for a transaction that writes
-   * a newer record, and must not delete that record.
+   * Reads the record, then deletes it only if it is unchanged. The DELETE may wait, even beyond the timeout, for a
+   * transaction that writes a newer record, and must not delete that record.
    */
   async forget(key: string): Promise<boolean> {
     const row = rowName('done', key);
@@ -65,7 +72,11 @@ export class DoneWork {
     return isRemembered;
   }
 
-  /** Runs a statement, in the transaction that holds the lock if there is one. @throws LockLostError if that transaction has ended */
+  /**
+   * Runs a statement, in the transaction that holds the lock if there is one.
+   *
+   * @throws LockLostError if that transaction has ended
+   */
   async #run(
     key: string,
     make: (statements: DoneStatements) => string,

@@ -22,7 +22,10 @@ const APPLICATION = 0x6e6c_6f63;
 /** The version of the file format. nestlock rejects files with a higher version. */
 const VERSION = 1;
 
-/** The row with the key '' stores the last fencing token. It shares a page with the locks, so updating it costs no extra write. */
+/**
+ * The row with the key '' stores the last fencing token.
+ * It shares a page with the locks, so updating it costs no extra write.
+ */
 const TABLES = `
   CREATE TABLE lock (key TEXT PRIMARY KEY, entry NOT NULL) WITHOUT ROWID;
   INSERT INTO lock VALUES ('', 0);
@@ -31,7 +34,11 @@ const TABLES = `
   PRAGMA application_id = ${APPLICATION};
   PRAGMA user_version = ${VERSION};`;
 
-/** Opens the file at `path`, which must be free of symlinks, and creates its tables if needed. @throws LockConfigError, SQLite's errors */
+/**
+ * Opens the file at `path`, which must be free of symlinks, and creates its tables if needed.
+ *
+ * @throws LockConfigError, SQLite's errors
+ */
 export function openDatabase(path: string): Database {
   if (!HAS_MACHINE_CLOCK) {
     throw new LockConfigError(
@@ -89,7 +96,8 @@ export function loadSqlite(): Driver {
   if (builtIn) return builtIn.DatabaseSync;
 
   try {
-    // Check the version first: loading better-sqlite3 13 or newer before Node.js 22 crashes the process with a segmentation fault.
+    // Check the version first: loading better-sqlite3 13 or newer before Node.js 22 crashes the process with a
+    // segmentation fault.
     if (parseInt(process.versions.node) < 22 && driverVersion() > 12) throw new Error('this version needs Node.js 22');
     const driver = require('better-sqlite3') as Driver;
     new driver(':memory:').close(); // loads the native addon

@@ -11,9 +11,14 @@ interface Waiter {
   readonly mode: LockMode;
   /** The maximum number of shared holders, or `null` for no limit. */
   readonly permits: number | null;
-  /** The owning process: the lock is released when it exits. If unset, the lock outlives the process that acquired it. */
+  /**
+   * The owning process: the lock is released when it exits. If unset, the lock outlives the process that acquired it.
+   */
   readonly process?: string | undefined;
-  /** The ID of the `WakeFile` that the waiter's process watches. Unset if that process runs an older version of nestlock. */
+  /**
+   * The ID of the `WakeFile` that the waiter's process watches.
+   * Unset if that process runs an older version of nestlock.
+   */
   readonly wake?: number;
 }
 
@@ -37,20 +42,27 @@ export class Entry {
   readonly holders = new Map<string, Holder>();
   /** The waiters, by ID, in order of arrival. */
   readonly queue = new Map<string, Waiter>();
-  /** Counts the holders by their limit on concurrent holders (`capacityOf`), so that `next` finds the lowest limit quickly. */
+  /**
+   * Counts the holders by their limit on concurrent holders (`capacityOf`), so that `next` finds the lowest
+   * limit quickly.
+   */
   readonly #capacities = new Map<number, number>();
   /** When the lock became available to the first waiter. */
   open?: number | undefined;
   /** Fields that a newer version of nestlock has stored. They are written back unchanged. */
   readonly #unknownFields: object = {};
   /**
-   * When the entry was read, on `systemClock`. A holder computes its own expiry time from `readAt`, while the expiry time in the file is
-   * based on `now`. `readAt` is sampled first, so that the holder's expiry time is never the later one.
+   * When the entry was read, on `systemClock`. A holder computes its own expiry time from `readAt`, while the
+   * expiry time in the file is based on `now`. `readAt` is sampled first, so that the holder's expiry time is never
+   * the later one.
    */
   readonly readAt = systemClock.now();
   readonly now = machineNow();
 
-  /** Parses the JSON from `toText`. Drops expired and dead holders. Also drops dead or unresponsive waiters from the head of the queue. */
+  /**
+   * Parses the JSON from `toText`. Drops expired and dead holders.
+   * Also drops dead or unresponsive waiters from the head of the queue.
+   */
   constructor(
     readonly key: string,
     readonly text: string | undefined,
@@ -111,7 +123,10 @@ export class Entry {
     return { holders, waiters };
   }
 
-  /** Adds a holder. If `process` is given, the lock is released when that process exits, but not before `minHold` ms have passed. */
+  /**
+   * Adds a holder. If `process` is given, the lock is released when that process exits, but not before
+   * `minHold` ms have passed.
+   */
   hold(claim: Claim, token: number, minHold: number, process?: string): void {
     const { holder: id, mode, label, ttl } = claim;
     this.leave(id);
@@ -167,7 +182,10 @@ function capacityOf({ mode, permits }: Waiter): number {
   return mode === 'shared' ? (permits ?? Infinity) : 1;
 }
 
-/** Returns the key as stored in the file: JSON-escaped, since some versions of SQLite or its drivers alter certain characters. */
+/**
+ * Returns the key as stored in the file: JSON-escaped, since some versions of SQLite or its drivers alter
+ * certain characters.
+ */
 export function nameOf(key: string): string {
   return JSON.stringify(key).slice(1, -1);
 }
@@ -199,8 +217,8 @@ function isDroppedWith(waiter: Waiter, stalled: Waiter): boolean {
   if (waiter.id === stalled.id) return true;
   if (stalled.process === undefined) return false;
 
-  // Also drop the other waiters of the same process. If that process is in another container, drop all waiters of that container,
-  // since we cannot check which of its processes are alive.
+  // Also drop the other waiters of the same process. If that process is in another container, drop all waiters of that
+  // container, since we cannot check which of its processes are alive.
   return waiter.process === stalled.process || shareForeignNamespace(waiter.process, stalled.process);
 }
 

@@ -11,7 +11,10 @@ const NETWORKED = '6969 517b ff534d42 fe534d42 1021997 65735546 c36400 bd00bd0 5
 /** OverlayFS and aufs, which hold the writable layer of a container. */
 const CONTAINER = '794c7630 61756673';
 
-/** Returns the file system type of the file or, if the file is missing, of its folder. Returns `undefined` outside Linux. */
+/**
+ * Returns the file system type of the file or, if the file is missing, of its folder.
+ * Returns `undefined` outside Linux.
+ */
 function fileSystemOf(file: string): string | undefined {
   const found = [file, dirname(file)].find(existsSync);
   return process.platform === 'linux' && found !== undefined ? statfsSync(found).type.toString(16) : undefined;
@@ -33,7 +36,11 @@ export function realPathOf(path: string): string {
   }
 }
 
-/** Checks the file's location. `file` must be free of symlinks. @throws LockConfigError if locks there might not exclude other processes */
+/**
+ * Checks the file's location. `file` must be free of symlinks.
+ *
+ * @throws LockConfigError if locks there might not exclude other processes
+ */
 export function checkLocation(file: string): void {
   if (!existsSync(dirname(file))) {
     throw new LockConfigError(`There is no folder ${dirname(file)} for the file of the locks.`);
@@ -63,7 +70,8 @@ export function checkLocation(file: string): void {
 }
 
 /**
- * Returns a warning if other instances of the application probably use another file, or if the file system may not support locking.
+ * Returns a warning if other instances of the application probably use another file, or if the file system may not
+ * support locking.
  *
  * @param path - the path that the user has configured
  * @param file - the same path, with symbolic links resolved

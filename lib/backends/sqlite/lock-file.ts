@@ -7,20 +7,30 @@ import { type Database, openDatabase, type Statement } from './database';
 import { Entry, nameOf } from './entry';
 import { touch, tryTo, watchFile } from './wake-file';
 
-/** How many times a transaction is tried without a pause while another process is writing. That write takes only microseconds. */
+/**
+ * How many times a transaction is tried without a pause while another process is writing.
+ * That write takes only microseconds.
+ */
 const MAX_ATTEMPTS = 6;
 /** The pause before the next attempt, in ms: when the file is still busy, and after any other error. */
 const PAUSE = { busy: 1, fault: 50 };
-/** After writing for this many ms in one event loop iteration, yield before the next transaction, so that timers and sockets are served. */
+/**
+ * After writing for this many ms in one event loop iteration, yield before the next transaction, so that timers and
+ * sockets are served.
+ */
 const YIELD_AFTER = 5;
 /**
- * The maximum number of operations (steps) per transaction. Further steps on the same key are not counted, since they cost no extra write.
+ * The maximum number of operations (steps) per transaction.
+ * Further steps on the same key are not counted, since they cost no extra write.
  */
 const BATCH = 200;
 /** How often to check whether the file was replaced, in ms, in case the file watcher does not report it. */
 const CHECK_EVERY = 100;
 
-/** SQLite's error messages, each with advice. Permanent errors persist until the user follows the advice; transient errors may clear up. */
+/**
+ * SQLite's error messages, each with advice.
+ * Permanent errors persist until the user follows the advice; transient errors may clear up.
+ */
 const PERMANENT_ERRORS: readonly (readonly [RegExp, string])[] = [
   [/not a database/, 'Give the locks a file of their own'],
   [/malformed|JSON/, 'It is damaged. End all processes that use it, and delete it together with its "-wal" and "-shm"'],
@@ -44,13 +54,18 @@ interface Step {
 export interface LockFileListener {
   /** Called before an entry is written back. */
   onWrite(entry: Entry): void;
-  /** Called when the file watcher fires: a process has touched the file to wake waiters, or the file may have changed. */
+  /**
+   * Called when the file watcher fires: a process has touched the file to wake waiters, or the file may have changed.
+   */
   onSignal(): void;
   /** Called when the file was deleted or replaced, so that other processes no longer see this process's locks. */
   onReplaced(): void;
 }
 
-/** The SQLite file that stores the locks of all processes on this machine. Batches concurrent operations (steps) into transactions. */
+/**
+ * The SQLite file that stores the locks of all processes on this machine.
+ * Batches concurrent operations (steps) into transactions.
+ */
 export class LockFile {
   #database: Database | undefined;
   #statements = new Map<string, Statement>();
@@ -70,7 +85,10 @@ export class LockFile {
   /** When the first write of the current event loop iteration began. */
   #iterationStart: number | undefined;
   #lastSync = Promise.resolve();
-  /** The disk flush that is queued but has not started. Callers can share it, since it will cover everything committed so far. */
+  /**
+   * The disk flush that is queued but has not started.
+   * Callers can share it, since it will cover everything committed so far.
+   */
   #nextSync: Promise<void> | undefined;
   #isClosed = false;
 
@@ -81,8 +99,8 @@ export class LockFile {
   ) {}
 
   /**
-   * Runs `step` in one transaction with all other pending steps. The transaction may be retried, so use `afterCommit` for any side effect
-   * other than a write to the file.
+   * Runs `step` in one transaction with all other pending steps.
+   * The transaction may be retried, so use `afterCommit` for any side effect other than a write to the file.
    *
    * @param ms - how long to keep retrying in the background. The promise still rejects after `commandTimeout`
    * @throws LockUnavailableError, LockConfigError, or a LockLostError that `step` throws
@@ -123,8 +141,9 @@ export class LockFile {
   }
 
   /**
-   * Flushes the write-ahead log to disk, so that committed transactions survive a power failure. The flush blocks neither the event loop
-   * nor other writers. Open only the log here: closing a descriptor of the database or its "-shm" file would drop SQLite's POSIX locks.
+   * Flushes the write-ahead log to disk, so that committed transactions survive a power failure. The flush blocks
+   * neither the event loop nor other writers. Open only the log here: closing a descriptor of the database or its
+   * "-shm" file would drop SQLite's POSIX locks.
    */
   sync(): Promise<void> {
     const flush = async (): Promise<void> => {
@@ -161,7 +180,8 @@ export class LockFile {
   async #write(): Promise<void> {
     while (this.#steps.length > 0) {
       const mustYield = this.#timeInIteration() >= YIELD_AFTER;
-      await new Promise<void>((resolve) => (mustYield ? setImmediate(resolve) : resolve())); // lets more steps join the batch
+      // The wait lets more steps join the batch.
+      await new Promise<void>((resolve) => (mustYield ? setImmediate(resolve) : resolve()));
 
       const error = this.#commitWithRetries();
       if (error === undefined) continue;
@@ -196,11 +216,15 @@ export class LockFile {
     return error;
   }
 
-  /** Rejects the steps that have timed out, or all if the fault is permanent. A step that has timed out is still retried in the background until its `ms` have passed, unless the file is being closed. */
+  /**
+   * Rejects the steps that have timed out, or all if the fault is permanent. A step that has timed out is still retried
+   * in the background until its `ms` have passed, unless the file is being closed.
+   */
   #rejectOverdueSteps(fault: Error): void {
     const isFinal = fault instanceof LockConfigError;
     this.#steps = this.#steps.filter(({ reject, since, ms }) => {
-      const elapsed = systemClock.now() - Math.max(since, this.#committedAt); // excludes the time queued behind earlier batches
+      // Exclude the time queued behind earlier batches.
+      const elapsed = systemClock.now() - Math.max(since, this.#committedAt);
       if (isFinal || elapsed >= this.commandTimeout) reject(fault);
 
       const retryPeriod = Math.max(this.#isClosed ? 0 : ms, this.commandTimeout);

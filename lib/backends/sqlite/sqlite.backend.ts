@@ -21,15 +21,20 @@ import { SqliteStore } from './store';
 /** Options for `sqliteBackend()`. */
 export interface SqliteBackendOptions {
   /**
-   * The path or URL of the database file, which is created if it is missing. A relative path is resolved against the working
-   * directory, so processes in different directories use different files. Symbolic links are resolved once, at startup.
+   * The path or URL of the database file, which is created if it is missing. A relative path is resolved against
+   * the working directory, so processes in different directories use different files. Symbolic links are resolved
+   * once, at startup.
    */
   file: string | URL;
-  /** How long to wait while another process blocks the file before the call rejects with `LockUnavailableError`. Default: `'2s'`. */
+  /**
+   * How long to wait while another process blocks the file before the call rejects with `LockUnavailableError`.
+   * Default: `'2s'`.
+   */
   commandTimeout?: Duration;
   /**
-   * Whether to warn at startup if other instances may not share the file: in a container, on an unknown file system, under a deployment's
-   * `current` symlink, or with a relative path in production. Set `false` if you have verified the location. Default: `true`.
+   * Whether to warn at startup if other instances may not share the file: in a container, on an unknown file system,
+   * under a deployment's `current` symlink, or with a relative path in production. Set `false` if you have verified the
+   * location. Default: `true`.
    */
   locationWarning?: boolean;
 }
@@ -56,8 +61,8 @@ const OPTIONS = {
 };
 
 /**
- * Creates a backend that keeps locks in a SQLite file. It coordinates the processes of one machine, such as PM2 or `node:cluster`
- * workers and scripts, and needs no server.
+ * Creates a backend that keeps locks in a SQLite file.
+ * It coordinates the processes of one machine, such as PM2 or `node:cluster` workers and scripts, and needs no server.
  *
  * @param target - the path or URL of the file, or an options object
  * @throws LockConfigError if an option is invalid

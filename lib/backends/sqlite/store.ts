@@ -11,13 +11,21 @@ import { LockFile } from './lock-file';
 import { Sweeper } from './sweeper';
 import { WakeFile } from './wake-file';
 
-/** Poll intervals, in ms. The first waiter polls to detect a holder that has exited. The others poll to detect a dead first waiter. */
+/**
+ * Poll intervals, in ms. The first waiter polls to detect a holder that has exited.
+ * The others poll to detect a dead first waiter.
+ */
 const POLL_INTERVAL = { first: 50, others: 400 };
-/** A process that waits for more keys than this only polls. It ignores wake-ups, since each rereads all those keys, which takes 1 ms. */
+/**
+ * A process that waits for more keys than this only polls.
+ * It ignores wake-ups, since each rereads all those keys, which takes 1 ms.
+ */
 const MAX_KEYS_FOR_WAKEUPS = 100;
 /** How many locks `list` reads at once. */
 const PAGE = 100;
-/** How many expired rows are deleted at each write to the table `done`, which records the completed runs of `once()`. */
+/**
+ * How many expired rows are deleted at each write to the table `done`, which records the completed runs of `once()`.
+ */
 const PURGE = 10;
 
 /** A lock request that has not been granted yet. */
@@ -30,7 +38,10 @@ interface SqliteGrant extends Grant {
   readonly claim: Claim;
 }
 
-/** Keeps locks in a SQLite file. Any change to an entry grants a free lock to the next waiter, or wakes that waiter's process. */
+/**
+ * Keeps locks in a SQLite file. Any change to an entry grants a free lock to the next waiter, or wakes that
+ * waiter's process.
+ */
 export class SqliteStore implements LockStore {
   readonly place: string;
   readonly #file: LockFile;
@@ -146,7 +157,8 @@ export class SqliteStore implements LockStore {
       if (isOutdated) return null;
 
       entry.leave(previous.id);
-      const next = this.#reserveTokens(1, fence === undefined ? undefined : Number(fence)); // keeps later tokens above `fence`
+      // Passing `fence` keeps later tokens above it.
+      const next = this.#reserveTokens(1, fence === undefined ? undefined : Number(fence));
       const token = isSame ? previous.token : Number(fence ?? next);
       return this.#hold(claim, entry, token);
     });
@@ -193,7 +205,8 @@ export class SqliteStore implements LockStore {
   }
 
   async remember(key: string, { began, ms }: { began: number; ms: number }, holding: Holding): Promise<void> {
-    // If another backend wraps this one, the grant is not a `SqliteGrant` and has no `claim`, so the check for a lost lock is skipped.
+    // If another backend wraps this one, the grant is not a `SqliteGrant` and has no `claim`, so the check for a lost
+    // lock is skipped.
     const { claim } = ('grant' in holding ? holding.grant : {}) as Partial<SqliteGrant>;
 
     await this.#file.write(() => {
@@ -301,7 +314,8 @@ export class SqliteStore implements LockStore {
   }
 
   /**
-   * Reserves `count` fencing tokens and returns the last. Tokens start at the current time, so they increase even if the file is deleted.
+   * Reserves `count` fencing tokens and returns the last.
+   * Tokens start at the current time, so they increase even if the file is deleted.
    */
   #reserveTokens(count: number, atLeast = epochMicros()): number {
     const sql = "UPDATE lock SET entry = max(entry, ?) + ? WHERE key = '' RETURNING entry";
@@ -325,7 +339,8 @@ export class SqliteStore implements LockStore {
   }
 
   /**
-   * Watches this process's `WakeFile`, recreating it if another process has deleted it. Also schedules a poll in case no wake-up arrives.
+   * Watches this process's `WakeFile`, recreating it if another process has deleted it.
+   * Also schedules a poll in case no wake-up arrives.
    */
   #schedulePoll(isFirst: boolean): void {
     this.#wakeFile.open(this.#onSignal);
@@ -342,7 +357,10 @@ export class SqliteStore implements LockStore {
     this.#poll();
   };
 
-  /** Retries the waiting lock requests. Writes to the file only if a lock can be granted or a request has lost its queue position. */
+  /**
+   * Retries the waiting lock requests. Writes to the file only if a lock can be granted or a request has lost its
+   * queue position.
+   */
   #poll(): void {
     for (const [key, attempts] of this.#waiting) {
       if (this.#polling.has(key) || this.#mustWait(key, attempts)) continue;

@@ -4,7 +4,8 @@ import { basename, dirname } from 'node:path';
 import { withoutAsyncContext, epochMicros } from '../../core/runtime/clock';
 
 /**
- * An empty file beside the lock file, one per waiting process. The process watches its file, so that a release can wake only that process.
+ * An empty file beside the lock file, one per waiting process.
+ * The process watches its file, so that a release can wake only that process.
  */
 export class WakeFile {
   readonly id = randomInt(2 ** 30);
@@ -25,8 +26,8 @@ export class WakeFile {
   }
 
   /**
-   * Wakes the process that watches the wake file `id`. Wakes all processes instead if that file belongs to another user or is missing.
-   * Older versions of nestlock create no wake file.
+   * Wakes the process that watches the wake file `id`. Wakes all processes instead if that file belongs to another user
+   * or is missing. Older versions of nestlock create no wake file.
    */
   wake(id: number | undefined): void {
     const isWoken = touch(`${this.file}-wake-${Number(id)}`);
@@ -49,7 +50,10 @@ export class WakeFile {
   }
 }
 
-/** Watches a file without keeping the process alive. Returns `undefined` if the system has reached its limit of watchers. */
+/**
+ * Watches a file without keeping the process alive.
+ * Returns `undefined` if the system has reached its limit of watchers.
+ */
 export function watchFile(path: string, listener: (event: string) => void): FSWatcher | undefined {
   return tryTo(() =>
     withoutAsyncContext(() => watch(path, { persistent: false }, listener)).on('error', () => undefined),

@@ -52,7 +52,10 @@ export class Addresses {
     this.#rounds = 0;
   }
 
-  /** Starts a new pass through all addresses. Repeats the DNS lookup only if the previous pass failed or no address is known. */
+  /**
+   * Starts a new pass through all addresses.
+   * Repeats the DNS lookup only if the previous pass failed or no address is known.
+   */
   async nextRound(): Promise<void> {
     const hasPreviousRoundFailed = this.#rounds > 0;
     this.#rounds++;
@@ -62,7 +65,10 @@ export class Addresses {
     this.#untried = isOrdered ? this.#known : shuffled(this.#known);
   }
 
-  /** Probes the other servers, or the only one, and makes the first that responds the next address. Rejects if none responds in `ms`. */
+  /**
+   * Probes the other servers, or the only one, and makes the first that responds the next address.
+   * Rejects if none responds in `ms`.
+   */
   async selectResponsive(ms: number): Promise<void> {
     const isCandidate = (address: string): boolean => address !== this.#current || this.count === 1;
     const others = (): string[] => this.#known.filter(isCandidate);
@@ -87,7 +93,10 @@ export class Addresses {
     } while (this.count === 0 && this.#lookup !== undefined);
   }
 
-  /** Resolves the host names, and applies each answer as it arrives. The client's own DNS lookup would block the event loop. */
+  /**
+   * Resolves the host names, and applies each answer as it arrives.
+   * The client's own DNS lookup would block the event loop.
+   */
   async #lookUp(): Promise<void> {
     const lookups = this.settings.servers.map(async ({ host, port }, i) => {
       const answers = await lookup(host, { all: true });
@@ -98,11 +107,15 @@ export class Addresses {
 
     const results = await Promise.allSettled(lookups);
     const found = results.map((result) => (result.status === 'fulfilled' ? result.value : []));
-    if (found.flat().length > 0) this.#found = found; // forget the names that no longer resolve, unless the name server has failed
+    // Forget the names that no longer resolve, unless the name server has failed.
+    if (found.flat().length > 0) this.#found = found;
   }
 }
 
-/** Resolves with the address when its server replies to `srvr`, a command that needs no session. Any reply counts, even a refusal. */
+/**
+ * Resolves with the address when its server replies to `srvr`, a command that needs no session.
+ * Any reply counts, even a refusal.
+ */
 async function probe(address: string, ms: number): Promise<string> {
   const colon = address.lastIndexOf(':');
   const host = address.slice(0, colon);

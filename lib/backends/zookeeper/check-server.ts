@@ -5,7 +5,11 @@ import type { ZooKeeperSettings } from './options';
 import type { Session } from './session';
 import type { Sessions } from './sessions';
 
-/** Checks the first session at boot. Resolves with a warning, if any. @throws LockConfigError if the configuration can never work */
+/**
+ * Checks the first session at boot. Resolves with a warning, if any.
+ *
+ * @throws LockConfigError if the configuration can never work
+ */
 export async function checkServer(sessions: Sessions, settings: ZooKeeperSettings): Promise<string | undefined> {
   const session = await waitForSession(sessions, settings.commandTimeout);
   const { problem, timeout } = session;

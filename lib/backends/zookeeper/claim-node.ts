@@ -52,9 +52,11 @@ export class ClaimNode {
     for (;;) {
       throwIfSettled();
 
-      // A session's requests run in order, so a new key costs no further round trip. With `auth`, the node must first be restricted.
+      // A session's requests run in order, so a new key costs no further round trip.
+      // With `auth`, the node must first be restricted.
       if (store.settings.auth === undefined && store.isNew(lockPath)) {
-        requests.create(lockPath, '', Flags.container).catch(() => undefined); // the next request fails too if the node is needed
+        // The next request fails too if the node is needed.
+        requests.create(lockPath, '', Flags.container).catch(() => undefined);
       }
 
       this.isUnconfirmed = true;
@@ -78,7 +80,11 @@ export class ClaimNode {
     }
   }
 
-  /** Looks for the node after a lost create response. Resolves with the listing that contains it, or `undefined`. @throws ZooKeeperError */
+  /**
+   * Looks for the node after a lost create response. Resolves with the listing that contains it, or `undefined`.
+   *
+   * @throws ZooKeeperError
+   */
   async find(): Promise<Listing | undefined> {
     const { requests } = this.session;
     try {
@@ -94,7 +100,10 @@ export class ClaimNode {
     return undefined;
   }
 
-  /** Keeps the lock request's first node and deletes duplicates, caused by lost responses or by a holder requesting its lock again. */
+  /**
+   * Keeps the lock request's first node and deletes duplicates, caused by lost responses or by a holder requesting
+   * its lock again.
+   */
   async #cancelOthers(listing: Listing): Promise<Listing> {
     const names = this.#namesIn(listing);
     if (names.length > 1) await this.#useFirst(names);
@@ -107,7 +116,10 @@ export class ClaimNode {
     return listing;
   }
 
-  /** Sets `name` to the first of these nodes that this session owns. Ignores nodes of an earlier session, which are about to be deleted. */
+  /**
+   * Sets `name` to the first of these nodes that this session owns.
+   * Ignores nodes of an earlier session, which are about to be deleted.
+   */
   async #useFirst(names: readonly string[]): Promise<void> {
     const { requests } = this.session;
     this.name = undefined;

@@ -1,6 +1,7 @@
 import { setImmediate } from '../../core/runtime/clock';
 
-// eslint-disable-next-line @typescript-eslint/no-explicit-any -- as in Node's EventEmitter; stricter types reject the real client
+// `any`, as in Node's EventEmitter; stricter types reject the real client.
+// eslint-disable-next-line @typescript-eslint/no-explicit-any
 type Listener = (...args: any[]) => void;
 
 /** The part of a node's metadata that nestlock uses. */
@@ -13,8 +14,8 @@ export interface Stat {
 type Done<T extends readonly unknown[] = []> = (code: number, message: string, ...values: T) => void;
 
 /**
- * The requests of the C client. Each returns 0 and calls back once, or returns an error code and does not call back. Two clients
- * must not share a callback, since the driver stores a reference to the client on the callback function.
+ * The requests of the C client. Each returns 0 and calls back once, or returns an error code and does not call back.
+ * Two clients must not share a callback, since the driver stores a reference to the client on the callback function.
  */
 export interface ClientRequests {
   a_create(path: string, data: string, flags: number, done: Done<[path: string]>): number;
@@ -28,7 +29,10 @@ export interface ClientRequests {
 
 /** The part of the package `zookeeper` that nestlock uses. */
 export interface ZooKeeperClient extends ClientRequests {
-  /** The native client. Calling it directly bypasses the JavaScript wrapper, whose log formatting takes longer than the call itself. */
+  /**
+   * The native client. Calling it directly bypasses the JavaScript wrapper, whose log formatting takes longer than
+   * the call itself.
+   */
   readonly native?: ClientRequests;
   /** The connection state: 0 if the client is neither connected nor connecting. */
   readonly state: number;
@@ -38,7 +42,10 @@ export interface ZooKeeperClient extends ClientRequests {
   readonly client_id: string;
   readonly client_password: string;
   init(): unknown;
-  /** Closes the client, and ends the session if connected. Any call after this, or after the `close` event, crashes the process. */
+  /**
+   * Closes the client, and ends the session if connected.
+   * Any call after this, or after the `close` event, crashes the process.
+   */
   close(): unknown;
   /** Replaces the list of servers. Closes the socket if its server is not in the new list. */
   set_servers(addresses: string): number;

@@ -21,13 +21,13 @@ export interface ConnectionHandlers {
 /**
  * One connection, with its own client. The client's built-in reconnection is not used, because it has two bugs:
  *
- * - If a request finds the connection broken, the client closes the socket but still polls its file descriptor. If a connection
- *   dies silently, the client later uses the closed descriptor. By then, a new socket of the process may have the same descriptor.
- *   That socket then receives no events, or a libuv assertion crashes the process.
+ * - If a request finds the connection broken, the client closes the socket but still polls its file descriptor. If a
+ *   connection dies silently, the client later uses the closed descriptor. By then, a new socket of the process may
+ *   have the same descriptor. That socket then receives no events, or a libuv assertion crashes the process.
  * - After some failures, the client sets no timer, and never reconnects.
  *
- * So a client is closed as soon as its connection is lost. All other event handling is deferred, because the client invokes callbacks
- * in the middle of its work, when it may be using such a descriptor.
+ * So a client is closed as soon as its connection is lost. All other event handling is deferred, because the client
+ * invokes callbacks in the middle of its work, when it may be using such a descriptor.
  */
 export class Connection {
   readonly requests: Requests;
@@ -86,7 +86,9 @@ export class Connection {
     return { client_id, client_password };
   }
 
-  /** Closes the client, which also ends the session if connected. This may block the event loop for more than a second. */
+  /**
+   * Closes the client, which also ends the session if connected. This may block the event loop for more than a second.
+   */
   close(): void {
     if (this.#isOver) return;
     this.#isOver = true;
@@ -97,7 +99,8 @@ export class Connection {
   /** Closes the connection without ending the session, which `close()` alone would do. */
   abandon(): void {
     if (this.#isOver) return;
-    this.#client.set_servers('0.0.0.0:1,:::1'); // never contacted. One address must resolve, and a machine may lack either family
+    // These addresses are never contacted. One must resolve, and a machine may lack either family.
+    this.#client.set_servers('0.0.0.0:1,:::1');
     if (this.#client.state !== CONNECTED) this.#lose();
   }
 

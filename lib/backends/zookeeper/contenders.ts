@@ -8,13 +8,19 @@ export interface Recipe {
   readonly tags: Readonly<Partial<Record<LockMode, string>>>;
 }
 
-/** The node naming schemes of Apache Curator's `InterProcessReadWriteLock` and `InterProcessMutex`. Using them lets Curator share locks. */
+/**
+ * The node naming schemes of Apache Curator's `InterProcessReadWriteLock` and `InterProcessMutex`.
+ * Using them lets Curator share locks.
+ */
 export const RECIPES: Readonly<Record<Recipe['name'], Recipe>> = {
   readWrite: { name: 'readWrite', tags: { exclusive: '__WRIT__', shared: '__READ__' } },
   mutex: { name: 'mutex', tags: { exclusive: 'lock-' } },
 };
 
-/** The maximum of a node's sequence counter. All further children get this number or a negative one, which may repeat too. */
+/**
+ * The maximum of a node's sequence counter.
+ * All further children get this number or a negative one, which may repeat too.
+ */
 const LAST_NUMBER = 2 ** 31 - 1;
 
 interface Contender {
@@ -27,19 +33,29 @@ interface Contender {
   readonly permits: number;
 }
 
-/** A claim's state in the queue: it holds the lock, waits for a permit, has no node, or waits until the node `behind` is deleted. */
+/**
+ * A claim's state in the queue: it holds the lock, waits for a permit, has no node, or waits until the node
+ * `behind` is deleted.
+ */
 export type Position = 'held' | 'noPermit' | 'absent' | { readonly behind: string };
 
 /** Indexes of each listing's names, so that the callers that share a listing do not all search it. */
 const POSITIONS = new WeakMap<readonly string[], ReadonlyMap<string, Position>>();
 const BY_PREFIX = new WeakMap<readonly string[], ReadonlyMap<string, readonly string[]>>();
 
-/** Returns the name prefix that identifies a lock request's node if the create response was lost, as in Curator's "protected mode". */
+/**
+ * Returns the name prefix that identifies a lock request's node if the create response was lost, as in Curator's
+ * "protected mode".
+ */
 export function prefixOf(id: string): string {
   return `_c_${id}-`;
 }
 
-/** Returns the part of a node name between the prefix and the number. @throws LockConfigError if the recipe does not support the mode */
+/**
+ * Returns the part of a node name between the prefix and the number.
+ *
+ * @throws LockConfigError if the recipe does not support the mode
+ */
 export function tagOf(recipe: Recipe, { mode, permits }: Pick<Contender, 'mode' | 'permits'>): string {
   const tag = recipe.tags[mode];
   if (tag === undefined) {
@@ -53,7 +69,11 @@ export function tagOf(recipe: Recipe, { mode, permits }: Pick<Contender, 'mode' 
   return hasLimit ? `p${permits}-${tag}` : tag;
 }
 
-/** Returns a claim's position among the children of the lock's node. @throws LockConfigError if a child belongs to another recipe */
+/**
+ * Returns a claim's position among the children of the lock's node.
+ *
+ * @throws LockConfigError if a child belongs to another recipe
+ */
 export function positionOf(own: string | undefined, names: readonly string[], recipe: Recipe): Position {
   if (own === undefined) return 'absent';
   if (!POSITIONS.has(names)) POSITIONS.set(names, positionsIn(names, recipe));
@@ -61,8 +81,8 @@ export function positionOf(own: string | undefined, names: readonly string[], re
 }
 
 /**
- * Returns the position of each node. A position depends only on earlier nodes, so no claim overtakes another, and a holder keeps the lock
- * until its node is deleted.
+ * Returns the position of each node. A position depends only on earlier nodes, so no claim overtakes another, and a
+ * holder keeps the lock until its node is deleted.
  */
 function positionsIn(names: readonly string[], recipe: Recipe): ReadonlyMap<string, Position> {
   const queue = names.map((name) => ({ name, ...parse(name, recipe) }));
@@ -94,7 +114,10 @@ export interface Contenders {
   readonly waiters: number;
 }
 
-/** Finds the holders and waiters for `inspect`, `list` and `free`. Recognises the nodes of every recipe, and ignores unrelated nodes. */
+/**
+ * Finds the holders and waiters for `inspect`, `list` and `free`.
+ * Recognises the nodes of every recipe, and ignores unrelated nodes.
+ */
 export function contendersIn(names: readonly string[]): Contenders {
   const all = Object.values(RECIPES).flatMap((recipe) => {
     const own = names.filter((name) => read(name, recipe));
@@ -153,8 +176,9 @@ function parse(name: string, recipe: Recipe): Contender {
 }
 
 /**
- * Patterns for node names, by tag. They match the whole name, because unrelated nodes may have the same suffix: `block-0000000001`. A UUID
- * may precede the tag. ZooKeeper appends a sequence number of ten characters, or a minus sign and ten digits.
+ * Patterns for node names, by tag. They match the whole name, because unrelated nodes may have the same suffix:
+ * `block-0000000001`. A UUID may precede the tag. ZooKeeper appends a sequence number of ten characters, or a minus
+ * sign and ten digits.
  */
 const NUMBERS: Readonly<Record<string, RegExp>> = {
   __WRIT__: nameWith('__WRIT__'),

@@ -4,8 +4,9 @@ import { unavailable as describe } from '../kit/unavailable';
 import { Code } from './client';
 
 /**
- * Classifies the error codes that nestlock recognises, from the C client's `zookeeper.h`. `'lost'` means that the connection or session
- * ended, so the request may or may not have been executed. An error with `advice` recurs until the options or the nodes are changed.
+ * Classifies the error codes that nestlock recognises, from the C client's `zookeeper.h`. `'lost'` means that the
+ * connection or session ended, so the request may or may not have been executed. An error with `advice` recurs until
+ * the options or the nodes are changed.
  */
 const ERROR_CODES: Readonly<Record<number, 'lost' | { readonly advice: Advice }>> = {
   // The client could not parse the server's response, for example because the previous response is missing.
@@ -62,7 +63,10 @@ export function unavailable(what: string, cause?: unknown): LockUnavailableError
   return describe(what, cause, adviceFor(cause));
 }
 
-/** Advice for CLI users: the CLI treats an address without a scheme as ZooKeeper, but the user may have meant another store. */
+/**
+ * Advice for CLI users: the CLI treats an address without a scheme as ZooKeeper, but the user may have meant
+ * another store.
+ */
 const NOT_ZOOKEEPER = {
   inCode: '',
   inCommand: 'If it is another store, write its name before the address, as in "redis://127.0.0.1:6379"',

@@ -57,7 +57,10 @@ export class ZooKeeperGrant implements Grant, SessionGrant {
     this.#renewalListener?.(this.session.validUntil);
   }
 
-  /** Reports the lock as lost when its node is deleted. Watching starts at the first heartbeat, since most locks are released earlier. */
+  /**
+   * Reports the lock as lost when its node is deleted.
+   * Watching starts at the first heartbeat, since most locks are released earlier.
+   */
   #watch(): void {
     this.#unwatch ??= this.session.watches.watch(this.path, (error) => {
       this.#unwatch = undefined;

@@ -7,7 +7,9 @@ export interface Listing {
   grants: number;
 }
 
-/** How many concurrent callers of one path get a request of their own. Sharing a request can cost a further round trip. */
+/**
+ * How many concurrent callers of one path get a request of their own. Sharing a request can cost a further round trip.
+ */
 const MAX_UNSHARED = 8;
 
 interface Pending {
@@ -19,9 +21,10 @@ interface Pending {
 }
 
 /**
- * Wraps `list`, so that a burst of callers shares a few requests. Each reply names the nodes of all callers, so separate requests would
- * cost quadratic time, and delay the session's heartbeats. A caller only gets a listing that is requested after its call. A session's
- * requests run in order, so that listing contains the node that the caller has just requested.
+ * Wraps `list`, so that a burst of callers shares a few requests. Each reply names the nodes of all callers, so
+ * separate requests would cost quadratic time, and delay the session's heartbeats. A caller only gets a listing that is
+ * requested after its call. A session's requests run in order, so that listing contains the node that the caller has
+ * just requested.
  */
 export function sharedInBursts(list: (path: string) => Promise<Listing>): (path: string) => Promise<Listing> {
   const paths = new Map<string, Pending>();

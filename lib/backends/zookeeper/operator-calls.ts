@@ -15,7 +15,9 @@ const RETRY_DELAY = 20;
 /** How many locks `list` inspects at once. */
 const LIST_BATCH = 100;
 
-/** Implements `inspect`, `list` and `free` for nestlock's and Curator's locks. Tolerates unrelated nodes below the root. */
+/**
+ * Implements `inspect`, `list` and `free` for nestlock's and Curator's locks. Tolerates unrelated nodes below the root.
+ */
 export class OperatorCalls {
   constructor(
     private readonly sessions: Sessions,
@@ -71,7 +73,11 @@ export class OperatorCalls {
     return join(this.settings.root, nodeNameOf(key));
   }
 
-  /** Runs the operation, and retries it if the connection is lost. @throws LockUnavailableError after `commandTimeout` */
+  /**
+   * Runs the operation, and retries it if the connection is lost.
+   *
+   * @throws LockUnavailableError after `commandTimeout`
+   */
   #run<T>(operation: (requests: Requests) => Promise<T>): Promise<T> {
     const { commandTimeout } = this.settings;
     const late = (): Error => {

@@ -25,17 +25,20 @@ export interface ZooKeeperBackendOptions {
    */
   connect: string;
   /**
-   * How long the locks of a crashed process stay held, regardless of their `ttl`. The server can adjust this value: by default, it
-   * allows 2 to 20 times its `tickTime`. Default: `'10s'`.
+   * How long the locks of a crashed process stay held, regardless of their `ttl`.
+   * The server can adjust this value: by default, it allows 2 to 20 times its `tickTime`. Default: `'10s'`.
    */
   sessionTimeout?: Duration;
   /** The path of the parent node of all locks. Default: `'/nestlock'`. */
   root?: string;
-  /** Credentials for the `digest` scheme, as `'user:password'`. If set, only this user can list, acquire or delete locks. */
+  /**
+   * Credentials for the `digest` scheme, as `'user:password'`.
+   * If set, only this user can list, acquire or delete locks.
+   */
   auth?: string;
   /**
-   * The Apache Curator recipe that the locks are compatible with: `'readWrite'` for `InterProcessReadWriteLock`, or `'mutex'` for
-   * `InterProcessMutex`, which supports only exclusive locks. Default: `'readWrite'`.
+   * The Apache Curator recipe that the locks are compatible with: `'readWrite'` for `InterProcessReadWriteLock`, or
+   * `'mutex'` for `InterProcessMutex`, which supports only exclusive locks. Default: `'readWrite'`.
    */
   curator?: 'readWrite' | 'mutex';
   /** How long to wait for a response before the call rejects with `LockUnavailableError`. Default: `'2s'`. */
@@ -98,7 +101,8 @@ const root: Check<string> = (name, value) => {
 
 const auth: Check<string> = (name, value) => {
   if (typeof value === 'string' && /^[^:]+:./s.test(value)) return value;
-  const shown = typeof value === 'string' ? 'a string in another format' : show(value); // messages must not show passwords
+  // Messages must not show passwords.
+  const shown = typeof value === 'string' ? 'a string in another format' : show(value);
   throw new LockConfigError(`Expected "${name}" to be "user:password", got ${shown}.`);
 };
 
@@ -140,7 +144,8 @@ export function resolveZooKeeperOptions(target: string | OrUndefined<ZooKeeperBa
   }
 
   const { url, taken } = takeParameters(typeof target.connect === 'string' ? target.connect : '');
-  // Validate the addresses first: if a password contains a question mark, the error about unknown parameters would show the rest of it.
+  // Validate the addresses first: if a password contains a question mark, the error about unknown parameters would show
+  // the rest of it.
   if (url !== '') ensemble('connect', url);
   checkNames('the URL of ZooKeeper', taken, IN_URL);
 

@@ -1,15 +1,22 @@
 /**
- * Characters that ZooKeeper does not allow in a name: control characters, surrogates (so all characters beyond 16 bits),
- * private-use characters and noncharacters. https://zookeeper.apache.org/doc/current/zookeeperProgrammers.html#ch_zkDataModel
+ * Characters that ZooKeeper does not allow in a name: control characters, surrogates (so all characters beyond 16
+ * bits), private-use characters and noncharacters.
+ * https://zookeeper.apache.org/doc/current/zookeeperProgrammers.html#ch_zkDataModel
  */
 const INVALID = '\\u0000-\\u001f\\u007f-\\u009f\\ud800-\\uf8ff\\ufff0-\\u{10ffff}';
 const INVALID_IN_PATH = new RegExp(`[${INVALID}]`, 'u');
 const INVALID_IN_KEY = new RegExp(`[%/${INVALID}]`, 'gu');
 
-/** The name of the node below the root that contains the heartbeat nodes. It cannot collide with a key, since `%` in keys is encoded. */
+/**
+ * The name of the node below the root that contains the heartbeat nodes.
+ * It cannot collide with a key, since `%` in keys is encoded.
+ */
 const HEARTBEATS = '%sessions';
 
-/** Encodes a key as a node name, by percent-encoding slashes, percent signs and characters that ZooKeeper does not allow. */
+/**
+ * Encodes a key as a node name, by percent-encoding slashes, percent signs and characters that ZooKeeper
+ * does not allow.
+ */
 export function nodeNameOf(key: string): string {
   if (key === '.' || key === '..') return key.replaceAll('.', '%2E');
   return key.replace(INVALID_IN_KEY, percentEncode);
@@ -20,7 +27,10 @@ function percentEncode(character: string): string {
   return bytes.map((byte) => '%' + byte.toString(16).toUpperCase().padStart(2, '0')).join('');
 }
 
-/** Decodes a node name to its key. Returns `undefined` if no key encodes to this name, such as another client's `50%-off`. */
+/**
+ * Decodes a node name to its key. Returns `undefined` if no key encodes to this name, such as another
+ * client's `50%-off`.
+ */
 export function keyOf(name: string): string | undefined {
   try {
     const key = decodeURIComponent(name);

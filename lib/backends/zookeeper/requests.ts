@@ -14,7 +14,10 @@ const CREATOR_ALL = [{ perms: 31, scheme: 'auth', auth: '' }];
 /** Sends a request and returns the driver's status code. `done` is called only if that code is 0. */
 type Start<V extends readonly unknown[]> = (done: (code: number, message: string, ...values: V) => void) => number;
 
-/** Sends requests over one connection. Methods reject with a `ZooKeeperError`, whose code is `invalidState` if the connection is closed. */
+/**
+ * Sends requests over one connection. Methods reject with a `ZooKeeperError`, whose code is `invalidState` if the
+ * connection is closed.
+ */
 export class Requests {
   /** The number of requests that have ended. Read-only outside this class. */
   replies = 0;
@@ -63,7 +66,10 @@ export class Requests {
     }
   }
 
-  /** Watches the node for one `deleted` or `changed` event. Uses `get`, because `exists` would leave a watch on a missing node. */
+  /**
+   * Watches the node for one `deleted` or `changed` event.
+   * Uses `get`, because `exists` would leave a watch on a missing node.
+   */
   watch(path: string): Promise<void> {
     return this.#send('get', path, (done) => this.#requests.a_get(path, true, done), nothing);
   }
@@ -78,7 +84,9 @@ export class Requests {
     return this.#send('exists', path, start, ({ ephemeralOwner }) => ephemeralOwner);
   }
 
-  /** Syncs the server with the leader, so that later reads see all transactions that were committed before this request. */
+  /**
+   * Syncs the server with the leader, so that later reads see all transactions that were committed before this request.
+   */
   sync(path: string): Promise<void> {
     return this.#send('sync', path, (done) => this.#requests.a_sync(path, done), nothing);
   }
@@ -89,8 +97,9 @@ export class Requests {
   }
 
   /**
-   * Lists the children, and watches the list for one `child` event. Concurrent callers share a request. This is safe, because a session
-   * receives responses and events in order: the response is never older than an event that a caller has already received.
+   * Lists the children, and watches the list for one `child` event. Concurrent callers share a request. This is safe,
+   * because a session receives responses and events in order: the response is never older than an event that a caller
+   * has already received.
    */
   watchedChildren(path: string): Promise<Listing> {
     const before = this.#listings.get(path);
@@ -101,8 +110,8 @@ export class Requests {
   }
 
   /**
-   * Creates the node and its missing parents as containers, which the server deletes after they have been empty for a while. With
-   * `auth`, only the same user can access the root and the nodes below it.
+   * Creates the node and its missing parents as containers, which the server deletes after they have been empty for a
+   * while. With `auth`, only the same user can access the root and the nodes below it.
    */
   async makeContainers(path: string, settings: NodeSettings): Promise<void> {
     for (;;) {

@@ -14,13 +14,19 @@ import { Watches } from './watches';
 
 /** How many heartbeats are sent during one session timeout. */
 const HEARTBEATS = 6;
-/** The interval for checking whether a connection attempt has failed, in ms. Also the initial delay between attempts. */
+/**
+ * The interval for checking whether a connection attempt has failed, in ms. Also the initial delay between attempts.
+ */
 const TICK = 20;
-/** The longest delay between connection attempts, in ms. Also limits the connect timeout of the first attempt at each address. */
+/**
+ * The longest delay between connection attempts, in ms.
+ * Also limits the connect timeout of the first attempt at each address.
+ */
 const MAX_DELAY = 1_000;
 
 /**
- * Default client options. With the standard `response_counter_limit`, the client mistakes a response in many chunks for an expired session.
+ * Default client options. With the standard `response_counter_limit`, the client mistakes a response in many chunks for
+ * an expired session.
  */
 const DEFAULTS = { debug_level: 0, response_counter_limit: 2 ** 31 - 1 };
 
@@ -32,8 +38,9 @@ export interface SessionGrant {
 }
 
 /**
- * A ZooKeeper session, which can span several connections. It is renewed by heartbeats, which write to the session's own node. A read would
- * not prove that the session is alive, because a follower that is cut off from the leader still serves reads.
+ * A ZooKeeper session, which can span several connections. It is renewed by heartbeats, which write to the session's
+ * own node. A read would not prove that the session is alive, because a follower that is cut off from the leader
+ * still serves reads.
  */
 export class Session {
   readonly watches = new Watches((path) => this.requests.watch(path));
@@ -47,7 +54,10 @@ export class Session {
   #connection: Connection | undefined;
   #credentials: Credentials | undefined;
   readonly #lease = new SessionLease();
-  /** Whether the session is connected and its last heartbeat was accepted. Like `isOver`, it is read-only outside this class. */
+  /**
+   * Whether the session is connected and its last heartbeat was accepted.
+   * Like `isOver`, it is read-only outside this class.
+   */
   isUsable = false;
   isOver = false;
   #isConnected = false;
@@ -55,7 +65,10 @@ export class Session {
   #connectingSince!: number;
   readonly #addresses: Addresses;
   #heartbeat: Promise<void> | undefined;
-  /** How long a heartbeat may take before the server counts as silent, in ms. It rises with slow replies, and decays with fast ones. */
+  /**
+   * How long a heartbeat may take before the server counts as silent, in ms.
+   * It rises with slow replies, and decays with fast ones.
+   */
   #tolerance = 0;
   /** Schedules the next heartbeat, or the next check of a connection attempt. */
   readonly #alarm: Alarm;
@@ -102,7 +115,10 @@ export class Session {
     this.#alarm.stop();
   }
 
-  /** Connects to the next server only. Given the whole list, the driver could wait for an unresponsive server until the session expires. */
+  /**
+   * Connects to the next server only. Given the whole list, the driver could wait for an unresponsive server until the
+   * session expires.
+   */
   async #connect(): Promise<void> {
     const addresses = this.#addresses;
     if (addresses.isRoundOver) await addresses.nextRound();
@@ -124,7 +140,8 @@ export class Session {
       onNodeEvent: (path) => this.watches.notify(path),
     });
     this.#connection = connection;
-    if (auth !== undefined) void connection.requests.authenticate(auth).catch(() => undefined); // a failure closes the client
+    // A failure closes the client.
+    if (auth !== undefined) void connection.requests.authenticate(auth).catch(() => undefined);
 
     this.#superviseConnecting(connection);
   }
@@ -175,7 +192,8 @@ export class Session {
   #resumeFaultOf(connection: Connection): string | undefined {
     if (!this.#credentials) return undefined;
 
-    // Held locks rely on a resumed session keeping its ID and timeout. Check this, because the driver's resume options are undocumented.
+    // Held locks rely on a resumed session keeping its ID and timeout.
+    // Check this, because the driver's resume options are undocumented.
     if (connection.credentials.client_id !== this.id) {
       return 'The package "zookeeper" did not continue the session. Update nestlock';
     }
@@ -233,8 +251,9 @@ export class Session {
   }
 
   /**
-   * Schedules the next heartbeat. If the server has sent nothing by then, moves the session, because the client would only notice after
-   * the locks have expired. Another server must respond first: if the network is slow, reconnecting would only lose more time.
+   * Schedules the next heartbeat. If the server has sent nothing by then, moves the session, because the client would
+   * only notice after the locks have expired. Another server must respond first: if the network is slow, reconnecting
+   * would only lose more time.
    */
   #scheduleHeartbeat(lastSentAt: number): void {
     const connection = this.#connection!;

@@ -30,7 +30,10 @@ export class Sessions {
     this.#listeners.delete(listener);
   }
 
-  /** Closes the session, which releases its locks. If locks are still held, first waits until their holders consider them expired. */
+  /**
+   * Closes the session, which releases its locks.
+   * If locks are still held, first waits until their holders consider them expired.
+   */
   close(): void {
     this.isClosed = true;
     const session = this.current;

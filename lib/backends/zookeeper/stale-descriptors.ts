@@ -1,7 +1,7 @@
-// The driver closes its socket before it removes the socket from the event loop's epoll instance. If a child process has
-// inherited the socket, Linux keeps that registration until the child exits, and reports its events under the old file
-// descriptor number. A new socket with that number receives these events too, and the driver then never completes its
-// handshake. nestlock therefore keeps such a number occupied. See docs/internals/zookeeper.md.
+// The driver closes its socket before it removes the socket from the event loop's epoll instance. If a child process
+// has inherited the socket, Linux keeps that registration until the child exits, and reports its events under the old
+// file descriptor number. A new socket with that number receives these events too, and the driver then never completes
+// its handshake. nestlock therefore keeps such a number occupied. See docs/internals/zookeeper.md.
 import { closeSync, fstatSync, openSync, readdirSync, readFileSync, readlinkSync } from 'node:fs';
 
 /** The descriptors of `/dev/null` that occupy the stale numbers. */
@@ -29,7 +29,9 @@ export function reserveStaleDescriptors(): void {
   }
 }
 
-/** Opens all free descriptors up to `highest`. Node.js cannot request a number, but Linux assigns the lowest free one. */
+/**
+ * Opens all free descriptors up to `highest`. Node.js cannot request a number, but Linux assigns the lowest free one.
+ */
 function openFreeDescriptors(highest: number): number[] {
   const opened: number[] = [];
   while ((opened.at(-1) ?? -1) < highest) {

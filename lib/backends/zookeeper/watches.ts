@@ -8,7 +8,10 @@ export class Watches {
   /** @param setWatch - sets a watch on the server */
   constructor(private readonly setWatch: (path: string) => Promise<void>) {}
 
-  /** Adds a callback, and sets a watch on the server unless the node already has a callback. Returns an unsubscribe function. */
+  /**
+   * Adds a callback, and sets a watch on the server unless the node already has a callback.
+   * Returns an unsubscribe function.
+   */
   watch(path: string, callback: WatchCallback): () => void {
     const isWatched = this.#callbacks.has(path);
     const stop = this.listen(path, callback);

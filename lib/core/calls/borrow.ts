@@ -6,7 +6,10 @@ import type { RunCall } from '../sections/run-call';
 import { byKey } from '../sections/sections';
 import { until } from '../waiting/keyed-mutex';
 
-/** Reuses the locks that the incoming request kept from earlier calls, once no other call uses them. Then acquires the other keys. */
+/**
+ * Reuses the locks that the incoming request kept from earlier calls, once no other call uses them.
+ * Then acquires the other keys.
+ */
 export async function borrow(
   engine: LockEngine,
   retained: RetainedLocks,

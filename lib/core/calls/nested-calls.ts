@@ -18,8 +18,8 @@ export interface Nesting {
 }
 
 /**
- * A nested call for a held key reuses the enclosing lock if the call has `reentrant: true`, and otherwise waits. If a stack trace shows
- * that the critical section awaits the call, the call fails at once instead of after `waitTimeout`.
+ * A nested call for a held key reuses the enclosing lock if the call has `reentrant: true`, and otherwise waits. If a
+ * stack trace shows that the critical section awaits the call, the call fails at once instead of after `waitTimeout`.
  */
 export class NestedCalls {
   constructor(
@@ -29,7 +29,11 @@ export class NestedCalls {
     private readonly reentryMutex: ReentryMutex | undefined,
   ) {}
 
-  /** Re-enters the locks that the call may reuse, and leaves the rest to `run`. @throws the errors of `LockService.run` */
+  /**
+   * Re-enters the locks that the call may reuse, and leaves the rest to `run`.
+   *
+   * @throws the errors of `LockService.run`
+   */
   async run<T>({ keys, options, since }: RunCall<T>, run: (nesting: Nesting) => Promise<T>): Promise<T> {
     const joined = options.reentrant ? this.sections.join(keys, options.mode) : [];
     const missing = keys.filter((key) => !joined.some((hold) => hold.key === key));
@@ -51,8 +55,9 @@ export class NestedCalls {
 
   /** Returns the innermost enclosing critical section that already holds one of the keys. */
   around(keys: readonly string[], { waitTimeout }: ResolvedOptions): EnclosingSection | undefined {
-    // A call that does not wait cannot deadlock, so the enclosing critical section does not matter. An optimistic backend is the
-    // exception: it blocks no caller, so the nested call would run and then conflict with the enclosing critical section.
+    // A call that does not wait cannot deadlock, so the enclosing critical section does not matter. An optimistic
+    // backend is the exception: it blocks no caller, so the nested call would run and then conflict with the enclosing
+    // critical section.
     if (waitTimeout === 0 && this.backend.attempts === undefined) return undefined;
 
     let innermost: EnclosingSection | undefined;
@@ -64,7 +69,11 @@ export class NestedCalls {
     return innermost;
   }
 
-  /** Detects a deadlock. @throws LockReentryError if the enclosing critical section holds the key and awaits this call */
+  /**
+   * Detects a deadlock.
+   *
+   * @throws LockReentryError if the enclosing critical section holds the key and awaits this call
+   */
   async checkReentry(around: EnclosingSection, { mode }: ResolvedOptions, why: 'again' | 'handle'): Promise<void> {
     const awaiting = await findAwaiting({ otherwise: false });
     if (!awaiting.has(around)) return;

@@ -6,19 +6,20 @@ import type { Lease } from './lease';
 import type { ResolvedOptions } from '../input/options';
 
 /**
- * The message that nestlock publishes on these `node:diagnostics_channel` channels: `nestlock:acquire`, `nestlock:contended`,
- * `nestlock:renew`, `nestlock:lost`, `nestlock:release` and `nestlock:release-failed`. A message is created only if its channel has
- * a subscriber.
+ * The message that nestlock publishes on these `node:diagnostics_channel` channels: `nestlock:acquire`,
+ * `nestlock:contended`, `nestlock:renew`, `nestlock:lost`, `nestlock:release` and `nestlock:release-failed`. A message
+ * is created only if its channel has a subscriber.
  *
- * `JSON.stringify(event)` writes `fence` and `error` as strings. A copy of the event loses this conversion, so `JSON.stringify()`
- * throws on the `bigint` in `fence`. In a copy, convert the token yourself: `{ ...event, fence: String(event.fence) }`.
+ * `JSON.stringify(event)` writes `fence` and `error` as strings. A copy of the event loses this conversion, so
+ * `JSON.stringify()` throws on the `bigint` in `fence`. In a copy, convert the token yourself:
+ * `{ ...event, fence: String(event.fence) }`.
  */
 export interface LockEvent {
   /** The key in the store, including the prefix. */
   readonly key: string;
   /**
-   * A low-cardinality name to use in metrics instead of the key: the key template of `@DistributedLock`, the `label` of the call,
-   * or the name of the method or function. `undefined` for an anonymous function without a `label`.
+   * A low-cardinality name to use in metrics instead of the key: the key template of `@DistributedLock`, the `label` of
+   * the call, or the name of the method or function. `undefined` for an anonymous function without a `label`.
    */
   readonly name?: string | undefined;
   /** The mode in which the lock is held or requested. */
@@ -40,8 +41,8 @@ export interface LockEvent {
 }
 
 /**
- * The context object of two `node:diagnostics_channel` tracing channels. `nestlock:acquire` traces each attempt to acquire a lock,
- * including failed attempts. `nestlock:hold` traces each critical section.
+ * The context object of two `node:diagnostics_channel` tracing channels. `nestlock:acquire` traces each attempt to
+ * acquire a lock, including failed attempts. `nestlock:hold` traces each critical section.
  */
 export interface LockTrace extends Pick<LockEvent, 'name' | 'mode' | 'backend' | 'instance'> {
   /** The lock keys, without the prefix. */
@@ -52,7 +53,10 @@ export interface LockTrace extends Pick<LockEvent, 'name' | 'mode' | 'backend' |
   readonly error?: unknown;
 }
 
-/** The message that `@OncePerTick` publishes on the `node:diagnostics_channel` channel `nestlock:job`, once for each tick on each instance. */
+/**
+ * The message that `@OncePerTick` publishes on the `node:diagnostics_channel` channel `nestlock:job`, once for each
+ * tick on each instance.
+ */
 export interface JobEvent extends Pick<LockEvent, 'key' | 'name' | 'backend' | 'instance'> {
   /** The time of the tick, as a Unix timestamp in ms. */
   readonly scheduledAt: number;
@@ -71,9 +75,13 @@ export interface JobEvent extends Pick<LockEvent, 'key' | 'name' | 'backend' | '
 
 export type TickEnd = Pick<JobEvent, 'scheduledAt' | 'duration' | 'outcome' | 'error'>;
 
-/** Adds a `toJSON` method, because JSON has no bigint. Events stay plain objects, for `structuredClone` and `assert.deepEqual`. */
+/**
+ * Adds a `toJSON` method, because JSON has no bigint.
+ * Events stay plain objects, for `structuredClone` and `assert.deepEqual`.
+ */
 export function withJson<T extends object>(message: T): T {
-  return Object.defineProperty(message, 'toJSON', { value: toJSON }); // not enumerable, since functions cannot be cloned
+  // `toJSON` is not enumerable, since functions cannot be cloned.
+  return Object.defineProperty(message, 'toJSON', { value: toJSON });
 }
 
 function toJSON(this: object): object {

@@ -83,7 +83,10 @@ export class HoldSet implements Lock {
     return holds.at(-1)!;
   }
 
-  /** Removes this set's abort listener from each `Hold`, since a `Hold` of an enclosing critical section outlives the set. */
+  /**
+   * Removes this set's abort listener from each `Hold`, since a `Hold` of an enclosing critical section
+   * outlives the set.
+   */
   unlisten(): void {
     for (const stop of this.#listeners) stop();
   }
@@ -102,8 +105,9 @@ export class HoldSet implements Lock {
   }
 
   /**
-   * Commits one hold after the other, from the last to the first. If a commit fails, the remaining holds roll back. If the holds
-   * share a transaction, the first commit covers all of them, so a lease that ends during that commit must not count as lost.
+   * Commits one hold after the other, from the last to the first. If a commit fails, the remaining holds roll back. If
+   * the holds share a transaction, the first commit covers all of them, so a lease that ends during that commit must
+   * not count as lost.
    */
   async #commit(outcome: Outcome): Promise<EndAnswer> {
     const lost = this.#holds.filter((hold) => hold.loss); // checks each deadline for the last time
@@ -129,7 +133,10 @@ export class HoldSet implements Lock {
 }
 sameInAllCopies('HoldSet', HoldSet);
 
-/** Combines the `Hold` objects of one call into a single `Lock`. `own` are those that the call acquired itself, not re-entered. */
+/**
+ * Combines the `Hold` objects of one call into a single `Lock`.
+ * `own` are those that the call acquired itself, not re-entered.
+ */
 export function lockOf(holds: readonly Hold[], own = holds): Hold | HoldSet {
   return holds.length === 1 ? holds[0]! : new HoldSet(holds, own);
 }
@@ -154,8 +161,8 @@ export function handleOf(lock: Lock, caller: string): readonly Hold[] {
 }
 
 /**
- * Returns the grant behind the lock of a running critical section, so that a backend can expose more, such as the transaction.
- * With several keys, returns the grant that is released first.
+ * Returns the grant behind the lock of a running critical section, so that a backend can expose more, such as the
+ * transaction. With several keys, returns the grant that is released first.
  *
  * @param caller - the public function that needs the grant, for error messages
  * @throws LockConfigError if `lock` is not the lock of a critical section

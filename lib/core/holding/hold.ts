@@ -21,7 +21,10 @@ export interface HoldContext {
   readonly events: LockEvents;
   /** The unreleased `Hold` objects, which a shutdown waits for. Each adds and removes itself. */
   readonly holds: IndexedSet<Hold>;
-  /** Tells a waiting shutdown to check `holds` again. Called when a lock is released, is lost, or stays held only because of `minHold`. */
+  /**
+   * Tells a waiting shutdown to check `holds` again.
+   * Called when a lock is released, is lost, or stays held only because of `minHold`.
+   */
   readonly onSettled: () => void;
   /** See `LockBackend.transactional`. */
   readonly isTransactional: boolean;
@@ -37,12 +40,15 @@ const UNKNOWN: Promise<EndAnswer> = Promise.resolve('unknown');
 /**
  * One caller's use of a lease of one key. A hold ends in one of these ways:
  *
- * - `end`: the critical section has ended, or the handle was released. The lease passes to the next local caller, or is released.
+ * - `end`: the critical section has ended, or the handle was released.
+ *   The lease passes to the next local caller, or is released.
  * - `cancel`: the hold was never used, since another key of the same call could not be acquired.
  * - `leaveInStore`: another process will take over the lock, so the lock is not released.
  * - `onLoss`: the lock is lost. It is released in the store only when the critical section has ended.
- * - `finish`: the application has shut down, and the hold has `onShutdown: 'release'` or remains only because of `minHold`.
- * - `abandon`: the application has shut down, but the critical section still runs. The lock is not released, and expires after its ttl.
+ * - `finish`: the application has shut down, and the hold has `onShutdown: 'release'` or remains only
+ *   because of `minHold`.
+ * - `abandon`: the application has shut down, but the critical section still runs.
+ *   The lock is not released, and expires after its ttl.
  */
 export class Hold implements Lock, Indexed {
   readonly key: string;
@@ -68,7 +74,9 @@ export class Hold implements Lock, Indexed {
   /** One timer with three uses: the end of `maxHold`, the forced release one ttl later, and the end of `minHold`. */
   #alarm: Alarm | undefined;
   #controller: AbortController | undefined;
-  /** Aborts `signal`. Its listeners run in the async context in which `signal` was first read, not in a timer's context. */
+  /**
+   * Aborts `signal`. Its listeners run in the async context in which `signal` was first read, not in a timer's context.
+   */
   #abort: ((error: LockLostError) => void) | undefined;
 
   constructor(
@@ -163,7 +171,10 @@ export class Hold implements Lock, Indexed {
     });
   }
 
-  /** Whether a shutdown can proceed: the lock is held only for `minHold`, or it is unused and is lost or has `onShutdown: 'release'`. */
+  /**
+   * Whether a shutdown can proceed: the lock is held only for `minHold`, or it is unused and is lost or has
+   * `onShutdown: 'release'`.
+   */
   get isSettled(): boolean {
     if (this.#isLingering) return true;
     if (this.#sections > 0) return false;
@@ -183,8 +194,9 @@ export class Hold implements Lock, Indexed {
   }
 
   /**
-   * Why the lock was lost, or `undefined` if it is still held or was released normally. If the deadline has passed but its timer is
-   * late, this getter reports the loss itself, so that `signal` has aborted whenever a lost lock has `held === false`.
+   * Why the lock was lost, or `undefined` if it is still held or was released normally. If the deadline has passed but
+   * its timer is late, this getter reports the loss itself, so that `signal` has aborted whenever a lost lock has
+   * `held === false`.
    */
   get loss(): Loss | undefined {
     if (this.#loss || this.#end) return this.#loss;
@@ -224,7 +236,10 @@ export class Hold implements Lock, Indexed {
     if (!this.held) throw this.lostError();
   }
 
-  /** Releases the lock, unless reentrant calls are still using it. In that case, the lock is released after the last of them ends. */
+  /**
+   * Releases the lock, unless reentrant calls are still using it.
+   * In that case, the lock is released after the last of them ends.
+   */
   async release(): Promise<void> {
     if (this.#sections <= 1) await this.end({ ok: true });
   }
@@ -264,7 +279,10 @@ export class Hold implements Lock, Indexed {
     this.#settle();
   }
 
-  /** Reports the lock as lost if the shutdown still waits for it, and returns whether it did. Called after `shutdownTimeout`. */
+  /**
+   * Reports the lock as lost if the shutdown still waits for it, and returns whether it did.
+   * Called after `shutdownTimeout`.
+   */
   endSection(): boolean {
     if (!this.#isAwaited || !this.held) return false;
     this.onLoss({ reason: 'shutdown' });
@@ -278,7 +296,10 @@ export class Hold implements Lock, Indexed {
     this.#abort?.(this.lostError());
   }
 
-  /** Releases the lock at shutdown if it has `onShutdown: 'release'`. A lock kept only for `minHold` is set to expire when that ends. */
+  /**
+   * Releases the lock at shutdown if it has `onShutdown: 'release'`.
+   * A lock kept only for `minHold` is set to expire when that ends.
+   */
   finish(): void {
     if (!this.#end && !this.#isAwaited) {
       this.#endedBy = 'shutdown';
@@ -301,7 +322,10 @@ export class Hold implements Lock, Indexed {
     return this.since + this.#options.minHold - this.#context.clock.now();
   }
 
-  /** Keeps the lock for at least `ms` from now, if the store can. Unlike with `minHold`, a later crash does not prolong the lock. */
+  /**
+   * Keeps the lock for at least `ms` from now, if the store can.
+   * Unlike with `minHold`, a later crash does not prolong the lock.
+   */
   keepFor(ms: number): void {
     if (this.#context.backend.resume) this.#keptUntil = this.#context.clock.now() + ms;
   }
@@ -311,8 +335,8 @@ export class Hold implements Lock, Indexed {
     this.#alarm?.stop();
 
     if (loss) {
-      // The store may still count the lock as held, so release it. The caller waits for the release only if the loss is due to
-      // `maxHold`, because then this process itself has given up the lock.
+      // The store may still count the lock as held, so release it. The caller waits for the release only if the loss is
+      // due to `maxHold`, because then this process itself has given up the lock.
       const released = this.#release({ error: this.lostError() });
       return loss.reason === 'maxHold' ? released.then(() => LOST) : LOST;
     }
@@ -343,7 +367,10 @@ export class Hold implements Lock, Indexed {
     return RELEASED;
   }
 
-  /** Leaves the lock in the store, to expire after `ms`. Changes the holder id, so that no renewal or ticket applies to it any more. */
+  /**
+   * Leaves the lock in the store, to expire after `ms`.
+   * Changes the holder id, so that no renewal or ticket applies to it any more.
+   */
   protected async leaveFor(ms: number, onFailure?: () => void): Promise<EndAnswer> {
     const { lease, context } = this;
     const { key, options, holder } = lease.claim;
@@ -387,7 +414,8 @@ export class Hold implements Lock, Indexed {
   /** Records a release that has failed. @throws the error if the release was a commit */
   #onReleaseFailure(error: unknown, outcome: Outcome): EndAnswer {
     const isCommit = this.#context.isTransactional && 'ok' in outcome;
-    // Do not log an error that the caller receives anyway: that of this commit, or of the commit of another key of the same call.
+    // Do not log an error that the caller receives anyway: that of this commit, or of the commit of another key of
+    // the same call.
     const isKnown = isCommit || ('error' in outcome && outcome.error === error);
     if (!this.#loss && !isKnown) this.#context.events.releaseFailed(this.#lease, error, this);
 
@@ -396,7 +424,10 @@ export class Hold implements Lock, Indexed {
     return 'unknown';
   }
 
-  /** Leaves the lock to expire, since the shutdown no longer waits for it. Rolls back a transactional lock, to free its connection. */
+  /**
+   * Leaves the lock to expire, since the shutdown no longer waits for it.
+   * Rolls back a transactional lock, to free its connection.
+   */
   #releaseAbandoned(): Promise<EndAnswer> {
     if (this.#context.isTransactional) this.#lease.grant.release({ error: this.lostError() }).catch(() => undefined);
     return UNKNOWN;
@@ -404,7 +435,8 @@ export class Hold implements Lock, Indexed {
 
   /** Records the store's reply to the release. */
   protected onAnswer(answer: EndAnswer): EndAnswer {
-    if (this.#end) this.#settle(); // without `#end`, this is the release after `maxHold`, and the critical section still runs
+    // Without `#end`, this is the release after `maxHold`, and the critical section still runs.
+    if (this.#end) this.#settle();
     if (this.#loss) return answer;
 
     if (answer === 'lost') this.onLoss({ reason: 'stolen' });
@@ -417,7 +449,10 @@ export class Hold implements Lock, Indexed {
     this.scheduleRelease();
   }
 
-  /** Releases the lock one ttl after `maxHold`. Otherwise, a hung critical section would keep a session-based lock forever. */
+  /**
+   * Releases the lock one ttl after `maxHold`.
+   * Otherwise, a hung critical section would keep a session-based lock forever.
+   */
   protected scheduleRelease(): void {
     this.#after(this.#options.ttl, () => void this.#release({ error: this.lostError() }));
   }

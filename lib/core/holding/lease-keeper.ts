@@ -14,7 +14,10 @@ const BATCH_WINDOW = 1 / 3 - DUE;
 /** A failed renewal is retried after this time. */
 const RETRY = 1 / 15;
 
-/** Renews the leases of a service, batching all due leases into one request. Marks expired leases as lost, even during a renewal. */
+/**
+ * Renews the leases of a service, batching all due leases into one request.
+ * Marks expired leases as lost, even during a renewal.
+ */
 export class LeaseKeeper {
   readonly #leases = new IndexedSet<Lease>();
   readonly #alarm: Alarm;
@@ -35,7 +38,10 @@ export class LeaseKeeper {
     this.#wake(wakeTime(lease), now);
   }
 
-  /** Stops renewing the lease until the next `add`. The lease still expires, at `deadline` if that is earlier than its own. */
+  /**
+   * Stops renewing the lease until the next `add`.
+   * The lease still expires, at `deadline` if that is earlier than its own.
+   */
   suspend(lease: Lease, deadline: number): void {
     lease.isInFlight = true;
     lease.validUntil = Math.min(lease.validUntil, deadline);
@@ -53,7 +59,10 @@ export class LeaseKeeper {
     this.#alarm.stop();
   }
 
-  /** Expires and renews leases. Without `AsyncResource.bind`, it would run in the async context of the call that started the timer. */
+  /**
+   * Expires and renews leases. Without `AsyncResource.bind`, it would run in the async context of the call that
+   * started the timer.
+   */
   readonly #tick = AsyncResource.bind((): void => {
     const now = this.clock.now();
     const due: Lease[] = [];
@@ -123,13 +132,16 @@ export class LeaseKeeper {
   }
 
   #wake(at: number, now: number): void {
-    // After a system suspend, the pending timer may be overdue by the clock without having fired. In that case, fire it now, once.
+    // After a system suspend, the pending timer may be overdue by the clock without having fired.
+    // In that case, fire it now, once.
     const isOverdue = this.#alarm.time <= now;
     this.#alarm.setBy(isOverdue ? -Infinity : at, this.#tick);
   }
 }
 
-/** Returns when to renew: after the fraction `part` of the ttl, or halfway to the lease's deadline if that is sooner. */
+/**
+ * Returns when to renew: after the fraction `part` of the ttl, or halfway to the lease's deadline if that is sooner.
+ */
 function dueTime(lease: Lease, now: number, part: number): number {
   return Math.min(now + lease.claim.ttl * part, (now + lease.validUntil) / 2);
 }

@@ -4,7 +4,10 @@ import type { Clock } from '../runtime/clock';
 import type { Indexed } from '../runtime/indexed-set';
 import type { ResolvedOptions } from '../input/options';
 
-/** The longest time for which callers in this process pass one grant to each other, in ms. The limit gives other processes a chance. */
+/**
+ * The longest time for which callers in this process pass one grant to each other, in ms.
+ * The limit gives other processes a chance.
+ */
 const HANDOFF_MS = 1_000;
 
 /** The operations that a lease needs from the `KeyQueue` of its key. */
@@ -20,7 +23,10 @@ export interface LeaseOwner {
   onLoss(lease: Lease): void;
 }
 
-/** Tracks a grant until it is released or lost. Several callers may hold the lease one after the other, each with its own `Hold`. */
+/**
+ * Tracks a grant until it is released or lost.
+ * Several callers may hold the lease one after the other, each with its own `Hold`.
+ */
 export class Lease implements Indexed {
   // The renewal state, which only the `LeaseKeeper` changes.
   validUntil: number;
@@ -44,7 +50,9 @@ export class Lease implements Indexed {
   readonly handoffUntil: number;
   /** Whether `detach` is in progress. The lease is then not passed to another local caller. */
   isDetaching = false;
-  /** The request that restores the ttl after a failed `detach`, and must not overtake the next `detach`. Never rejects. */
+  /**
+   * The request that restores the ttl after a failed `detach`, and must not overtake the next `detach`. Never rejects.
+   */
   rollback: Promise<unknown> | undefined;
   /** The current `Hold`, which is notified if the lease is lost. */
   holder: { readonly isLost: boolean; onLoss(loss: Loss): void } | undefined;
@@ -60,7 +68,10 @@ export class Lease implements Indexed {
     readonly grant: Grant,
     readonly owner: LeaseOwner,
     clock: Clock,
-    /** How much of each renewal does not count towards the deadline, in ms. Zero except after `resume` or a failed `detach`. */
+    /**
+     * How much of each renewal does not count towards the deadline, in ms.
+     * Zero except after `resume` or a failed `detach`.
+     */
     public surplus = 0,
   ) {
     this.options = claim.options;
@@ -98,7 +109,9 @@ export class Lease implements Indexed {
     return this.handoffs === 0 ? this.grant.fence : this.grant.fence + BigInt(this.handoffs);
   }
 
-  /** Checks that the lease is neither lost nor expired. Reads the clock, so the answer is exact even if timers are late. */
+  /**
+   * Checks that the lease is neither lost nor expired. Reads the clock, so the answer is exact even if timers are late.
+   */
   isValid(now = this.#clock.now()): boolean {
     return !this.loss && now < this.validUntil;
   }

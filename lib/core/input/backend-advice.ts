@@ -4,7 +4,9 @@ type Row = readonly [words: RegExp, call: string, entry: string];
 
 const REDIS: Row = [/redis|valkey/i, 'redisBackend("redis://…")', 'redis'];
 
-/** For each store: a pattern that recognises it, an example call of its backend factory, and the factory's entry point. */
+/**
+ * For each store: a pattern that recognises it, an example call of its backend factory, and the factory's entry point.
+ */
 const BACKENDS: readonly Row[] = [
   REDIS,
   [/postgres|\bpg\b|BoundPool/i, 'postgresBackend("postgres://…")', 'postgres'],
@@ -18,14 +20,20 @@ const BACKENDS: readonly Row[] = [
 const STORE =
   /^(url|uri|dsn|host|port|connection|client|store|type|driver|redis|valkey|postgres|mysql|mongo|zookeeper|sqlite)/i;
 
-/** Suggests how to create the backend when the user has passed a store's URL, name or client instead. Otherwise returns `undefined`. */
+/**
+ * Suggests how to create the backend when the user has passed a store's URL, name or client instead.
+ * Otherwise returns `undefined`.
+ */
 export function backendFor(value: unknown): string | undefined {
   const shown = 'evalsha' in Object(value) ? 'a client of Redis' : show(value);
   const row = BACKENDS.find(([words]) => words.test(shown));
   return row && adviceOf(row);
 }
 
-/** Suggests how to create the backend when the user has passed an unknown option such as `url` or `host`. Assumes Redis if in doubt. */
+/**
+ * Suggests how to create the backend when the user has passed an unknown option such as `url` or `host`.
+ * Assumes Redis if in doubt.
+ */
 export function backendForOption(name: string, value: unknown): string | undefined {
   if (!STORE.test(name)) return undefined;
   return backendFor(value) ?? backendFor(name) ?? adviceOf(REDIS);

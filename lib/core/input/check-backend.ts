@@ -9,8 +9,8 @@ function isBackend(value: unknown): value is LockBackend {
 }
 
 /**
- * Rejects unknown options, as `checkNames` does. If a backend, a URL or a client was passed in the wrong place, the error shows how to
- * write the `backend` option.
+ * Rejects unknown options, as `checkNames` does.
+ * If a backend, a URL or a client was passed in the wrong place, the error shows how to write the `backend` option.
  *
  * @throws LockConfigError
  */

@@ -29,7 +29,11 @@ export function defaultsOf<T extends object>(table: OptionTable<T>): T {
   return Object.fromEntries(rows.map(([name, { otherwise }]) => [name, otherwise])) as T;
 }
 
-/** Checks the given options, and adds the defaults. `caller` names the function in messages, as in `'run()'`. @throws LockConfigError */
+/**
+ * Checks the given options, and adds the defaults. `caller` names the function in messages, as in `'run()'`.
+ *
+ * @throws LockConfigError
+ */
 export function resolveOptions<T extends object>(
   caller: string,
   given: unknown,
@@ -44,14 +48,21 @@ export function resolveOptions<T extends object>(
   return resolved as T;
 }
 
-/** Copies the options into a plain object, because spreading a class instance would lose its getters and inherited properties. */
+/**
+ * Copies the options into a plain object, because spreading a class instance would lose its getters and
+ * inherited properties.
+ */
 function ownOptions<T extends object>(given: T, known: object): T {
   if (Object.getPrototypeOf(given) === Object.prototype) return given;
   const names = Object.keys(known).filter((name) => name in given) as (keyof T)[];
   return Object.fromEntries(names.map((name) => [name, given[name]])) as T;
 }
 
-/** Checks that `given` is an object with no property outside `known`, and returns its options. @throws LockConfigError */
+/**
+ * Checks that `given` is an object with no property outside `known`, and returns its options.
+ *
+ * @throws LockConfigError
+ */
 export function checkNames<T extends object>(caller: string, given: T, known: object): T {
   const fail = (what: string): never => {
     throw new LockConfigError(`${what} Known: ${Object.keys(known).join(', ')}.`);
@@ -70,7 +81,11 @@ export function checkNames<T extends object>(caller: string, given: T, known: ob
   return fail(`Unknown option "${name}" of ${caller}. ${advice}`.trimEnd());
 }
 
-/** Checks that the critical section is a function. A promise would already be running before the lock is held. @throws LockConfigError */
+/**
+ * Checks that the critical section is a function. A promise would already be running before the lock is held.
+ *
+ * @throws LockConfigError
+ */
 export function checkFunction(call: string, name: string, value: unknown): void {
   if (typeof value === 'function') return;
   throw new LockConfigError(
@@ -78,7 +93,10 @@ export function checkFunction(call: string, name: string, value: unknown): void 
   );
 }
 
-/** Warns if the result is an Observable or a generator. Both are lazy, so their work would run after the lock is released. */
+/**
+ * Warns if the result is an Observable or a generator.
+ * Both are lazy, so their work would run after the lock is released.
+ */
 export function warnOfLazyResult(result: unknown): void {
   if (typeof result !== 'object' || result === null) return;
   const isObservable = 'subscribe' in result && 'pipe' in result && !('next' in result); // a Subject is not lazy
@@ -96,7 +114,8 @@ export function warnOfLazyResult(result: unknown): void {
 const warnings = new Map<string, number>();
 
 /**
- * Warns about input that is valid but probably a mistake. Emits each warning at most five times, because the call may be frequent.
+ * Warns about input that is valid but probably a mistake.
+ * Emits each warning at most five times, because the call may be frequent.
  *
  * @param kind - warnings of the same kind share the limit of five. Default: the message
  */
@@ -112,7 +131,10 @@ export function emitWarning(code: string, message: string): void {
   process.emitWarning(visible(message), { type: 'NestlockWarning', code: `NESTLOCK_${code}` });
 }
 
-/** Warns about extra arguments, which only JavaScript callers can pass. Ignores the index and array that `Array.map()` adds. */
+/**
+ * Warns about extra arguments, which only JavaScript callers can pass.
+ * Ignores the index and array that `Array.map()` adds.
+ */
 export function warnOfExtraArguments(call: string, args: ArrayLike<unknown>, known: 1 | 2 | 3, advice = ''): void {
   if (args.length <= known) return;
 
@@ -127,7 +149,11 @@ export function warnOfExtraArguments(call: string, args: ArrayLike<unknown>, kno
   warnOfMistake('ARGUMENT', `${call} has ${has}, and ignores any further arguments. ${advice}`.trimEnd());
 }
 
-/** Warns about a second argument to a backend factory. @param option - the option name under which to pass the first argument instead */
+/**
+ * Warns about a second argument to a backend factory.
+ *
+ * @param option - the option name under which to pass the first argument instead
+ */
 export function warnOfSecondArgument(call: string, args: ArrayLike<unknown>, option: string): void {
   warnOfExtraArguments(`${call}()`, args, 1, `Write ${call}({ ${option}, … }).`);
 }
@@ -146,8 +172,8 @@ export function unwrapped(text: string): string {
 }
 
 /**
- * Warns if a name that locates locks has quotes or whitespace around it, as an env file that is read literally leaves them. The name is
- * used as it is, because running instances may hold locks under it.
+ * Warns if a name that locates locks has quotes or whitespace around it, as an env file that is read literally leaves
+ * them. The name is used as it is, because running instances may hold locks under it.
  */
 export function warnIfWrapped(option: string, value: string, warn?: (message: string) => void): void {
   if (value === unwrapped(value)) return;
@@ -158,10 +184,15 @@ export function warnIfWrapped(option: string, value: string, warn?: (message: st
   else warnOfMistake('ARGUMENT', message);
 }
 
-/** Matches the typical values of an unset environment variable, and unexpanded references such as `$URL` and `${URL}`. */
+/**
+ * Matches the typical values of an unset environment variable, and unexpanded references such as `$URL` and `${URL}`.
+ */
 const UNSET = /^"?\s*(undefined|null|NaN|\$\w+|\$\{\w+\})?\s*"?$/;
 
-/** Formats the end of a message about an invalid value, as in `got "5".` Adds a hint if the value suggests an unset variable. */
+/**
+ * Formats the end of a message about an invalid value, as in `got "5".` Adds a hint if the value suggests an
+ * unset variable.
+ */
 export function butGot(value: unknown): string {
   const shown = show(value);
   const hint = UNSET.test(shown) ? ' Is an environment variable unset?' : '';
@@ -172,7 +203,9 @@ export function expected(name: string, what: string, got: unknown): LockConfigEr
   return new LockConfigError(`Expected "${name}" to be ${what}, ${butGot(got)}`);
 }
 
-/** Returns a suffix for the error message if the value is a string, which probably comes from an environment variable. */
+/**
+ * Returns a suffix for the error message if the value is a string, which probably comes from an environment variable.
+ */
 const stringHint = (value: unknown): string => (typeof value === 'string' ? ', not a string' : '');
 
 export function integer(min: number, max: number): Check<number> {
@@ -224,7 +257,10 @@ export function plainObject(what: string): Check<object> {
   };
 }
 
-/** Checks for an options object. Excludes class instances without own properties, such as promises, which would look like `{}`. */
+/**
+ * Checks for an options object. Excludes class instances without own properties, such as promises, which would
+ * look like `{}`.
+ */
 function isPlainObject(value: unknown): value is Record<string, unknown> {
   return isObject(value) && (Object.keys(value).length > 0 || show(value) === 'an object');
 }
@@ -251,7 +287,10 @@ function shorten(text: string): string {
   return text.length > 60 ? `${text.slice(0, 60)}…` : text;
 }
 
-/** Redacts a string that may contain a password. Keeps only the first word of a URL, or of a command line that contains a URL. */
+/**
+ * Redacts a string that may contain a password.
+ * Keeps only the first word of a URL, or of a command line that contains a URL.
+ */
 function withoutSecrets(text: string): string {
   const [, word, rest] = /^["'\s]*([a-z][\w+.-]*)([^@]*?):\/\//is.exec(text) ?? [];
   if (word !== undefined) return rest === '' ? `${word}://…` : `${word}…`;

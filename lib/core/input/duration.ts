@@ -3,12 +3,17 @@ import { type Check, emitWarning, expected, show, unwrapped } from './checks';
 import { MAX_TIMER_MS } from '../runtime/clock';
 import { LockConfigError } from '../errors';
 
-/** A string without a unit is read as ms. Below this value it is rejected, because a user who writes `'10'` means seconds. */
+/**
+ * A string without a unit is read as ms. Below this value it is rejected, because a user who writes `'10'`
+ * means seconds.
+ */
 const MIN_WITHOUT_UNIT = 30;
 
 const DAY = 86_400_000;
 
-/** Creates a check that converts a number, or a string such as `'30s'` or `'1m 30s'`, to ms. `max` may be `Infinity`. */
+/**
+ * Creates a check that converts a number, or a string such as `'30s'` or `'1m 30s'`, to ms. `max` may be `Infinity`.
+ */
 export function duration(min: number, max: number = MAX_TIMER_MS): Check<number> {
   const longestFinite = max === Infinity ? MAX_TIMER_MS : max;
   return (name, value) => {
@@ -44,10 +49,16 @@ function invalidDuration(
 /** Caches parsed strings, because most are constants that every call passes again. */
 const parseCache = new Map<string, number>();
 
-/** Maps each duration string with an ambiguous unit to the names of the options that have already caused a warning about it. */
+/**
+ * Maps each duration string with an ambiguous unit to the names of the options that have already caused a
+ * warning about it.
+ */
 const ambiguous = new Map<unknown, Set<string>>();
 
-/** Matches a number without a unit (read as ms, perhaps meant as seconds) or with "M" (read as minutes, perhaps meant as months). */
+/**
+ * Matches a number without a unit (read as ms, perhaps meant as seconds) or with "M" (read as minutes, perhaps
+ * meant as months).
+ */
 const AMBIGUOUS_UNIT = /^([\d.]+)\s*(M?)$/;
 
 /** Parses a duration and caches the result. Returns `undefined` if the string is invalid. */
@@ -61,7 +72,10 @@ function parse(given: string): number | undefined {
   return ms;
 }
 
-/** Warns that a duration's unit is ambiguous, and says how it is read. Suggests the other unit too, if that value is at most `max`. */
+/**
+ * Warns that a duration's unit is ambiguous, and says how it is read.
+ * Suggests the other unit too, if that value is at most `max`.
+ */
 function warn(name: string, given: string, time: number, max: number): void {
   ambiguous.get(given)!.add(name);
 

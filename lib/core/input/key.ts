@@ -4,7 +4,9 @@ import { show, warnOfMistake } from './checks';
 /** The longest key, in UTF-16 code units. */
 export const MAX_KEY_LENGTH = 1_024;
 
-/** The name of a lock, or an array of names to acquire together. Each is a non-empty string of at most 1,024 characters. */
+/**
+ * The name of a lock, or an array of names to acquire together. Each is a non-empty string of at most 1,024 characters.
+ */
 export type LockKey = string | readonly string[];
 
 /** Checks a single key. @throws LockKeyError */
@@ -18,10 +20,17 @@ export function checkKey(key: unknown): string {
   return key;
 }
 
-/** Matches an unpaired surrogate. Keys with one are rejected, since stores would turn every such surrogate into the same character. */
+/**
+ * Matches an unpaired surrogate. Keys with one are rejected, since stores would turn every such surrogate into the
+ * same character.
+ */
 const LONE_SURROGATE = /\p{Surrogate}/u;
 
-/** Returns the keys sorted and without duplicates. Acquiring keys in the same order everywhere prevents deadlocks. @throws LockKeyError */
+/**
+ * Returns the keys sorted and without duplicates. Acquiring keys in the same order everywhere prevents deadlocks.
+ *
+ * @throws LockKeyError
+ */
 export function checkKeys(key: unknown): readonly string[] {
   if (!Array.isArray(key)) return [checkKey(key)];
   if (key.length === 0) throw expected('a string or a non-empty array of strings', '[]');
@@ -33,16 +42,24 @@ export function checkKeys(key: unknown): readonly string[] {
 /** Matches a segment that has only missing values, such as `null` or `undefined undefined`. */
 const MISSING_SEGMENT = /^(?:(?:undefined|null|NaN|Invalid Date)(?:\s+|$))+$/;
 
-/** Matches the characters between the segments of a key. Not whitespace, because a segment may be a phrase that a user has typed. */
+/**
+ * Matches the characters between the segments of a key.
+ * Not whitespace, because a segment may be a phrase that a user has typed.
+ */
 const SEPARATOR = /[:/|#,=]/;
 
 /** Matches a missing value that is a separate word, as in `app undefined:`. */
 const MISSING_WORD = /(?<=^|[\s:/|#,=])(?:undefined|null|NaN|Invalid Date)(?=$|[\s:/|#,=])/;
 
-/** Matches other traces of a failed interpolation: `order-undefined`, `[object Object]`, or `{id}` outside a decorator. */
+/**
+ * Matches other traces of a failed interpolation: `order-undefined`, `[object Object]`, or `{id}` outside a decorator.
+ */
 const FAILED_INTERPOLATION = /(?<=^\w+[-_.])(?:undefined|NaN)$|\[object \w+\]|\{(?:\w+\.)*(?:id|\w+(?:Id|_id))\}/;
 
-/** Matches leading or trailing whitespace, a trailing separator left by an empty variable, or an unexpanded shell variable. */
+/**
+ * Matches leading or trailing whitespace, a trailing separator left by an empty variable, or an unexpanded
+ * shell variable.
+ */
 const MALFORMED = /^\s|[\s:|,]$|(?<=^|[\s:/|#,=])\$[A-Z_]{2}/;
 
 /** A pre-filter for the patterns above. It is five times as fast, which matters because every call checks its key. */
@@ -64,12 +81,13 @@ export function warnOfMalformedKey(key: string): void {
   const found = MALFORMED.exec(key)?.[0] ?? failedInterpolationInKey(key);
   if (found === undefined) return;
   const problem = found.trim() === '' ? 'has leading or trailing whitespace' : 'seems to be missing a value';
-  warnOfMistake('KEY', `The lock key ${show(key)} ${problem}. It is used unchanged.`, found); // only a warning: the space may be intended
+  // Only a warning: the space may be intended.
+  warnOfMistake('KEY', `The lock key ${show(key)} ${problem}. It is used unchanged.`, found);
 }
 
 /**
- * Rejects a key such as `order:undefined`, because all callers would share its lock. Not used for the key templates of decorators, whose
- * values are checked separately. @throws LockKeyError
+ * Rejects a key such as `order:undefined`, because all callers would share its lock.
+ * Not used for the key templates of decorators, whose values are checked separately. @throws LockKeyError
  */
 export function rejectFailedInterpolation(keys: readonly string[]): readonly string[] {
   for (const key of keys) {

@@ -26,7 +26,9 @@ const SYNONYMS: readonly (readonly [words: RegExp, names: readonly string[]])[] 
   [/^(client|datasource)$/i, ['pool']],
 ];
 
-/** Maps option names to the API that accepts them, so that the error for a misplaced option can say where it belongs. */
+/**
+ * Maps option names to the API that accepts them, so that the error for a misplaced option can say where it belongs.
+ */
 const ACCEPTED_BY: readonly (readonly [names: RegExp, owner: string])[] = [
   [/^(onBusy|returns|once)$/, '@DistributedLock'],
   [/^remember$/, 'once()'],
@@ -68,8 +70,8 @@ function closestSpelling(name: string, known: readonly string[]): string | undef
   if (!best) return undefined;
 
   const isClose = best.edits <= Math.max(2, name.length / 3);
-  // Two edits can turn a short name into an unrelated word, so in that case also require the same first letter. A typo that swaps two
-  // later letters counts as two edits, and is still recognised.
+  // Two edits can turn a short name into an unrelated word, so in that case also require the same first letter.
+  // A typo that swaps two later letters counts as two edits, and is still recognised.
   const isRelated = best.edits < 2 || name.length > 5 || best.candidate[0] === name[0];
   return isClose && isRelated ? best.candidate : undefined;
 }

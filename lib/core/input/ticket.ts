@@ -5,11 +5,17 @@ import { LockConfigError } from '../errors';
 /** One lock in a ticket, which is the string that `detach()` returns and `resume()` accepts. */
 export interface Detached {
   readonly key: string;
-  /** The first part of the holder ID. Each `resume()` creates a new holder ID with this prefix, by which the store recognises it. */
+  /**
+   * The first part of the holder ID. Each `resume()` creates a new holder ID with this prefix, by which the store
+   * recognises it.
+   */
   readonly holderPrefix: string;
   /** The lock's fencing token when it was detached. */
   readonly fence?: bigint | undefined;
-  /** How long the store keeps the lock without a renewal, in ms. Applies after `detach()`, and also once the lock has been resumed. */
+  /**
+   * How long the store keeps the lock without a renewal, in ms.
+   * Applies after `detach()`, and also once the lock has been resumed.
+   */
   readonly ttl?: number | undefined;
   /** When `minHold` ends, as a Unix timestamp in ms. */
   readonly heldUntil?: number | undefined;

@@ -1,5 +1,6 @@
-// Decides which tick a call of a job belongs to, and who made the call. Decision 25 has the table of origins. An origin decides whether a
-// call is retried and what is reported. Only the job's lock and its record decide whether a call of a tick runs.
+// Decides which tick a call of a job belongs to, and who made the call. Decision 25 has the table of origins. An
+// origin decides whether a call is retried and what is reported. Only the job's lock and its record decide whether a
+// call of a tick runs.
 import { MAX_SKEW, type Origin, type TickSchedule, type TickTimes } from './tick';
 
 /** The timers that call a job on one object. */
@@ -18,7 +19,10 @@ export interface JobCall {
   readonly now: number;
   readonly bootedAt: number;
   readonly schedule: TickSchedule;
-  /** How a timer's call is recognised. Anything may schedule a job with `period`, so `'unknown'` expects one call per tick. */
+  /**
+   * How a timer's call is recognised. Anything may schedule a job with `period`, so `'unknown'` expects one
+   * call per tick.
+   */
   readonly timer: 'cron' | 'interval' | 'unknown';
   readonly timers: Timers;
   /** The tick that a catch-up has left for this call. */
@@ -36,7 +40,10 @@ export class JobHistory {
   /** How many timers have called the job for the current tick. No timer is due at boot. */
   #calls = Infinity;
 
-  /** Returns the tick and the origin of a call, or `undefined` if the call is outside the schedule. Call it once per call. */
+  /**
+   * Returns the tick and the origin of a call, or `undefined` if the call is outside the schedule.
+   * Call it once per call.
+   */
   findTick(call: JobCall): (TickTimes & { readonly origin: Origin }) | undefined {
     const { key, due } = call;
     const times = this.#timesOf(call);
@@ -78,7 +85,10 @@ export class JobHistory {
     return this.#last?.key !== key || this.#last.time <= time - tolerance;
   }
 
-  /** Returns the last tick if its timer has only just fired, as in a process that was frozen, and has not called the job yet. */
+  /**
+   * Returns the last tick if its timer has only just fired, as in a process that was frozen, and has not
+   * called the job yet.
+   */
   #lateTick({ key, now, bootedAt, schedule, timers }: JobCall): TickTimes | undefined {
     if (timers.firedAt < now - MAX_SKEW) return undefined;
 
@@ -88,7 +98,10 @@ export class JobHistory {
     return isPending && hasFired ? last : undefined;
   }
 
-  /** Returns the tick of an `@Interval` job. A timer never fires early, so a call long before the next firing belongs to no tick. */
+  /**
+   * Returns the tick of an `@Interval` job. A timer never fires early, so a call long before the next firing
+   * belongs to no tick.
+   */
   #intervalTick({ now, bootedAt, schedule }: JobCall): TickTimes | undefined {
     const tick = schedule.lastTick(now);
     const elapsed = now - (this.#dueAt ?? bootedAt);

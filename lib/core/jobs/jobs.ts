@@ -25,7 +25,9 @@ const MAY_BE_RUNNING = 'The run may still be in progress on another instance.';
 
 /** The state that the scheduled jobs of one service share. */
 export class Jobs {
-  /** Returns the timers with which the application's schedulers call this method of this object. Set by `LockModule`. */
+  /**
+   * Returns the timers with which the application's schedulers call this method of this object. Set by `LockModule`.
+   */
   timersOf: (method: object, self: object, period?: number) => Timers = () => ({ count: 0, firedAt: 0 });
   /** Called by the decorators of a copy of 0.3.0 in this process. */
   readonly isScheduled = (method: object): boolean => this.timersOf(method, this).count > 0;
@@ -33,7 +35,10 @@ export class Jobs {
   bootedAt = 0;
   /** Whether a lifecycle hook of the boot may still be running. */
   isBooting = false;
-  /** The tick that the next call of a job catches up, by key. Not an argument, since the call passes through other decorators. */
+  /**
+   * The tick that the next call of a job catches up, by key.
+   * Not an argument, since the call passes through other decorators.
+   */
   readonly due = new Map<string, TickTimes>();
   /** For each job, the record at the last tick that was not done yet. */
   readonly seen = new WeakMap<LockedBy, string>();
@@ -68,7 +73,10 @@ export class Jobs {
     return !this.isStopping;
   }
 
-  /** Waits before a retry, for a tenth of the time `since` the first attempt. Resolves with `false` at shutdown, or if `until` is too close. */
+  /**
+   * Waits before a retry, for a tenth of the time `since` the first attempt.
+   * Resolves with `false` at shutdown, or if `until` is too close.
+   */
   async backOff(since: number, until = Infinity): Promise<boolean> {
     const ms = Math.min(Math.max((scheduleNow() - since) / 10, 250), 5_000);
     const hasTime = scheduleNow() + ms + 250 < until;
@@ -104,8 +112,8 @@ export class Jobs {
   }
 
   /**
-   * Reports the ticks that a job has missed up to now, and resolves with the latest one if it is still due. Retries during an outage.
-   * Resolves with `undefined` unless the store has the record of an earlier tick of this schedule.
+   * Reports the ticks that a job has missed up to now, and resolves with the latest one if it is still due. Retries
+   * during an outage. Resolves with `undefined` unless the store has the record of an earlier tick of this schedule.
    */
   async findMissed(key: string, job: LockedBy, schedule: TickSchedule, catchUp = 0) {
     const now = scheduleNow();

@@ -1,6 +1,7 @@
-// Deduplicates the ticks of a scheduled job. The job's lock only prevents overlap. A second entry in the store says which tick has started:
-// the record of `once`, or a marker lock if the store has no records. Both identify the tick by its scheduled time, which is the same on
-// all instances. Clock skew, a slow store or a paused process therefore cannot make one tick look like the next.
+// Deduplicates the ticks of a scheduled job. The job's lock only prevents overlap. A second entry in the store says
+// which tick has started: the record of `once`, or a marker lock if the store has no records. Both identify the tick by
+// its scheduled time, which is the same on all instances. Clock skew, a slow store or a paused process therefore cannot
+// make one tick look like the next.
 import type { Holding } from '../backend';
 import { LockConfigError, LockTimeoutError } from '../errors';
 import type { Hold } from '../holding/hold';
@@ -31,13 +32,19 @@ export interface TickRecord extends Pick<OnceCall, 'isDone' | 'rememberUnder'> {
   readonly before?: number | undefined;
   /** Whether a run in progress is invisible to `isDone`. */
   readonly hidesRuns: boolean;
-  /** Whether the tick is so old that a missing record proves nothing. The tick then only runs after the record of an earlier tick. */
+  /**
+   * Whether the tick is so old that a missing record proves nothing.
+   * The tick then only runs after the record of an earlier tick.
+   */
   isLate?: boolean;
   /** Checks whether `catchUp` applies to this tick, according to the last record that was read. */
   isDue(): boolean;
 }
 
-/** One call of a job, on a backend with records. The record holds the time of the last tick, on the clock of its instance. */
+/**
+ * One call of a job, on a backend with records.
+ * The record holds the time of the last tick, on the clock of its instance.
+ */
 export class TickCall extends OnceCall implements TickRecord {
   outcome: TickRecord['outcome'] = 'skipped';
   doubt: string | undefined;
@@ -64,7 +71,10 @@ export class TickCall extends OnceCall implements TickRecord {
     return Boolean(this.tick.catchUp) && tickAfter(this.tick.schedule!, this.#began) !== undefined;
   }
 
-  /** Checks whether the tick is done. If not, and there is no takeover, records it at once: a failed or crashed run then counts too. */
+  /**
+   * Checks whether the tick is done. If not, and there is no takeover, records it at once: a failed or crashed run
+   * then counts too.
+   */
   override async isDone(holding?: Holding, hold?: Hold): Promise<boolean> {
     const { time, tolerance, period, takeover, catchUp = 0 } = this.tick;
     const { began = -Infinity } = await this.memory.recall(holding);
@@ -81,7 +91,8 @@ export class TickCall extends OnceCall implements TickRecord {
     if (hasChanged && scheduleNow() >= time + catchUp) return this.#skip('overlapped');
     if (this.isLate && !this.isDue()) return this.#skip('missed', NO_EVIDENCE);
 
-    this.madeAt = Math.max(time, began + period); // an early run delays the next one, so that the average is one run per period
+    // An early run delays the next one, so that the average is one run per period.
+    this.madeAt = Math.max(time, began + period);
     if (!hold || takeover) return false;
 
     this.#hasWritten = !this.memory.isTransactional;
@@ -96,7 +107,8 @@ export class TickCall extends OnceCall implements TickRecord {
 
   /** Keeps the job's lock after a short run, at most until halfway to the next tick. */
   #keepLock(hold: Hold): void {
-    // Instances that still use `minHold` for this job do not read the record. In a test, the next call may follow at once.
+    // Instances that still use `minHold` for this job do not read the record.
+    // In a test, the next call may follow at once.
     if (isFake(setTimeout) || this.isTest) return;
 
     const halfway = (this.tick.time + this.tick.next) / 2;
@@ -118,7 +130,10 @@ interface Markers {
   readonly isHeld: ((key: string) => Promise<boolean>) | undefined;
 }
 
-/** Returns one call of a job, on a backend without records. Each tick has its own marker, so a stale marker never blocks the next tick. */
+/**
+ * Returns one call of a job, on a backend without records.
+ * Each tick has its own marker, so a stale marker never blocks the next tick.
+ */
 export function markerCall(key: string, { time, next, period }: Tick, markers: Markers): TickRecord {
   const start = period ? time - (time % period) : time;
   const marker = `${key}@${isoTime(start)}`;

@@ -14,17 +14,26 @@ const RECORD_POLL = 200;
 
 const NOT_RUN = { ran: false } as const;
 
-/** One tick of a job on one instance: retries until the job has started or the tick is no longer due, and reports the outcome. */
+/**
+ * One tick of a job on one instance: retries until the job has started or the tick is no longer due, and
+ * reports the outcome.
+ */
 export class TickRun<T> {
   private readonly record: TickRecord;
   readonly #since = scheduleNow();
-  /** Whether the application waits for the result, or another call is responsible for the tick. If so, the call is not retried or delayed. */
+  /**
+   * Whether the application waits for the result, or another call is responsible for the tick.
+   * If so, the call is not retried or delayed.
+   */
   readonly #isImmediate: boolean;
   #attempts = 0;
   #startedAt: number | undefined;
   /** The last error of the store. */
   #outage: Error | undefined;
-  /** Whether a holder of the lock probably runs this tick, although the record does not say so. Never permits a second run. */
+  /**
+   * Whether a holder of the lock probably runs this tick, although the record does not say so.
+   * Never permits a second run.
+   */
   #mayBeRunning: boolean | undefined;
 
   constructor(
@@ -117,7 +126,8 @@ export class TickRun<T> {
     const { jobs, record } = this;
     const { key, method } = this.job;
 
-    // An instance that is shutting down may have closed what the job needs. With `catchUp`, it leaves the tick to its successor.
+    // An instance that is shutting down may have closed what the job needs.
+    // With `catchUp`, it leaves the tick to its successor.
     const yields = jobs.isStopping && !this.#isImmediate;
     const wasDone = await (yields ? this.#awaitRecord() : record.isDone());
     if (wasDone) return NOT_RUN;
@@ -152,7 +162,10 @@ export class TickRun<T> {
     });
   }
 
-  /** Checks whether another instance records the tick shortly. A shutdown ends the wait, but lets this call report its outcome. */
+  /**
+   * Checks whether another instance records the tick shortly.
+   * A shutdown ends the wait, but lets this call report its outcome.
+   */
   #awaitRecord(): Promise<boolean> {
     let left = Math.min(RECORD_WAIT, (this.tick.next - scheduleNow()) / 2);
     return this.jobs.engine.during(async () => {

@@ -47,12 +47,16 @@ export interface TickSchedule {
   lastTick(now: number): TickTimes;
 }
 
-/** Checks whether a tick that does not run needs a warning. Without `catchUp`, a frequent job simply runs again soon. */
+/**
+ * Checks whether a tick that does not run needs a warning. Without `catchUp`, a frequent job simply runs again soon.
+ */
 export function isWatched({ time, next, catchUp }: Tick): boolean {
   return Boolean(catchUp) || next - time > MAX_SKEW;
 }
 
-/** Checks whether this is the first call of its tick on this instance. A later call reports an outcome only if it runs. */
+/**
+ * Checks whether this is the first call of its tick on this instance. A later call reports an outcome only if it runs.
+ */
 export function isFirstCall({ origin }: Tick): boolean {
   return origin !== 'repeat' && origin !== 'duplicate';
 }

@@ -3,7 +3,10 @@ import { type Clock, sleep, systemClock } from '../runtime/clock';
 import { LockLostError, LockShutdownError, LockUnavailableError } from '../errors';
 import type { Hold } from '../holding/hold';
 
-/** How long a success record outlives the `remember` period, in ms, for calls that were made in the period but still wait for the lock. */
+/**
+ * How long a success record outlives the `remember` period, in ms, for calls that were made in the period but still
+ * wait for the lock.
+ */
 const EXTRA_RETENTION = 600_000;
 
 /** The delay before retrying a failed write of the record, in ms. */
@@ -18,8 +21,9 @@ export interface OnceRecords {
 }
 
 /**
- * One call of `once()`. All times are on the store's clock. The record holds the time of the call, not the time at which the work began.
- * Otherwise, work that starts late because an earlier attempt failed late would suppress the next scheduled run.
+ * One call of `once()`. All times are on the store's clock. The record holds the time of the call, not the time at
+ * which the work began. Otherwise, work that starts late because an earlier attempt failed late would suppress the next
+ * scheduled run.
  */
 export class OnceCall {
   /** The time to record. */
@@ -28,7 +32,10 @@ export class OnceCall {
   protected failure = 'The work was done, but may be repeated, since the store did not remember it';
   #calledAt: number | undefined;
 
-  /** @param ms - the `remember` period: the work is skipped if a successful call was made less than `ms` before this call */
+  /**
+   * @param ms - the `remember` period: the work is skipped if a successful call was made less than `ms`
+   *   before this call
+   */
   constructor(
     protected readonly memory: OnceRecords,
     private readonly ms: number,
@@ -41,7 +48,8 @@ export class OnceCall {
     this.#calledAt ??= sentAt;
     const { now, began } = await this.memory.recall(holding);
 
-    // Estimate the store's time at the start of `once()`. Keep the earliest estimate, since a delayed request yields too late a time.
+    // Estimate the store's time at the start of `once()`.
+    // Keep the earliest estimate, since a delayed request yields too late a time.
     this.madeAt = Math.min(this.madeAt, now - (sentAt - this.#calledAt));
     return began !== undefined && this.madeAt - began < this.ms;
   }
@@ -52,8 +60,8 @@ export class OnceCall {
   }
 
   /**
-   * Records the work as done, unless the lock is lost. If the store is unavailable, retries for up to the ttl or until the signal aborts.
-   * Retrying is safe, because no other caller can start the work while the lock is held.
+   * Records the work as done, unless the lock is lost. If the store is unavailable, retries for up to the ttl or until
+   * the signal aborts. Retrying is safe, because no other caller can start the work while the lock is held.
    *
    * @throws LockUnavailableError if all retries fail
    */
@@ -67,7 +75,8 @@ export class OnceCall {
           lock.onLoss({ reason: error.reason, cause: error.cause });
           return;
         }
-        if (error instanceof LockShutdownError) return; // `shutdownTimeout` has passed, so `run` reports the lock as lost
+        // `shutdownTimeout` has passed, so `run` reports the lock as lost.
+        if (error instanceof LockShutdownError) return;
         if (this.memory.isTransactional || !(error instanceof LockUnavailableError)) throw error;
 
         const canRetry = clock.now() < until && !signal?.aborted;

@@ -35,7 +35,10 @@ interface Service {
   readonly canRetain: boolean;
 }
 
-/** Implements `LockService.once` on top of `run`: reads the record, reads it again under the lock, runs the work, and records it. */
+/**
+ * Implements `LockService.once` on top of `run`: reads the record, reads it again under the lock, runs the work,
+ * and records it.
+ */
 export class Once {
   #hasWarned = false;
 
@@ -82,7 +85,8 @@ export class Once {
       return result; // if the lock was lost, `run` rejects
     };
 
-    const annotated = Object.assign(section, { method, isTaken: () => true }, work); // copies its `LockedBody` properties
+    // Also copy the `LockedBody` properties of `work`.
+    const annotated = Object.assign(section, { method, isTaken: () => true }, work);
     const result = await this.service.run<T | undefined>(key, annotated, options);
     return ran ? { ran, result: result as T } : { ran: false };
   }

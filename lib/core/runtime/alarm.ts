@@ -1,11 +1,14 @@
 import { withoutAsyncContext, type Clock, MAX_TIMER_MS, type Timer } from './clock';
 
 /**
- * A reusable one-shot timer. It keeps the process alive unless `unref` was called. It does not capture the async context of the call that
- * sets it, because it outlives that call.
+ * A reusable one-shot timer. It keeps the process alive unless `unref` was called.
+ * It does not capture the async context of the call that sets it, because it outlives that call.
  */
 export class Alarm {
-  /** The clock time that `setBy` has scheduled, or `Infinity` once the timer has fired or stopped. Written only by this class. */
+  /**
+   * The clock time that `setBy` has scheduled, or `Infinity` once the timer has fired or stopped.
+   * Written only by this class.
+   */
   time = Infinity;
   #timer: Timer | undefined;
   #hasRef = true;
@@ -16,7 +19,10 @@ export class Alarm {
     return this.#timer !== undefined;
   }
 
-  /** Schedules the callback in `ms`, replacing any pending one. The delay is capped at `MAX_TIMER_MS`, so a longer one fires early. */
+  /**
+   * Schedules the callback in `ms`, replacing any pending one.
+   * The delay is capped at `MAX_TIMER_MS`, so a longer one fires early.
+   */
   set(ms: number, callback: () => void): void {
     this.stop();
 
@@ -31,8 +37,8 @@ export class Alarm {
   }
 
   /**
-   * Schedules the callback for the clock time `time`, unless `setBy` has already scheduled a callback for that time or an earlier one.
-   * The callback receives `time`, not the time at which it actually runs.
+   * Schedules the callback for the clock time `time`, unless `setBy` has already scheduled a callback for that time or
+   * an earlier one. The callback receives `time`, not the time at which it actually runs.
    */
   setBy(time: number, callback: (time: number) => void): void {
     if (time >= this.time) return;

@@ -12,7 +12,9 @@ export interface Timer {
 
 /** The time source for lock expiry and timeouts. */
 export interface Clock {
-  /** Returns the milliseconds since an arbitrary origin. The value is monotonic, and includes time in system suspend. */
+  /**
+   * Returns the milliseconds since an arbitrary origin. The value is monotonic, and includes time in system suspend.
+   */
   now(): number;
   /** Calls `callback` once, after at least `ms` milliseconds. */
   setTimeout(callback: () => void, ms: number): Timer;
@@ -20,7 +22,10 @@ export interface Clock {
   clearTimeout(timer: Timer): void;
 }
 
-/** Unwraps a Jest or Sinon fake that was installed before this module was loaded. Returns `value` unchanged if it is not a fake. */
+/**
+ * Unwraps a Jest or Sinon fake that was installed before this module was loaded.
+ * Returns `value` unchanged if it is not a fake.
+ */
 function original<T>(name: string, value: T): T {
   return (value as { readonly clock?: Readonly<Record<string, T>> }).clock?.[`_${name}`] ?? value;
 }
@@ -30,7 +35,8 @@ export function isFake(value: object): boolean {
   return 'clock' in value || '_isMockFunction' in value;
 }
 
-// The store uses real time even in tests with fake timers, so locks must too. The real functions are therefore captured at load time.
+// The store uses real time even in tests with fake timers, so locks must too.
+// The real functions are therefore captured at load time.
 export const nextTick = original('nextTick', process.nextTick);
 export const setImmediate = original('setImmediate', timers.setImmediate);
 const setTimeout = original('setTimeout', timers.setTimeout);
@@ -40,8 +46,8 @@ const { bigint: hrtime } = original('hrtime', process.hrtime);
 const wallNow = original('Date', Date).now;
 
 /**
- * Calls the function outside the current async context, so that a timer or promise that it creates does not keep the current request's
- * context in memory.
+ * Calls the function outside the current async context, so that a timer or promise that it creates does not keep the
+ * current request's context in memory.
  */
 export const withoutAsyncContext = AsyncResource.bind(<T>(create: () => T): T => create());
 
@@ -58,15 +64,18 @@ export function sleepUnref(clock: Clock, ms: number): Promise<void> {
 /** The longest delay of Node's timers, in ms: about 24.8 days. */
 export const MAX_TIMER_MS = 2 ** 31 - 1;
 
-/** A backward step of the wall clock by more than this many ms means that the clock was adjusted. A smaller step is a rounding error. */
+/**
+ * A backward step of the wall clock by more than this many ms means that the clock was adjusted.
+ * A smaller step is a rounding error.
+ */
 const STEP_BACK_MS = 50;
 
 /**
  * Creates a monotonic clock that also counts the time while the machine is suspended.
  *
- * The monotonic clock of the operating system may stop during a suspend, but leases continue to expire in the store. So whenever
- * the wall clock advances further than the monotonic clock, the difference is added permanently. If the wall clock is set forward,
- * leases expire too early, which is safe. If it is set back, nothing changes.
+ * The monotonic clock of the operating system may stop during a suspend, but leases continue to expire in the store. So
+ * whenever the wall clock advances further than the monotonic clock, the difference is added permanently. If the wall
+ * clock is set forward, leases expire too early, which is safe. If it is set back, nothing changes.
  */
 export function createClock(monotonic = monotonicNow, wall = wallNow): Clock {
   let base: number | undefined;
@@ -95,8 +104,8 @@ interface CallerTimer extends Timer {
 }
 
 /**
- * The system clock for the durations that callers set: `waitTimeout`, `minHold` and `maxHold`. Under fake timers, a timer fires when either
- * the fake time or the real time has elapsed, so that tests never hang.
+ * The system clock for the durations that callers set: `waitTimeout`, `minHold` and `maxHold`.
+ * Under fake timers, a timer fires when either the fake time or the real time has elapsed, so that tests never hang.
  */
 export const callerClock: Clock = {
   now: systemClock.now,
@@ -109,7 +118,8 @@ export const callerClock: Clock = {
     const timer: CallerTimer = systemClock.setTimeout(fire, ms);
     if (globalThis.setTimeout !== setTimeout) {
       timer.fake = globalThis.setTimeout(fire, ms);
-      timer.fake.unref?.(); // if a tracing tool replaced setTimeout, this timer is real and would keep the process alive
+      // If a tracing tool replaced setTimeout, this timer is real and would keep the process alive.
+      timer.fake.unref?.();
     }
     return timer;
   },
@@ -120,22 +130,31 @@ export const callerClock: Clock = {
 };
 
 /**
- * Returns the wall-clock time in µs since 1970. A store that can lose its counter of fencing tokens initialises the counter with this
- * value, so that tokens keep growing even if the counter is lost.
+ * Returns the wall-clock time in µs since 1970. A store that can lose its counter of fencing tokens initialises the
+ * counter with this value, so that tokens keep growing even if the counter is lost.
  */
 export function epochMicros(): number {
   return wallNow() * 1_000;
 }
 
-/** Returns the time by which schedulers fire, as a Unix timestamp in ms. Unlike the other clocks, it follows fake timers. */
+/**
+ * Returns the time by which schedulers fire, as a Unix timestamp in ms.
+ * Unlike the other clocks, it follows fake timers.
+ */
 export function scheduleNow(): number {
   return Date.now();
 }
 
-/** Whether `machineNow()` is comparable between processes. It is not on Bun and Deno, where it counts from the start of the process. */
+/**
+ * Whether `machineNow()` is comparable between processes.
+ * It is not on Bun and Deno, where it counts from the start of the process.
+ */
 export const HAS_MACHINE_CLOCK = !('bun' in process.versions || 'deno' in process.versions);
 
-/** Returns the ms since boot, which is the same in all processes of the machine. This clock cannot be set, and stops during a suspend. */
+/**
+ * Returns the ms since boot, which is the same in all processes of the machine.
+ * This clock cannot be set, and stops during a suspend.
+ */
 export function machineNow(): number {
   return Number(hrtime()) / 1e6;
 }

@@ -1,7 +1,11 @@
-// A process can contain several copies of nestlock: in monorepos, with `npm link`, or when two packages need different versions.
-// They share objects through `Symbol.for`. The shape of a shared object may change only with a new minor version.
+// A process can contain several copies of nestlock: in monorepos, with `npm link`, or when two packages need
+// different versions. They share objects through `Symbol.for`. The shape of a shared object may change only with a
+// new minor version.
 
-/** Returns a singleton that all loaded copies of nestlock share, creating it on first use. Change `name` whenever its type changes. */
+/**
+ * Returns a singleton that all loaded copies of nestlock share, creating it on first use.
+ * Change `name` whenever its type changes.
+ */
 export function inAllCopies<T>(name: string, create: () => T): T {
   const all = globalThis as unknown as Record<symbol, T | undefined>;
   const key = Symbol.for(`nestlock.${name}`);
@@ -9,7 +13,10 @@ export function inAllCopies<T>(name: string, create: () => T): T {
   return all[key];
 }
 
-/** Makes `instanceof type` also accept instances that another loaded copy of nestlock has created from its version of the class. */
+/**
+ * Makes `instanceof type` also accept instances that another loaded copy of nestlock has created from its
+ * version of the class.
+ */
 export function sameInAllCopies(name: string, type: abstract new (...args: never[]) => object): void {
   const brand = Symbol.for(`nestlock.${name}`);
   Object.defineProperty(type.prototype, brand, { value: true });

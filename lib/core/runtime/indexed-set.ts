@@ -7,9 +7,9 @@ export interface Indexed {
 /**
  * An unordered set for short-lived items. An item can be in one such set at a time.
  *
- * Why not a `Set`: when V8 resizes the table of a `Set` or `Map`, the old table keeps a pointer to the new one. Once an old
- * table has reached the old generation, it keeps all later tables and their items alive until a full garbage collection.
- * In a busy process, using a `Set` cost a third of the run time.
+ * Why not a `Set`: when V8 resizes the table of a `Set` or `Map`, the old table keeps a pointer to the new one. Once an
+ * old table has reached the old generation, it keeps all later tables and their items alive until a full garbage
+ * collection. In a busy process, using a `Set` cost a third of the run time.
  */
 export class IndexedSet<T extends Indexed> {
   readonly #items: T[] = [];

@@ -5,8 +5,8 @@ export interface Linked<T> {
 }
 
 /**
- * A FIFO queue whose operations take constant time, including removal from the middle. An item can be in one list at a time.
- * A `Set` is unsuitable: to find its first item, V8 skips all items that were deleted before it.
+ * A FIFO queue whose operations take constant time, including removal from the middle. An item can be in one list at a
+ * time. A `Set` is unsuitable: to find its first item, V8 skips all items that were deleted before it.
  */
 export class LinkedList<T extends Linked<T>> {
   first: T | undefined;

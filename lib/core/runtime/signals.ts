@@ -2,8 +2,8 @@ import { setMaxListeners } from 'node:events';
 import type { Clock } from './clock';
 
 /**
- * Aborts the controller when the signal aborts. Returns a function that removes the listener, so that, unlike with `AbortSignal.any`,
- * nothing stays attached to a long-lived signal.
+ * Aborts the controller when the signal aborts. Returns a function that removes the listener, so that, unlike with
+ * `AbortSignal.any`, nothing stays attached to a long-lived signal.
  */
 export function abortWith(controller: AbortController, signal: AbortSignal | undefined): () => void {
   if (!signal) return () => undefined;

@@ -1,7 +1,10 @@
-// V8's async stack traces show which functions await a call. They follow `await`, `Promise.all` and `then`, but not a promise that two
-// callers await, nor code compiled to ES2016 or older.
+// V8's async stack traces show which functions await a call. They follow `await`, `Promise.all` and `then`, but not a
+// promise that two callers await, nor code compiled to ES2016 or older.
 
-/** How many microtasks `awaiting()` waits for callers to reach their `await`. Each async function that returns a promise needs three. */
+/**
+ * How many microtasks `awaiting()` waits for callers to reach their `await`.
+ * Each async function that returns a promise needs three.
+ */
 const MICROTASKS = 100;
 
 /** A function in a stack trace. */
@@ -18,10 +21,15 @@ export interface Frame {
 /** The name, in stack traces, of the nestlock function that awaits a critical section. */
 export const SECTION = 'lockedSection';
 
-/** The function name of nestlock's async entry points in stack traces. All stack frames further out belong to the application. */
+/**
+ * The function name of nestlock's async entry points in stack traces.
+ * All stack frames further out belong to the application.
+ */
 export const OUTERMOST = 'lockedCall';
 
-/** Returns the current stack, innermost first: the synchronous callers, and then the async functions that await them. */
+/**
+ * Returns the current stack, innermost first: the synchronous callers, and then the async functions that await them.
+ */
 export function callers(): readonly Frame[] {
   const { stackTraceLimit, prepareStackTrace } = Error;
   const trace: { stack?: unknown } = {};
@@ -49,7 +57,9 @@ export async function awaiting(): Promise<readonly Frame[]> {
   return callers();
 }
 
-/** Sets the name that stack traces show for a function. It must be set at run time, because minifiers rename functions. */
+/**
+ * Sets the name that stack traces show for a function. It must be set at run time, because minifiers rename functions.
+ */
 export function nameInTraces(method: object, name: string): void {
   Object.defineProperty(method, 'name', { value: name });
 }

@@ -4,7 +4,10 @@ import { inAllCopies } from '../runtime/copies';
 /** Every `AsyncLocalStorage` that nestlock uses, in any of its copies in the process. */
 const own = inAllCopies('contexts', () => new Set<AsyncLocalStorage<unknown>>());
 
-/** Returns the `AsyncLocalStorage` with this name, which all copies of nestlock share. Change the name whenever `T` changes. */
+/**
+ * Returns the `AsyncLocalStorage` with this name, which all copies of nestlock share.
+ * Change the name whenever `T` changes.
+ */
 export function contextOf<T>(name: string): AsyncLocalStorage<T> {
   const storage = inAllCopies(name, () => new AsyncLocalStorage<T>());
   own.add(storage);
@@ -14,8 +17,8 @@ export function contextOf<T>(name: string): AsyncLocalStorage<T> {
 /**
  * Captures the async context in which it is constructed, and runs functions in that context later.
  *
- * It uses a promise callback, which always runs in the context in which `then` was called. `AsyncResource.bind` is not enough: with it,
- * the caller's `cls-hooked` contexts would stay active.
+ * It uses a promise callback, which always runs in the context in which `then` was called.
+ * `AsyncResource.bind` is not enough: with it, the caller's `cls-hooked` contexts would stay active.
  */
 export class CapturedContext {
   #calls: (() => void)[] = [];
@@ -36,7 +39,10 @@ export class CapturedContext {
     });
   }
 
-  /** Runs the function in the captured context, except that nestlock's own `AsyncLocalStorage`s keep the values of the caller. */
+  /**
+   * Runs the function in the captured context, except that nestlock's own `AsyncLocalStorage`s keep the values
+   * of the caller.
+   */
   runInside<T>(work: () => T | PromiseLike<T>): Promise<T> {
     let inside = work;
     for (const storage of own) {

@@ -8,15 +8,18 @@ const FIND_AWAITING = 'lockCall';
 /** Describes which functions await the current call, according to the async stack trace. */
 export interface Awaiting {
   /**
-   * Checks whether this critical section awaits the call. Returns false if an event handler, a timer or a batching library made the call,
-   * or if V8 cannot see the `await` (see `awaiting.ts`).
+   * Checks whether this critical section awaits the call. Returns false if an event handler, a timer or a batching
+   * library made the call, or if V8 cannot see the `await` (see `awaiting.ts`).
    */
   has(section: EnclosingSection): boolean;
   /** Whether any function awaits the call. */
   readonly hasAwaiter: boolean;
   /** Whether the call is awaited through `Promise.all`. */
   readonly isCombined: boolean;
-  /** Whether the call is awaited by a `Promise.all` that another promise has already rejected, so that nothing awaits the call any more. */
+  /**
+   * Whether the call is awaited by a `Promise.all` that another promise has already rejected, so that nothing awaits
+   * the call any more.
+   */
   readonly isAbandoned: boolean;
   /** The functions that await the call, innermost first. */
   readonly callers: readonly Frame[];
@@ -24,7 +27,10 @@ export interface Awaiting {
 
 const UNKNOWN = { isCombined: false, isAbandoned: false, callers: [] };
 
-/** Finds the functions that await the current call. Without async stack traces, `otherwise` says whether the call counts as awaited. */
+/**
+ * Finds the functions that await the current call.
+ * Without async stack traces, `otherwise` says whether the call counts as awaited.
+ */
 export async function findAwaiting({ otherwise }: { otherwise: boolean }): Promise<Awaiting> {
   const all = await awaiting();
   const ownIndex = all.findIndex(({ name }) => name === FIND_AWAITING);
@@ -39,7 +45,8 @@ export async function findAwaiting({ otherwise }: { otherwise: boolean }): Promi
     has({ depth, section }) {
       if (depth <= sectionCount) return true;
 
-      // A wrapper such as `@Transactional()` may hide the critical section's frame. So look for the locked method, whose frame is visible.
+      // A wrapper such as `@Transactional()` may hide the critical section's frame.
+      // So look for the locked method, whose frame is visible.
       const { method } = (section.body ?? {}) as { method?: LockedBy };
       return depth === sectionCount + 1 && outerFrames.some(({ where }) => where === method?.where);
     },
@@ -51,7 +58,10 @@ export async function findAwaiting({ otherwise }: { otherwise: boolean }): Promi
 }
 nameInTraces(findAwaiting, FIND_AWAITING);
 
-/** Filters a stack trace down to the application's functions and the critical sections, without nestlock's and the ORM's internals. */
+/**
+ * Filters a stack trace down to the application's functions and the critical sections, without nestlock's and the
+ * ORM's internals.
+ */
 function applicationFrames(all: readonly Frame[]): readonly Frame[] {
   const callers: Frame[] = [];
   let between: Frame[] = [];

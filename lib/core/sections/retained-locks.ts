@@ -19,29 +19,45 @@ interface Slot {
 export interface Loan {
   /** The locks that the request already holds and the call reuses. The call acquires its other keys itself. */
   readonly holds: readonly Hold[];
-  /** The pending releases of the request's locks that the call cannot reuse. The call must await them before it acquires those keys. */
+  /**
+   * The pending releases of the request's locks that the call cannot reuse.
+   * The call must await them before it acquires those keys.
+   */
   readonly releases: readonly Promise<unknown>[];
-  /** Ends the call's use of its locks (`holds`). Returns the locks that the request does not keep, which the call must release. */
+  /**
+   * Ends the call's use of its locks (`holds`).
+   * Returns the locks that the request does not keep, which the call must release.
+   */
   end(holds: readonly Hold[], outcome: Outcome): readonly Hold[];
 }
 
 /**
- * Keeps the leases of a request handler after the handler has returned, until the request's interceptors have finished. If an interceptor
- * or a pipe locks one of the same keys, or retries the handler, that call reuses the lease. Only one call can use a lease at a time.
+ * Keeps the leases of a request handler after the handler has returned, until the request's interceptors have finished.
+ * If an interceptor or a pipe locks one of the same keys, or retries the handler, that call reuses the lease. Only one
+ * call can use a lease at a time.
  */
 export class RetainedLocks {
   #slots: readonly Slot[] = [];
   readonly #onReturn: (() => void)[] = [];
   hasEnded = false;
-  /** Whether the handler has asked for a lease that the request will keep after the handler's critical section has ended. */
+  /**
+   * Whether the handler has asked for a lease that the request will keep after the handler's critical
+   * section has ended.
+   */
   isRequested = false;
   /** The first key of that request, for error messages. */
   key: string | undefined;
 
-  /** @param onEarlyRelease - called when a lease is released before `release()`, because a call needs its key but cannot reuse it */
+  /**
+   * @param onEarlyRelease - called when a lease is released before `release()`, because a call needs its key but
+   *   cannot reuse it
+   */
   constructor(private readonly onEarlyRelease: () => void) {}
 
-  /** Checks whether a call must wait because another call of this request is using one of its keys. Readers do not wait for each other. */
+  /**
+   * Checks whether a call must wait because another call of this request is using one of its keys.
+   * Readers do not wait for each other.
+   */
   isInUse(owner: object, keys: readonly string[], { permits }: ResolvedOptions): boolean {
     return this.#slotsOf(owner, keys).some(({ isInUse, mode }) => {
       const areBothReaders = mode === 'shared' && permits === Infinity;
@@ -54,7 +70,10 @@ export class RetainedLocks {
     return new Promise((resolve) => this.#onReturn.push(resolve));
   }
 
-  /** Lets a call reuse the request's locks on these keys. If `retains` is true, the request also keeps the locks that the call acquires. */
+  /**
+   * Lets a call reuse the request's locks on these keys.
+   * If `retains` is true, the request also keeps the locks that the call acquires.
+   */
   lend(owner: object, keys: readonly string[], { mode, minHold }: ResolvedOptions, retains: boolean): Loan {
     this.isRequested ||= retains;
     if (retains) this.key ??= keys[0];
@@ -91,7 +110,10 @@ export class RetainedLocks {
     return { holds, releases, end: (all, outcome) => this.#takeBack(lent, all, outcome) };
   }
 
-  /** Releases the request's locks on these keys, so that a call can acquire them. A lock in use is released after its critical section. */
+  /**
+   * Releases the request's locks on these keys, so that a call can acquire them.
+   * A lock in use is released after its critical section.
+   */
   giveUp(owner: object, keys: readonly string[]): Promise<unknown> | undefined {
     const slots = this.#slotsOf(owner, keys);
     if (slots.length === 0) return undefined;
@@ -101,7 +123,8 @@ export class RetainedLocks {
   }
 
   /**
-   * Releases all locks. Does not wait for a critical section that is still running: its locks are released when it ends.
+   * Releases all locks. Does not wait for a critical section that is still running: its locks are
+   * released when it ends.
    *
    * @throws LockLostError if a lock that the request kept was lost. The error carries the `result` argument
    */
@@ -120,7 +143,10 @@ export class RetainedLocks {
     return ends.length === 1 ? ends[0]! : Promise.all(ends);
   }
 
-  /** Implements `Loan.end`. The request does not keep a lost lock, so that the call reports the loss and a retry acquires a new lock. */
+  /**
+   * Implements `Loan.end`. The request does not keep a lost lock, so that the call reports the loss and a retry
+   * acquires a new lock.
+   */
   #takeBack(lent: readonly Slot[], holds: readonly Hold[], outcome: Outcome): readonly Hold[] {
     const retained: Hold[] = [];
     for (const slot of lent) {

@@ -19,8 +19,9 @@ export function hasSeveralUsers(backend: LockBackend): boolean {
 }
 
 /**
- * Registers one service as a user of a backend. The backend is opened for its first user and closed when its last user leaves. A service
- * whose `open()` failed is unregistered, since it may never call `leave()`. It is registered again as soon as it acquires a lock.
+ * Registers one service as a user of a backend. The backend is opened for its first user and closed when its last user
+ * leaves. A service whose `open()` failed is unregistered, since it may never call `leave()`. It is registered again as
+ * soon as it acquires a lock.
  */
 export class BackendUse {
   readonly #state: BackendState;
@@ -37,7 +38,10 @@ export class BackendUse {
     this.#state.isClosed = false;
   }
 
-  /** Opens the backend once. Only the first caller receives the backend's warning. Can be called again after a rejection. */
+  /**
+   * Opens the backend once. Only the first caller receives the backend's warning.
+   * Can be called again after a rejection.
+   */
   async open(): Promise<string | undefined> {
     this.join();
     const { opening } = this.#state;

@@ -6,12 +6,15 @@ import type { IndexedSet } from '../runtime/indexed-set';
 /** The held locks of each service. The references are weak, because some services are never closed. */
 const services = new Set<WeakRef<IndexedSet<Hold>>>();
 
-/** A timer that only keeps the process alive. Set when the event loop is otherwise empty while work still runs under a lock. */
+/**
+ * A timer that only keeps the process alive.
+ * Set when the event loop is otherwise empty while work still runs under a lock.
+ */
 const alarm = new Alarm(systemClock);
 
 /**
- * Keeps the process alive while work runs under one of these locks, even if that work only waits for `lock.signal` to abort.
- * Otherwise the process would exit, and the lock would block other processes until its ttl passes.
+ * Keeps the process alive while work runs under one of these locks, even if that work only waits for `lock.signal` to
+ * abort. Otherwise the process would exit, and the lock would block other processes until its ttl passes.
  */
 export function stayAliveFor(holds: IndexedSet<Hold>): void {
   if (services.size === 0) process.on('beforeExit', check);
@@ -51,8 +54,8 @@ const exitCallbacks = new Set<() => void>();
 let hasExitListeners = false;
 
 /**
- * Runs the callback once, when the event loop is empty or `process.exit()` is called. After `process.exit()`, only data that the callback
- * sends synchronously is delivered. Returns a function that unregisters the callback.
+ * Runs the callback once, when the event loop is empty or `process.exit()` is called. After `process.exit()`, only data
+ * that the callback sends synchronously is delivered. Returns a function that unregisters the callback.
  */
 export function atExit(callback: () => void): () => void {
   if (!hasExitListeners) {

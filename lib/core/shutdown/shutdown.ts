@@ -3,7 +3,9 @@ import type { Clock } from '../runtime/clock';
 import type { Hold } from '../holding/hold';
 import type { IndexedSet } from '../runtime/indexed-set';
 
-/** The grace period after `shutdownTimeout`, in ms. A critical section that ends within it still has its lock released. */
+/**
+ * The grace period after `shutdownTimeout`, in ms. A critical section that ends within it still has its lock released.
+ */
 const GRACE_MS = 1_000;
 
 /** A call that requests a lock. */
@@ -28,7 +30,8 @@ interface ShutdownContext {
  *
  * 1. `begin` starts the timer for `shutdownTimeout`. Locks work as before, since requests in progress still need them.
  * 2. `end` rejects all callers except those inside a running critical section, and waits for the critical sections.
- * 3. When `shutdownTimeout` expires, during step 1 or 2, all callers are rejected and the signals of critical sections abort.
+ * 3. When `shutdownTimeout` expires, during step 1 or 2, all callers are rejected and the signals of critical
+ *    sections abort.
  * 4. Finally, the locks are released. If a critical section is still running, its lock is left to expire after its ttl.
  */
 export class Shutdown {
@@ -36,7 +39,10 @@ export class Shutdown {
   hasEnded = false;
   /** The waiting calls that are not in a key's queue (`KeyQueue`), so that the shutdown must reject them itself. */
   readonly calls = new Set<PendingCall & { refuse(): void }>();
-  /** The number of operations that await the store's reply: lock calls, their lock requests, and releases of locks that no caller used. */
+  /**
+   * The number of operations that await the store's reply: lock calls, their lock requests, and releases of locks that
+   * no caller used.
+   */
   #unanswered = 0;
   /** Fires after `shutdownTimeout`. */
   readonly #alarm: Alarm;
@@ -71,7 +77,8 @@ export class Shutdown {
 
   begin(): void {
     if (this.#alarm.isSet || this.#hasTimedOut) return;
-    // The timeout starts here rather than in end(), because Nest waits indefinitely for open requests before end() is called.
+    // The timeout starts here rather than in end(), because Nest waits indefinitely for open requests before
+    // end() is called.
     this.#alarm.set(this.context.timeout, this.#endSections);
   }
 

@@ -1,5 +1,6 @@
-// Detaches locks in two phases, so that either all locks are detached or none. First, the renewal of each lock stops, and its ttl is
-// set in the store. Then every `Hold` ends without a release. If a request fails, renewal restarts for all locks.
+// Detaches locks in two phases, so that either all locks are detached or none. First, the renewal of each lock
+// stops, and its ttl is set in the store. Then every `Hold` ends without a release. If a request fails, renewal
+// restarts for all locks.
 import { type Grant, holderPrefixOf, provableUntil } from '../backend';
 import { OwnClaim } from '../claim';
 import type { Hold } from '../holding/hold';
@@ -8,7 +9,8 @@ import { epochMicros } from '../runtime/clock';
 import { storeTtlOf } from './resume';
 
 /**
- * Leaves the locks in the store for `ttl` ms, and resolves with their ticket: the string that `LockService.resume` accepts.
+ * Leaves the locks in the store for `ttl` ms, and resolves with their ticket: the string that
+ * `LockService.resume` accepts.
  *
  * @throws LockLostError if a lock was lost or released
  * @throws LockUnavailableError if the store is unavailable. The caller holds the locks until they expire
@@ -32,17 +34,21 @@ export async function detach(holds: readonly Hold[], ttl: number): Promise<strin
   return ticketFor(detached);
 }
 
-/** Stops renewing the lock, and sets its ttl in the store to `ms` or to the rest of its `minHold`, whichever is longer. */
+/**
+ * Stops renewing the lock, and sets its ttl in the store to `ms` or to the rest of its `minHold`, whichever is longer.
+ */
 async function prepare(hold: Hold, ms: number): Promise<Detached> {
   const { key, lease, context } = hold;
-  if (hold.held) await lease.renewal; // in a custom store, a renewal that arrived after `setTtl` could overwrite the new ttl
+  // In a custom store, a renewal that arrived after `setTtl` could overwrite the new ttl.
+  if (hold.held) await lease.renewal;
   if (hold.held && lease.rollback) await lease.rollback;
   hold.assertHeld();
 
   const minHoldLeft = Math.max(0, hold.minHoldLeft);
   const ttl = Math.max(ms, minHoldLeft);
   lease.isDetaching = true;
-  // The request may shorten the lease, and may arrive long after it has timed out. From now on, rely only on the shorter ttl.
+  // The request may shorten the lease, and may arrive long after it has timed out.
+  // From now on, rely only on the shorter ttl.
   const shortenedBy = provableUntil(0, storeTtlOf(lease.claim.options)) - provableUntil(0, ttl);
   lease.surplus = Math.max(lease.surplus, shortenedBy);
   context.keeper.suspend(lease, provableUntil(context.clock.now(), ttl));
@@ -68,7 +74,10 @@ function rollBack(hold: Hold): void {
   lease.rollback = setTtl(hold, storeTtlOf(lease.claim.options)).catch(() => undefined);
 }
 
-/** Sets the lock's ttl in the store, for the same holder. Resolves with `null` if the lock has expired or has a newer fencing token. */
+/**
+ * Sets the lock's ttl in the store, for the same holder.
+ * Resolves with `null` if the lock has expired or has a newer fencing token.
+ */
 function setTtl({ lease, context }: Hold, ttl: number): Promise<Grant | null> {
   const { claim, grant } = lease;
   const fence = grant.fence + BigInt(grant.fences) - 1n;

@@ -10,7 +10,11 @@ import type { LockEngine } from '../lock-engine';
 import type { Caller } from '../waiting/caller';
 import type { KeyQueue } from '../waiting/key-queue';
 
-/** Takes over the locks that `LockService.detach()` left in the store, all or none. @throws the errors of `LockEngine.holdAll` */
+/**
+ * Takes over the locks that `LockService.detach()` left in the store, all or none.
+ *
+ * @throws the errors of `LockEngine.holdAll`
+ */
 export function resume(engine: LockEngine, locks: readonly Detached[], options: ResolvedOptions) {
   const byKey = new Map(locks.map((each) => [each.key, each]));
   const optionsOf = (key: string, first?: Hold): ResolvedOptions => {
@@ -21,7 +25,8 @@ export function resume(engine: LockEngine, locks: readonly Detached[], options: 
 
   return engine.holdAll([...byKey.keys()], options, engine.clock.now(), optionsOf, {
     request: (queue, caller) => resumeLease(engine.holdContext.backend, queue, caller),
-    giveBack: (queue, lease) => queue.leave(lease), // keeps the lock in the store, so that another process can resume it
+    // Keeps the lock in the store, so that another process can resume it.
+    giveBack: (queue, lease) => queue.leave(lease),
     Hold: ResumedHold,
   });
 }
@@ -40,29 +45,42 @@ async function resumeLease(backend: LockBackend, queue: KeyQueue, { key, options
   return lease;
 }
 
-/** Returns the lock's ttl in the store, in ms: at least the ttl passed to `detach()`, so that a retried job has time to resume the lock. */
+/**
+ * Returns the lock's ttl in the store, in ms: at least the ttl passed to `detach()`, so that a retried job has time to
+ * resume the lock.
+ */
 export function storeTtlOf({ ttl, detached }: ResolvedOptions): number {
   return Math.max(ttl, detached?.ttl ?? 0);
 }
 
 /**
- * Returns the fencing token for another lock of a multi-key `resume`, given the new `token` of the first lock. Both tokens grow by the same
- * amount since `detach`. If two `resume` calls race, the call with the greater token for the first lock therefore wins all locks.
+ * Returns the fencing token for another lock of a multi-key `resume`, given the new `token` of the first lock. Both
+ * tokens grow by the same amount since `detach`. If two `resume` calls race, the call with the greater token for the
+ * first lock therefore wins all locks.
  */
 function tokenRelativeTo(token: bigint, first: Detached, { fence }: Detached): bigint | undefined {
   if (fence === undefined || first.fence === undefined) return undefined;
   return token + fence - first.fence;
 }
 
-/** The `Hold` of a resumed lock. Its overrides let a retried job resume the lock until the holder releases it, but not afterwards. */
+/**
+ * The `Hold` of a resumed lock. Its overrides let a retried job resume the lock until the holder releases it, but
+ * not afterwards.
+ */
 class ResumedHold extends Hold {
-  /** Leaves the lock in the store for the next `resume`. If another lock of the ticket was lost, releases it after its `minHold`. */
+  /**
+   * Leaves the lock in the store for the next `resume`.
+   * If another lock of the ticket was lost, releases it after its `minHold`.
+   */
   override cancel(error: unknown): void {
     if (error instanceof LockLostError) void this.end({ error });
     else this.leaveInStore();
   }
 
-  /** Keeps the lock for the remaining `ms` of `minHold`, under a new holder id so that `resume` can no longer take it over. */
+  /**
+   * Keeps the lock for the remaining `ms` of `minHold`, under a new holder id so that `resume` can no
+   * longer take it over.
+   */
   protected override linger(ms: number): Promise<EndAnswer> {
     return this.leaveFor(ms);
   }

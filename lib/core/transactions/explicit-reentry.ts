@@ -6,8 +6,9 @@ import { until } from '../waiting/keyed-mutex';
 import type { Holder, NestedCall, ReentryRule } from './reentry-rule';
 
 /**
- * Implements `reentry: 'explicit'`: a nested call without `reentrant: true` always waits for the critical section that holds its key. Stack
- * traces are used only to detect a self-deadlock, so that the call fails at once instead of timing out.
+ * Implements `reentry: 'explicit'`: a nested call without `reentrant: true` always waits for the critical section
+ * that holds its key. Stack traces are used only to detect a self-deadlock, so that the call fails at once instead
+ * of timing out.
  */
 export class ExplicitReentry implements ReentryRule {
   constructor(private readonly engine: LockEngine) {}
@@ -25,7 +26,8 @@ export class ExplicitReentry implements ReentryRule {
     { kind, options, since }: NestedCall,
     isSameTransaction: boolean,
   ): Promise<boolean> {
-    if (kind === 'handle' && isSameTransaction) return true; // the transaction passed to acquireWithin() already holds the lock
+    // The transaction passed to acquireWithin() already holds the lock.
+    if (kind === 'handle' && isSameTransaction) return true;
 
     const { key } = holder.hold;
     const { settled } = holder.section.within!;
@@ -39,9 +41,9 @@ export class ExplicitReentry implements ReentryRule {
   }
 
   /**
-   * Keeps the call in the transaction if the critical section that made the call is still running, and is nested in every critical
-   * section of this transaction that holds a key of the call (`holders`). The commit waits for the section that made the call, so a
-   * call that left the transaction and waited for the commit would deadlock.
+   * Keeps the call in the transaction if the critical section that made the call is still running, and is nested in
+   * every critical section of this transaction that holds a key of the call (`holders`). The commit waits for the
+   * section that made the call, so a call that left the transaction and waited for the commit would deadlock.
    */
   staysInTransaction({ section, depth, isApart }: EnclosingSection, holders: readonly Holder[]): boolean {
     return (

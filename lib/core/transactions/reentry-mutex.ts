@@ -5,7 +5,10 @@ import type { Section, Sections } from '../sections/sections';
 import { KeyedMutex } from '../waiting/keyed-mutex';
 import { idOf } from './transaction-id';
 
-/** Serialises the reentrant calls made in one critical section, for `reentry: 'explicit'`. Used for leases and for transactions. */
+/**
+ * Serialises the reentrant calls made in one critical section, for `reentry: 'explicit'`.
+ * Used for leases and for transactions.
+ */
 export class ReentryMutex {
   readonly #mutex = new KeyedMutex();
 
@@ -15,7 +18,8 @@ export class ReentryMutex {
   ) {}
 
   /**
-   * Waits for earlier reentrant calls in the same critical sections. Resolves with a function that lets the next call proceed.
+   * Waits for earlier reentrant calls in the same critical sections.
+   * Resolves with a function that lets the next call proceed.
    *
    * @throws the errors of `LockService.run`
    */
@@ -32,7 +36,10 @@ export class ReentryMutex {
   }
 }
 
-/** Names a separate queue for a critical section's reentrant calls. In the key's main queue, they would deadlock behind that section. */
+/**
+ * Names a separate queue for a critical section's reentrant calls.
+ * In the key's main queue, they would deadlock behind that section.
+ */
 export function queueInside(section: Section, key: string): string {
   return `${key}\n${String(idOf(section))}`;
 }

@@ -22,13 +22,16 @@ export interface NestedCall {
 export interface Holder extends EnclosingSection {
   /** Whether the critical section runs in the transaction of the call. */
   readonly isSameTransaction: boolean;
-  /** Whether the critical section awaits the call, and so cannot end before it. If `false`, the critical section has already finished. */
+  /**
+   * Whether the critical section awaits the call, and so cannot end before it.
+   * If `false`, the critical section has already finished.
+   */
   readonly awaits: boolean;
 }
 
 /**
- * Decides whether a nested call without `reentrant: true` re-enters the lock of its enclosing critical section, or waits for that section
- * to end. Each value of the option `reentry` has its own implementation.
+ * Decides whether a nested call without `reentrant: true` re-enters the lock of its enclosing critical section, or
+ * waits for that section to end. Each value of the option `reentry` has its own implementation.
  */
 export interface ReentryRule {
   /** Returns a function that reports whether any code waits for the promise of a call. */
@@ -36,16 +39,16 @@ export interface ReentryRule {
   /** Captures the functions that are making the current call, if the rule needs them. */
   callSite(): readonly Frame[];
   /**
-   * Resolves with `true` if the call counts as awaited by the critical section. Otherwise, resolves with `false` once the function of the
-   * critical section has settled.
+   * Resolves with `true` if the call counts as awaited by the critical section.
+   * Otherwise, resolves with `false` once the function of the critical section has settled.
    *
    * @param isSameTransaction - whether the critical section and the call run in the same transaction
    * @throws LockTimeoutError, LockReentryError, LockTransactionError, or the reason of the call's signal
    */
   awaits(holder: EnclosingSection, call: NestedCall, isSameTransaction: boolean): Promise<boolean>;
   /**
-   * Decides whether a call stays in the transaction after waiting for the critical sections that hold its keys (`holders`). The call must
-   * stay if the commit waits for the critical section that made the call (`caller`).
+   * Decides whether a call stays in the transaction after waiting for the critical sections that hold its keys
+   * (`holders`). The call must stay if the commit waits for the critical section that made the call (`caller`).
    */
   staysInTransaction(caller: EnclosingSection, holders: readonly Holder[]): boolean | Promise<boolean>;
 }

@@ -1,12 +1,17 @@
 /** The members of ORM transaction objects that reveal their identity and state. */
 interface OrmTransaction {
-  /** MikroORM: returns the current transaction. The entity manager cannot identify it, since it is the same object outside transactions. */
+  /**
+   * MikroORM: returns the current transaction.
+   * The entity manager cannot identify it, since it is the same object outside transactions.
+   */
   getTransactionContext?(): OrmTransaction | undefined;
   /** Knex and MikroORM: the transaction that contains a savepoint. */
   readonly parentTransaction?: OrmTransaction;
   /** Knex and MikroORM: returns whether the transaction has ended. */
   isCompleted?(): boolean;
-  /** Sequelize: `parent` is the transaction that contains a savepoint, and `finished` is set when the transaction ends. */
+  /**
+   * Sequelize: `parent` is the transaction that contains a savepoint, and `finished` is set when the transaction ends.
+   */
   readonly sequelize?: unknown;
   readonly parent?: OrmTransaction | null;
   readonly finished?: string;
@@ -33,7 +38,10 @@ export function idOf(object: unknown): number | undefined {
   return id;
 }
 
-/** Returns an id for a transaction, or for an ordinary ORM client. A savepoint has the id of its parent, if the ORM exposes that. */
+/**
+ * Returns an id for a transaction, or for an ordinary ORM client.
+ * A savepoint has the id of its parent, if the ORM exposes that.
+ */
 export function transactionId(transaction: unknown): number | undefined {
   return idOf(rootOf(transaction));
 }
@@ -44,7 +52,9 @@ export function isReused(transaction: unknown): boolean {
   return typeof release === 'function' && queryRunner === undefined;
 }
 
-/** Checks whether the ORM reports the transaction as ended. The async context can still refer to an ended transaction. */
+/**
+ * Checks whether the ORM reports the transaction as ended. The async context can still refer to an ended transaction.
+ */
 export function hasEnded(transaction: unknown): boolean {
   const { isCompleted, finished, sequelize, queryRunner } = rootOf(transaction) ?? {};
   if (typeof isCompleted === 'function') return isCompleted();

@@ -3,13 +3,18 @@ import type { Lease } from '../holding/lease';
 import type { ResolvedOptions } from '../input/options';
 import type { Linked } from '../runtime/linked-list';
 
-/** A call that is waiting to acquire one key. Either `grant` or `refuse` ends the wait, and removes the timer and the abort listener. */
+/**
+ * A call that is waiting to acquire one key.
+ * Either `grant` or `refuse` ends the wait, and removes the timer and the abort listener.
+ */
 export class Caller implements Linked<Caller> {
   previous: Caller | undefined;
   next: Caller | undefined;
   /** The caller's sequence number among all callers of the key in this process. */
   arrival = 0;
-  /** Whether `nestlock:contended` was published for this caller. The `waitTimeout` timer starts only after that event. */
+  /**
+   * Whether `nestlock:contended` was published for this caller. The `waitTimeout` timer starts only after that event.
+   */
   isAnnounced = false;
   isOverdue = false;
   #resolve!: (lease: Lease) => void;

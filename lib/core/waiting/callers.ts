@@ -7,7 +7,10 @@ export class Callers extends LinkedList<Caller> {
   /** The last caller that `countCompatible` has counted, and the count up to that caller. */
   #lastAlike: Caller | undefined;
   #alike = 0;
-  /** The callers that need an action once the lock is known to be busy: a `contended` event, or a rejection after `waitTimeout`. */
+  /**
+   * The callers that need an action once the lock is known to be busy: a `contended` event, or a rejection after
+   * `waitTimeout`.
+   */
   readonly #undecided = new Set<Caller>();
   /** A lower bound of the `permits` option of the callers in `#undecided`. */
   #fewestPermits = Infinity;
@@ -29,7 +32,10 @@ export class Callers extends LinkedList<Caller> {
     super.delete(caller);
   }
 
-  /** Counts the callers at the head of the queue that have the same mode, permits and ttl. Takes amortised constant time. */
+  /**
+   * Counts the callers at the head of the queue that have the same mode, permits and ttl.
+   * Takes amortised constant time.
+   */
   countCompatible(): number {
     let next = this.#lastAlike ? this.#lastAlike.next : this.first;
     while (next && canShareGrant(next.options, this.first!.options)) {
@@ -50,7 +56,10 @@ export class Callers extends LinkedList<Caller> {
     this.#undecided.delete(caller);
   }
 
-  /** Empties `#undecided` and returns its callers. Returns none if `holders` is below every caller's `permits`: the lock is not busy. */
+  /**
+   * Empties `#undecided` and returns its callers.
+   * Returns none if `holders` is below every caller's `permits`: the lock is not busy.
+   */
   takeUndecided(holders: number): readonly Caller[] {
     if (this.#undecided.size === 0 || holders < this.#fewestPermits) return [];
 

@@ -3,7 +3,11 @@ export class KeyedMutex {
   /** For each key, a promise that resolves when the last queued caller has released the mutex. */
   readonly #last = new Map<string, Promise<unknown>>();
 
-  /** Waits for all earlier callers of the keys, and resolves with a function that releases the keys. @throws the signal's abort reason */
+  /**
+   * Waits for all earlier callers of the keys, and resolves with a function that releases the keys.
+   *
+   * @throws the signal's abort reason
+   */
   async take(keys: readonly string[], signal: AbortSignal): Promise<() => void> {
     const ends: (() => void)[] = [];
     const end = (): void => ends.forEach((each) => each());

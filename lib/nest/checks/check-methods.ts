@@ -18,7 +18,11 @@ import { loggerOf } from '../container/nest-copies';
 import { hasMetadata, metadataOf } from '../container/nest-metadata';
 import { classesWith, nameOf } from '../container/provided-instances';
 
-/** Warns at boot about locks that would not do what their author expects. @throws LockConfigError for a scope or job that cannot work */
+/**
+ * Warns at boot about locks that would not do what their author expects.
+ *
+ * @throws LockConfigError for a scope or job that cannot work
+ */
 export function checkMethods(modules: ModulesContainer, config: ApplicationConfig, ref: LockServiceRef): void {
   const logger = loggerOf('LockModule');
   const globals = config.getGlobalInterceptors();
@@ -51,7 +55,8 @@ export function checkMethods(modules: ModulesContainer, config: ApplicationConfi
 /** Checks whether the application's outermost global interceptor is not a `LockInterceptor`. */
 function isOtherInterceptorOutermost(config: ApplicationConfig, globals: readonly NestInterceptor[]): boolean {
   const [outermost] = [...globals, ...config.getGlobalRequestInterceptors()];
-  const hasInterceptorName = outermost?.constructor.name === LockInterceptor.name; // each copy of nestlock has its own class
+  // Each copy of nestlock has its own class.
+  const hasInterceptorName = outermost?.constructor.name === LockInterceptor.name;
   return outermost !== undefined && !hasInterceptorName && !(outermost instanceof LockInterceptor);
 }
 
@@ -96,7 +101,9 @@ function adviceForUncovered(uncovered: readonly string[], globals: readonly Nest
   );
 }
 
-/** Warns about methods with `once` if the backend cannot record successes, since every call of those methods would fail. */
+/**
+ * Warns about methods with `once` if the backend cannot record successes, since every call of those methods would fail.
+ */
 export function warnIfOnceUnsupported(modules: ModulesContainer, ref: LockServiceRef): void {
   const backend = backendOf(modules, ref);
   if (!backend || canRemember(backend)) return;
@@ -140,7 +147,10 @@ function adviceForBackend(method: object, locked: LockedMethod, backend: LockBac
   }
 }
 
-/** Returns a warning if a `@GrpcStreamMethod` can lose messages: Nest emits them while the returned Observable still awaits the lock. */
+/**
+ * Returns a warning if a `@GrpcStreamMethod` can lose messages: Nest emits them while the returned Observable still
+ * awaits the lock.
+ */
 function adviceForClientStream({ method, locks }: MethodLocks): string | undefined {
   const patterns = [metadataOf(method, 'patterns')].flat() as readonly ({ streaming?: unknown } | undefined)[];
   const isClientStream = patterns.some((pattern) => pattern?.streaming === 'rx_stream');

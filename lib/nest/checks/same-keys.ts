@@ -18,7 +18,8 @@ interface KeyUsers {
 }
 
 /**
- * Warns about methods with `once` that share a key with each other (one success skips them all) or with a `@Leader` method.
+ * Warns about methods with `once` that share a key with each other (one success skips them all) or with a
+ * `@Leader` method.
  *
  * @throws LockConfigError if two methods with `@OncePerTick` share a key
  */
@@ -84,5 +85,6 @@ function logSharedKeys(methods: ReadonlyMap<string, KeyUsers>, leaders: Readonly
 /** Removes the placeholder names, so that templates that can produce the same key compare equal. */
 function shapeOf(template: string): string {
   const shape = template.replace(/\{[^}]*\}/g, '{}');
-  return /[\p{L}\p{N}]/u.test(shape) ? shape : template; // without literal text, keep the names: '{userId}' and '{orderId}' are unrelated
+  // Without literal text, keep the names: '{userId}' and '{orderId}' are unrelated.
+  return /[\p{L}\p{N}]/u.test(shape) ? shape : template;
 }

@@ -12,15 +12,27 @@ export type Locks = Pick<LockService, 'run'> &
   Partial<Pick<LockService, 'once' | 'watch' | 'clock' | 'whoHolds' | 'lead' | 'resign' | 'drain' | 'close'>> & {
     /** Whether a lock can stay held after its critical section has ended. */
     readonly canRetain?: boolean;
-    /** Whether `run` stops waiting for the lock when the request in `body.requester` is aborted, so that it needs no `signal` option. */
+    /**
+     * Whether `run` stops waiting for the lock when the request in `body.requester` is aborted, so that it needs no
+     * `signal` option.
+     */
     readonly heedsRequester?: boolean;
   };
 
-/** Refers to the `LockService` of one `LockModule`. Injected instead of the service, whose dependencies could be circular. */
+/**
+ * Refers to the `LockService` of one `LockModule`.
+ * Injected instead of the service, whose dependencies could be circular.
+ */
 export class LockServiceRef {
-  /** Whether the application was closed. If so, objects shared with another application use that application's `LockService`. */
+  /**
+   * Whether the application was closed. If so, objects shared with another application use that application's
+   * `LockService`.
+   */
   isClosed = false;
-  /** Whether the application has started. It is `false` for modules that unit tests only compile, and never start or close. */
+  /**
+   * Whether the application has started. It is `false` for modules that unit tests only compile, and never
+   * start or close.
+   */
   isInitialised = false;
 
   constructor(
@@ -32,7 +44,10 @@ export class LockServiceRef {
 }
 sameInAllCopies('LockServiceRef', LockServiceRef);
 
-/** The `LockServiceRef`s of each object with locked methods, by `getServiceRefKey()`. Not stored on the objects, which may be frozen. */
+/**
+ * The `LockServiceRef`s of each object with locked methods, by `getServiceRefKey()`.
+ * Not stored on the objects, which may be frozen.
+ */
 const refs = inAllCopies('refs', () => new WeakMap<object, Map<symbol, readonly LockServiceRef[]>>());
 
 /** The `LockServiceRef`s in this process whose service is open, oldest first. */
@@ -48,7 +63,10 @@ export function closeRef(ref: LockServiceRef): void {
   open.delete(ref);
 }
 
-/** Returns the `LockServiceRef`s of the running applications. If none is running, as in a unit test, returns the last one opened. */
+/**
+ * Returns the `LockServiceRef`s of the running applications.
+ * If none is running, as in a unit test, returns the last one opened.
+ */
 function defaultRefs(instance: string | undefined): readonly LockServiceRef[] {
   const all = [...open].filter((ref) => ref.instance === instance);
   const running = all.filter((ref) => ref.isInitialised);
@@ -56,8 +74,8 @@ function defaultRefs(instance: string | undefined): readonly LockServiceRef[] {
 }
 
 /**
- * Makes Nest inject the `LockServiceRef` into every instance of the class that it creates. The injection is optional, since unit tests
- * compile the class without `LockModule`. In an application, `SetupCheck` reports a missing module.
+ * Makes Nest inject the `LockServiceRef` into every instance of the class that it creates. The injection is optional,
+ * since unit tests compile the class without `LockModule`. In an application, `SetupCheck` reports a missing module.
  */
 export function injectRef(prototype: object, instance: string | undefined): void {
   const key = getServiceRefKey(instance);
@@ -81,7 +99,9 @@ export function injectRef(prototype: object, instance: string | undefined): void
 
 const MODULE_KEY = Symbol.for('nestlock: module');
 
-/** The Nest module of each object, for looking up a `LockService` later. Injecting the service itself could be circular. */
+/**
+ * The Nest module of each object, for looking up a `LockService` later. Injecting the service itself could be circular.
+ */
 const modules = inAllCopies('modules of instances', () => new WeakMap<object, ModuleRef>());
 
 function injectModule(prototype: object): void {
@@ -108,7 +128,10 @@ export function providedLocks(object: object, instance: string | undefined): Loc
   }
 }
 
-/** Returns an in-memory `LockService`, for tests in which Nest's `useMocker` has replaced the `LockServiceRef` with a mock. */
+/**
+ * Returns an in-memory `LockService`, for tests in which Nest's `useMocker` has replaced the
+ * `LockServiceRef` with a mock.
+ */
 function locksForMocks(): LockService {
   if (locksInMocks) return locksInMocks;
 
@@ -138,7 +161,10 @@ function setRefs(object: object, token: symbol, list: readonly LockServiceRef[])
   refs.set(object, refsByKey);
 }
 
-/** Returns the object's first open `LockServiceRef`, or else a closed one. Searches the prototypes too, to support `Object.create()`. */
+/**
+ * Returns the object's first open `LockServiceRef`, or else a closed one.
+ * Searches the prototypes too, to support `Object.create()`.
+ */
 function refOf(object: object, instance: string | undefined): LockServiceRef | undefined {
   const token = getServiceRefKey(instance);
   for (let level: object | null = object; level; level = Object.getPrototypeOf(level) as object | null) {
@@ -155,8 +181,9 @@ function refBehindProxy(self: object, instance: string | undefined): LockService
 }
 
 /**
- * Returns the `LockService` for a call of a locked method. An object may have no `LockServiceRef` if it comes from a request-scoped
- * factory, or is inside an array or behind a Proxy. Such an object uses the service of the only application in the process.
+ * Returns the `LockService` for a call of a locked method. An object may have no `LockServiceRef` if it comes from a
+ * request-scoped factory, or is inside an array or behind a Proxy. Such an object uses the service of the only
+ * application in the process.
  *
  * @throws LockNotReadyError
  */

@@ -9,7 +9,8 @@ export function checkInstance(instance: unknown): void {
 }
 
 /**
- * Injects the `LockService` of a named module. The service of the unnamed module is injected by its type, without a decorator.
+ * Injects the `LockService` of a named module.
+ * The service of the unnamed module is injected by its type, without a decorator.
  *
  * @param instance - the name in `LockModule.forRoot({ instance })`
  * @throws LockConfigError if `instance` is not a non-empty string
@@ -27,7 +28,9 @@ export function getLockServiceToken(instance?: string): typeof LockService | str
   return instance === undefined ? LockService : `LockService:${instance}`;
 }
 
-/** Returns the injection token of a module's backend. Override that provider in tests to avoid connecting to a server. */
+/**
+ * Returns the injection token of a module's backend. Override that provider in tests to avoid connecting to a server.
+ */
 export function getLockBackendToken(instance?: string): string {
   checkInstance(instance);
   return instance === undefined ? 'LockBackend' : `LockBackend:${instance}`;
@@ -37,8 +40,8 @@ export function getLockBackendToken(instance?: string): string {
 export const LOCKED_BY = Symbol.for('nestlock: locked by');
 
 /**
- * @internal Returns the property key into which Nest injects a module's `LockServiceRef`. Nest prints the key if the injection fails, so
- * the symbol's description tells the user what to import.
+ * @internal Returns the property key into which Nest injects a module's `LockServiceRef`.
+ * Nest prints the key if the injection fails, so the symbol's description tells the user what to import.
  */
 export function getServiceRefKey(instance?: string): symbol {
   return Symbol.for(`nestlock: ${importAdvice(instance)}`);
@@ -54,7 +57,10 @@ type Token = new () => unknown;
 
 const tokens = inAllCopies('tokens', () => new Map<symbol, Token>());
 
-/** @internal Returns the injection token of a module's `LockServiceRef`. It is a class, since many auto-mockers only mock classes. */
+/**
+ * @internal Returns the injection token of a module's `LockServiceRef`.
+ * It is a class, since many auto-mockers only mock classes.
+ */
 export function getServiceRefToken(instance?: string): Token {
   const key = getServiceRefKey(instance);
   const token = tokens.get(key) ?? class LockServiceRef {};

@@ -4,13 +4,16 @@ import { inAllCopies } from '../../core/runtime/copies';
 import { LockConfigError } from '../../core/errors';
 import { visible } from '../../core/input/visible';
 
-/** The classes of `@nestjs/core` that are injection tokens. Older copies of nestlock in the process do not register `ApplicationConfig`. */
+/**
+ * The classes of `@nestjs/core` that are injection tokens.
+ * Older copies of nestlock in the process do not register `ApplicationConfig`.
+ */
 type Tokens = Pick<typeof core, 'ModulesContainer' | 'HttpAdapterHost'> &
   Partial<Pick<typeof core, 'ApplicationConfig'>>;
 
 /**
- * The known copies of Nest. Tools that compile modules while they load them, such as `tsx` and Vitest, load one copy for `import`
- * and another for `require`. The application uses the copy for `import`.
+ * The known copies of Nest. Tools that compile modules while they load them, such as `tsx` and Vitest, load one copy
+ * for `import` and another for `require`. The application uses the copy for `import`.
  */
 const copies = inAllCopies('nest', () => new Set<Tokens>());
 copies.add(core);
@@ -49,8 +52,8 @@ export function warnOnce(subject: object, text: string): void {
 }
 
 /**
- * Checks whether debug messages are logged. Asks the logger instance, since before Nest 12 `Logger.isLevelEnabled` only knows levels that
- * the application has set. A third-party logger that does not report its levels counts as enabled.
+ * Checks whether debug messages are logged. Asks the logger instance, since before Nest 12 `Logger.isLevelEnabled` only
+ * knows levels that the application has set. A third-party logger that does not report its levels counts as enabled.
  */
 export function isDebugEnabled(): boolean {
   const { staticInstanceRef: logger } = logging.Logger as unknown as {
@@ -64,8 +67,9 @@ export const APP_CONFIG = Symbol('nestlock: ApplicationConfig of the application
 export const ADAPTER_HOST = Symbol('nestlock: HttpAdapterHost of the application');
 
 /**
- * Returns providers for the application's `ApplicationConfig`, `ModulesContainer` and `HttpAdapterHost`. Call it at boot, when all copies
- * of Nest are known. The boot fails with a LockConfigError if the application uses an unknown copy.
+ * Returns providers for the application's `ApplicationConfig`, `ModulesContainer` and `HttpAdapterHost`. Call
+ * it at boot, when all copies of Nest are known. The boot fails with a LockConfigError if the application uses
+ * an unknown copy.
  */
 export function nestProviders(): Provider[] {
   const known = [...copies];
@@ -80,7 +84,8 @@ export function nestProviders(): Provider[] {
 }
 
 /**
- * Returns the `ApplicationConfig`, or an empty one for standalone applications of early Nest 10, which have neither config nor handlers.
+ * Returns the `ApplicationConfig`, or an empty one for standalone applications of early Nest 10, which have neither
+ * config nor handlers.
  */
 function configOrPlaceholder(...found: unknown[]): unknown {
   return found.find((each) => each !== undefined) ?? new core.ApplicationConfig();

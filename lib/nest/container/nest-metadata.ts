@@ -1,4 +1,5 @@
-// The undocumented metadata that Nest's decorators set. The keys are copied, because nestlock does not import the optional Nest packages.
+// The undocumented metadata that Nest's decorators set.
+// The keys are copied, because nestlock does not import the optional Nest packages.
 import 'reflect-metadata';
 
 export const NEST_METADATA = {

@@ -4,7 +4,10 @@ import { warnOnce } from './nest-copies';
 /** Matches a file that every release of nestlock has, and captures the package's folder. */
 const SERVICE_FILE = /^(.+)[\\/](?:dist|lib)[\\/]core[\\/]lock-service\.[jt]s$/;
 
-/** Warns if the loaded copies of nestlock differ in their minor version. Searches `require.cache`, since no copy registers its version. */
+/**
+ * Warns if the loaded copies of nestlock differ in their minor version.
+ * Searches `require.cache`, since no copy registers its version.
+ */
 export function warnOfMixedVersions(): void {
   const folders = Object.keys(require.cache ?? {}).flatMap((file) => SERVICE_FILE.exec(file)?.[1] ?? []);
   const copies = folders.flatMap(describeCopy);

@@ -4,7 +4,10 @@ import { addRef, type LockServiceRef } from './lock-service-ref';
 import { LOCKED_BY, getServiceRefKey } from './lock.tokens';
 import { loggerOf } from './nest-copies';
 
-/** Attaches the `LockServiceRef` to instances that Nest did not create itself, but received from `useFactory` or `useValue`. */
+/**
+ * Attaches the `LockServiceRef` to instances that Nest did not create itself, but received from `useFactory`
+ * or `useValue`.
+ */
 export function attachProvided(modules: ModulesContainer, ref: LockServiceRef): void {
   for (const { instance } of instancesWith(modules, ref)) addRef(instance, ref);
 }
@@ -22,7 +25,10 @@ export function warnOfUnlockedOverrides(modules: ModulesContainer, ref: LockServ
 }
 
 interface Provided {
-  /** The provider's instance. If the provider is not a singleton, this is Nest's placeholder, which has no injected dependencies. */
+  /**
+   * The provider's instance. If the provider is not a singleton, this is Nest's placeholder, which has no
+   * injected dependencies.
+   */
   readonly instance: object;
   readonly isSingleton: boolean;
 }
@@ -38,7 +44,10 @@ export function* instancesWith(modules: ModulesContainer, ref: LockServiceRef): 
   }
 }
 
-/** Returns the prototypes of the classes that use this `LockServiceRef`, including classes that Nest has not instantiated yet. */
+/**
+ * Returns the prototypes of the classes that use this `LockServiceRef`, including classes that Nest has not
+ * instantiated yet.
+ */
 export function classesWith(modules: ModulesContainer, ref: LockServiceRef): ReadonlySet<object> {
   const built = [...instancesWith(modules, ref)].map(({ instance }) => parent(instance)!);
   const declared = [...wrappersOf(modules)].map(({ metatype }) => Object(metatype?.prototype) as object);
@@ -53,7 +62,10 @@ export function* wrappersOf(modules: ModulesContainer) {
   }
 }
 
-/** Yields the undecorated methods that override a locked method. Considers only locks of the `LockModule` that `refToken` names. */
+/**
+ * Yields the undecorated methods that override a locked method.
+ * Considers only locks of the `LockModule` that `refToken` names.
+ */
 function* unlockedOverrides(prototype: object, refToken: symbol): Generator<{ method: PropertyKey; base: object }> {
   const unlocked = new Set<PropertyKey>();
   const locked = new Set<PropertyKey>();

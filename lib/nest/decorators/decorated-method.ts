@@ -2,7 +2,11 @@ import { show, warnOfExtraArguments } from '../../core/input/checks';
 import { LockConfigError } from '../../core/errors';
 import type { AnyMethod } from '../keys/method-key';
 
-/** Returns the decorated method, and its name for messages (`where`). @throws LockConfigError if the target is not an instance method */
+/**
+ * Returns the decorated method, and its name for messages (`where`).
+ *
+ * @throws LockConfigError if the target is not an instance method
+ */
 export function methodOf(
   decorator: string,
   target: unknown,
@@ -33,7 +37,11 @@ export function methodOf(
   return { method: descriptor.value as AnyMethod, where };
 }
 
-/** Rejects a decorator written without parentheses, which receives its target instead of a key. @throws LockConfigError */
+/**
+ * Rejects a decorator written without parentheses, which receives its target instead of a key.
+ *
+ * @throws LockConfigError
+ */
 export function checkCalled(decorator: string, args: ArrayLike<unknown>): void {
   const { 0: target, 1: property } = args;
   const isClass = typeof target === 'function' && /^class\b/.test(String(target));

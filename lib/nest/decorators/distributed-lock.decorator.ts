@@ -41,28 +41,31 @@ const decorated = new WeakMap<AnyMethod, LockedMethod>();
 const PRIMITIVES: readonly unknown[] = [String, Number, Boolean, Symbol, BigInt, Array];
 
 /**
- * Runs the method under a distributed lock. The lock is acquired before each call, and released when the returned promise settles or the
- * returned Observable ends. The method never starts without the lock. A route or message handler keeps the lock until its interceptors
- * have finished: see `scope`.
+ * Runs the method under a distributed lock. The lock is acquired before each call, and released when the returned
+ * promise settles or the returned Observable ends. The method never starts without the lock. A route or message handler
+ * keeps the lock until its interceptors have finished: see `scope`.
  *
- * Works in every class that Nest creates, above or below `@Get`, `@OnEvent` and similar decorators. Put it above decorators that wrap
- * the method, such as `@Transactional`, so that the lock covers them. For a scheduled job, use `@OncePerTick` instead.
+ * Works in every class that Nest creates, above or below `@Get`, `@OnEvent` and similar decorators. Put it above
+ * decorators that wrap the method, such as `@Transactional`, so that the lock covers them. For a scheduled job, use
+ * `@OncePerTick` instead.
  *
- * A call rejects with the errors of `LockService.run`, with `LockKeyError` if a placeholder has no usable value, and with
- * `LockNotReadyError` if there is no `LockModule`.
+ * A call rejects with the errors of `LockService.run`, with `LockKeyError` if a placeholder has no usable value, and
+ * with `LockNotReadyError` if there is no `LockModule`.
  *
- * @param key - a template, an array of templates, or a function of the method's arguments. A placeholder names a parameter
- * (`'order:{id}'`, `'order:{order.customer.id}'`), a parameter position (`'order:{0.id}'`) or the request (`'cart:{req.user.id}'`)
+ * @param key - a template, an array of templates, or a function of the method's arguments. A placeholder names a
+ * parameter (`'order:{id}'`, `'order:{order.customer.id}'`), a parameter position (`'order:{0.id}'`) or the request
+ * (`'cart:{req.user.id}'`)
  * @throws LockKeyError, LockConfigError when the class is defined, if the key or an option is invalid
  * @example
  * \@DistributedLock('event:{eventId}', { waitTimeout: '5s' })
  * async reserve(eventId: string, seats: number) {}
  */
 export function DistributedLock<A extends unknown[]>(key: LockedKey<A>): LockDecorator<A, never>;
-// Keep the two overloads. With one signature and optional `options`, a call without options would infer too wide a type for `O`.
+// Keep the two overloads. With one signature and optional `options`, a call without options would infer too wide
+// a type for `O`.
 /**
- * Runs the method under a distributed lock, with options. The method never starts without the lock. A call rejects with the errors of
- * `LockService.run`.
+ * Runs the method under a distributed lock, with options. The method never starts without the lock.
+ * A call rejects with the errors of `LockService.run`.
  *
  * @param key - a template such as `'order:{id}'`, an array of templates, or a function of the method's arguments
  * @throws LockKeyError, LockConfigError when the class is defined, if the key or an option is invalid
@@ -75,8 +78,8 @@ export function DistributedLock<A extends unknown[], const O extends AnyOptions>
   options: CheckedOptions<O> | undefined,
 ): LockDecorator<A, BusyAnswer<O>>;
 /**
- * Runs the method under a distributed lock, with the key and the options in one object. The method never starts without the lock. A call
- * rejects with the errors of `LockService.run`.
+ * Runs the method under a distributed lock, with the key and the options in one object.
+ * The method never starts without the lock. A call rejects with the errors of `LockService.run`.
  *
  * @throws LockKeyError, LockConfigError when the class is defined, if the key or an option is invalid
  * @example
@@ -228,7 +231,11 @@ function checkOnBusy(onBusy: LockedMethod['onBusy']): void {
   }
 }
 
-/** Reads the declared return type of the method. @throws LockConfigError if it is neither a promise nor an Observable */
+/**
+ * Reads the declared return type of the method.
+ *
+ * @throws LockConfigError if it is neither a promise nor an Observable
+ */
 function declaredReturn(target: object, property: string | symbol, where: string): 'promise' | 'observable' {
   const type: unknown = Reflect.getMetadata('design:returntype', target, property);
   if (PRIMITIVES.includes(type)) {

@@ -32,8 +32,9 @@ type LeaderMethod = (lock: Lock) => unknown;
 const LEADER_METADATA = Symbol.for('nestlock: leader');
 
 /**
- * Runs the method only in the elected leader among all instances that use this key: see `LockService.lead`. The election starts after the
- * application has started, and the method receives the lock. The class must be a singleton provider or controller.
+ * Runs the method only in the elected leader among all instances that use this key: see `LockService.lead`. The
+ * election starts after the application has started, and the method receives the lock. The class must be a singleton
+ * provider or controller.
  *
  * @throws LockConfigError when the class is defined, if an argument is invalid
  * @example
@@ -65,7 +66,11 @@ export function Leader(key: string, input: LeaderOptions = {}) {
   };
 }
 
-/** Starts an election for each `@Leader` method of this `LockModule`. @throws LockConfigError if such a method could never run */
+/**
+ * Starts an election for each `@Leader` method of this `LockModule`.
+ *
+ * @throws LockConfigError if such a method could never run
+ */
 export function startElections(modules: ModulesContainer, ref: LockServiceRef): void {
   const methodsByKey = new Map<string, string>();
   const started = new Set<object>();

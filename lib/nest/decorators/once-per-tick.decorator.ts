@@ -8,19 +8,20 @@ import type { DistributedLockOptions, KeyFunction, LockDecorator } from '../meth
 /** Options of `@OncePerTick`. */
 export interface OncePerTickOptions extends Pick<DistributedLockOptions, 'ttl' | 'maxHold' | 'label' | 'instance'> {
   /**
-   * Lets another instance repeat a run that failed or crashed, until the next tick. The job must then be idempotent. Not supported by
-   * ZooKeeper. Default: `false`.
+   * Lets another instance repeat a run that failed or crashed, until the next tick. The job must then be idempotent.
+   * Not supported by ZooKeeper. Default: `false`.
    */
   takeover?: boolean;
   /**
-   * How long a tick that no instance has started stays due: ms, or a string such as `'6h'`. An instance that starts, or whose store
-   * returns, within that time runs the latest tick. With `takeover`, a failed run also stays due. Needs `@Cron`, and a backend that
-   * supports `once`. Default: a tick is retried for up to five minutes, and only by the instances that were running at its time.
+   * How long a tick that no instance has started stays due: ms, or a string such as `'6h'`. An instance that starts, or
+   * whose store returns, within that time runs the latest tick. With `takeover`, a failed run also stays due. Needs
+   * `@Cron`, and a backend that supports `once`. Default: a tick is retried for up to five minutes, and only by the
+   * instances that were running at its time.
    */
   catchUp?: Duration;
   /**
-   * The shortest time between two ticks: ms, or a string such as `'1h'`. Set it only for a job that you schedule or reschedule with
-   * `SchedulerRegistry`, or in a bundle. Default: the schedule of the method's `@Cron` or `@Interval`.
+   * The shortest time between two ticks: ms, or a string such as `'1h'`. Set it only for a job that you schedule or
+   * reschedule with `SchedulerRegistry`, or in a bundle. Default: the schedule of the method's `@Cron` or `@Interval`.
    */
   period?: Duration;
 }
@@ -28,15 +29,17 @@ export interface OncePerTickOptions extends Pick<DistributedLockOptions, 'ttl' |
 const OPTIONS = { takeover: 1, catchUp: 1, period: 1, ttl: 1, maxHold: 1, label: 1, instance: 1 };
 
 /**
- * Runs each tick of a `@Cron` or `@Interval` job on one instance. Runs never overlap: a tick that falls during a run is skipped. A skipped
- * call resolves with `undefined`. `LockService.current()` returns the job's lock, and `currentTick()` its scheduled time.
+ * Runs each tick of a `@Cron` or `@Interval` job on one instance. Runs never overlap: a tick that falls during a run is
+ * skipped. A skipped call resolves with `undefined`. `LockService.current()` returns the job's lock, and
+ * `currentTick()` its scheduled time.
  *
- * The boot fails with a `LockConfigError` if the schedule cannot be read, or the backend cannot run the job. While the store is
- * unavailable, a scheduled call is retried for five minutes or `catchUp`, but not beyond the next tick. It then rejects with
- * `LockUnavailableError`, as a direct call does at once.
- * A call rejects with `LockLostError` if the lock was lost during the run. Each tick publishes a `JobEvent`.
+ * The boot fails with a `LockConfigError` if the schedule cannot be read, or the backend cannot run the job. While the
+ * store is unavailable, a scheduled call is retried for five minutes or `catchUp`, but not beyond the next tick. It
+ * then rejects with `LockUnavailableError`, as a direct call does at once. A call rejects with `LockLostError` if the
+ * lock was lost during the run. Each tick publishes a `JobEvent`.
  *
- * @param key - the name of the job's lock, or a function that returns the name. It must be unique among the services that share the store
+ * @param key - the name of the job's lock, or a function that returns the name.
+ *   It must be unique among the services that share the store
  * @throws LockKeyError, LockConfigError when the class is defined, if the key or an option is invalid
  * @example
  * \@Cron('0 3 * * *', { timeZone: 'UTC' })

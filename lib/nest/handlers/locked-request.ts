@@ -12,18 +12,24 @@ import { isEventHandler, logUnhandled } from '../requests/log-unhandled';
 import { RequestContext } from '../requests/request-context';
 import type { RequestProgress } from '../requests/request-progress';
 
-/** If a request fails while it waits, an interceptor that has delayed a release for this many ms is reported as a possible cause. */
+/**
+ * If a request fails while it waits, an interceptor that has delayed a release for this many ms is reported as a
+ * possible cause.
+ */
 const SLOW_INTERCEPTORS = 500;
 
 /** How long interceptors may keep a lock after a timeout or disconnect before a warning is logged, in ms. */
 const STUCK_INTERCEPTORS = 10_000;
 
-/** The requests whose method has returned, but whose interceptors are still running, with the time of that return. Oldest first. */
+/**
+ * The requests whose method has returned, but whose interceptors are still running, with the time of that return.
+ * Oldest first.
+ */
 const committing = new Map<LockedRequest, number>();
 
 /**
- * Returns the locks that stay held until the interceptors have finished. By default, an `@Sse` handler has none, because its interceptors
- * have no transaction to commit after the event stream, and may keep the stream open for ever.
+ * Returns the locks that stay held until the interceptors have finished. By default, an `@Sse` handler has none,
+ * because its interceptors have no transaction to commit after the event stream, and may keep the stream open for ever.
  */
 export function outlastingLocks(handler: object, locks: readonly LockedMethod[]): readonly LockedMethod[] {
   return locks.filter(({ scope }) => (scope ? scope !== 'method' : !hasMetadata(handler, 'sse')));
@@ -50,9 +56,15 @@ export class LockedRequest implements RequestProgress, Observer<unknown> {
   readonly #commits = new Set<Promise<unknown>>();
   /** The functions that record the success of `once`. */
   readonly #records: (() => Promise<void>)[] = [];
-  /** The values of this microtask. Most handlers complete within it, so the client receives its response only after the release. */
+  /**
+   * The values of this microtask. Most handlers complete within it, so the client receives its response only
+   * after the release.
+   */
   readonly #pending: unknown[] = [];
-  /** For each inner subscription, in order: whether it existed when an earlier one was abandoned. Those of a retry come later. */
+  /**
+   * For each inner subscription, in order: whether it existed when an earlier one was abandoned.
+   * Those of a retry come later.
+   */
   readonly #orphans: boolean[] = [];
   #firstAbandoned = Infinity;
   #handling!: Subscription;
@@ -180,7 +192,8 @@ export class LockedRequest implements RequestProgress, Observer<unknown> {
   }
 
   readonly deferRecord = (record: () => Promise<void>): Promise<void> | void => {
-    if (this.hasSucceeded && !this.isOrphan()) return record(); // the method has outlasted the request, and still has its lock
+    // The method has outlasted the request, and still has its lock.
+    if (this.hasSucceeded && !this.isOrphan()) return record();
     if (this.#retained.hasEnded || this.isOrphan()) this.#warn(NOT_RECORDED);
     else this.#records.push(record);
   };
@@ -208,7 +221,8 @@ export class LockedRequest implements RequestProgress, Observer<unknown> {
       return this.#release(result);
     }
 
-    // Wait for one microtask: RxJS may unsubscribe from an interceptor that is committing only after it has ended the request.
+    // Wait for one microtask: RxJS may unsubscribe from an interceptor that is committing only after it has
+    // ended the request.
     return Promise.resolve().then(() => {
       const released = this.#commitAndRecord(isSuccess).finally(() => this.#release(result));
       if (!this.isAbandoned) return released;

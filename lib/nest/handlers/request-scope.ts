@@ -1,4 +1,5 @@
-// Implements `scope: 'request'`, with which the outermost `LockInterceptor` acquires a lock before the other interceptors and the pipes.
+// Implements `scope: 'request'`, with which the outermost `LockInterceptor` acquires a lock before the other
+// interceptors and the pipes.
 import { Readable } from 'node:stream';
 import type { CallHandler, ExecutionContext } from '@nestjs/common';
 import { concatMap, filter, from, fromEvent, isObservable, type Observable, of, takeUntil, throwError } from 'rxjs';
@@ -43,7 +44,10 @@ async function lockRequest(
   return undefined;
 }
 
-/** Fails if the client disconnects before the method starts. An interceptor that reads a cancelled upload may never finish. */
+/**
+ * Fails if the client disconnects before the method starts.
+ * An interceptor that reads a cancelled upload may never finish.
+ */
 function leftEarly(request: LockedRequest): Observable<unknown> {
   const { goneSignal, handler } = request.context;
   const gone: Observable<unknown> = goneSignal.aborted ? of(true) : fromEvent(goneSignal, 'abort');
@@ -54,8 +58,9 @@ function leftEarly(request: LockedRequest): Observable<unknown> {
 }
 
 /**
- * Pauses a gRPC client stream while waiting for the lock, since Nest 11 drops the messages if the client finishes before the handler runs.
- * Resumes the stream after Nest has replayed its buffered messages, which Nest does in a `setImmediate` callback.
+ * Pauses a gRPC client stream while waiting for the lock, since Nest 11 drops the messages if the client finishes
+ * before the handler runs. Resumes the stream after Nest has replayed its buffered messages, which Nest does in a
+ * `setImmediate` callback.
  */
 function pausingCall<T>(execution: ExecutionContext, waiting: Promise<T>): Promise<T> {
   const [messages, , call] = execution.getArgs<unknown[]>();

@@ -11,11 +11,12 @@ export const SETUP_CHECK = Symbol.for('nestlock: setup check');
 let checks = 0;
 
 /**
- * Returns a decorator that adds a `LockInterceptor` to the method. Nest instantiates the interceptor in each module that provides the
- * method's class. The interceptor fails the boot if the application lacks the method's `LockModule`.
+ * Returns a decorator that adds a `LockInterceptor` to the method. Nest instantiates the interceptor in each module
+ * that provides the method's class. The interceptor fails the boot if the application lacks the method's `LockModule`.
  *
  * @param where - the method's name, for the error message
- * @param needsModule - requires `LockModule` even if a `LockService` is provided directly, since only the module starts leader elections
+ * @param needsModule - requires `LockModule` even if a `LockService` is provided directly, since only the module starts
+ *   leader elections
  */
 export function checkSetup(where: string, instance: string | undefined, { needsModule = false } = {}): MethodDecorator {
   @Injectable()

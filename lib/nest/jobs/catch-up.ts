@@ -12,7 +12,10 @@ import type { LockedMethod } from '../methods/locked-method';
 import { lockedMethodsOf } from '../methods/method-locks';
 import { cronOptionsOf, type Schedule, scheduleOf } from './schedule';
 
-/** How long a catch-up waits after the boot, in ms. Leaves a second for its requests, so that the job starts within 15 s. */
+/**
+ * How long a catch-up waits after the boot, in ms.
+ * Leaves a second for its requests, so that the job starts within 15 s.
+ */
 const BOOT_DELAY = 14_000;
 
 /** A method with `@OncePerTick`, and its object. */
@@ -23,8 +26,8 @@ interface JobMethod {
 }
 
 /**
- * Looks for the ticks that the application's cron jobs have missed, in the background. Starts after the hook `onApplicationBootstrap` of
- * the root module's class, which is the last hook that Nest calls at boot.
+ * Looks for the ticks that the application's cron jobs have missed, in the background. Starts after the hook
+ * `onApplicationBootstrap` of the root module's class, which is the last hook that Nest calls at boot.
  */
 export function catchUpJobs(
   modules: ModulesContainer,
@@ -94,7 +97,8 @@ async function catchUp(jobs: Jobs, { self, method, locked }: JobMethod, keys: Se
 
 /** Returns how long a catch-up waits, in ms. `window` is the job's option `catchUp`. */
 function delayAfterBoot(schedule: Schedule, window: number): number {
-  // Let a short script that boots the application exit before it takes the tick. Use at most half of the tick's remaining window.
+  // Let a short script that boots the application exit before it takes the tick.
+  // Use at most half of the tick's remaining window.
   const last = schedule.lastTick(scheduleNow());
   const dueUntil = Math.min(last.next, last.time + window);
   return Math.min(BOOT_DELAY, (dueUntil - scheduleNow()) / 2);

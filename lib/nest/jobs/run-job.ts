@@ -85,7 +85,11 @@ async function runUnlessDone(call: MethodCall): Promise<unknown> {
   return result;
 }
 
-/** Collects the inputs of `findTick`. A mock of the service has no `jobs`. @throws LockConfigError if the schedule cannot be read */
+/**
+ * Collects the inputs of `findTick`. A mock of the service has no `jobs`.
+ *
+ * @throws LockConfigError if the schedule cannot be read
+ */
 function factsOf(call: MethodCall, jobs: Jobs | undefined): JobCall & { readonly schedule: Schedule } {
   const { where, property, job } = call.method;
   const key = call.key as string;

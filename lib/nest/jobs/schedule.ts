@@ -5,7 +5,10 @@ import { metadataOf } from '../container/nest-metadata';
 
 /** The schedule of a method. */
 export interface Schedule extends TickSchedule {
-  /** Whether all instances fire at the same times, as with `@Cron`. The timers of `@Interval` start when each instance starts. */
+  /**
+   * Whether all instances fire at the same times, as with `@Cron`.
+   * The timers of `@Interval` start when each instance starts.
+   */
   readonly isAligned: boolean;
   /** Returns the shortest time between two of the next `count` ticks, in ms. Default: 32 ticks. */
   gap(count?: number): number;
@@ -27,7 +30,10 @@ type DateTime = { readonly zone: unknown; toMillis(): number };
 /** How early a timer may fire, in ms. */
 const EARLY = 50;
 
-/** How far back the search for a tick may start, in ms. `cron` reports a tick that daylight saving has moved only from before the change. */
+/**
+ * How far back the search for a tick may start, in ms.
+ * `cron` reports a tick that daylight saving has moved only from before the change.
+ */
 const MAX_LOOKBACK = 5 * 3_600_000;
 
 /** The fraction of an interval after which a call belongs to the next tick. */
@@ -41,7 +47,11 @@ export function intervalOf(method: object): number {
   return Number(options?.timeout);
 }
 
-/** Reads the schedule of a method, unless `period` replaces it. @throws LockConfigError if the schedule cannot be read */
+/**
+ * Reads the schedule of a method, unless `period` replaces it.
+ *
+ * @throws LockConfigError if the schedule cannot be read
+ */
 export function scheduleOf(method: object, where: string, period?: number): Schedule {
   const cron = cronOptionsOf(method);
   const ms = period ?? intervalOf(method);

@@ -41,7 +41,9 @@ export class TimerFinder {
     return this.#intervalTimers(registries, tokens, intervalOf(method));
   };
 
-  /** Returns the timers of a job with `period`. A registry does not say which method a timer calls, so any timer may. */
+  /**
+   * Returns the timers of a job with `period`. A registry does not say which method a timer calls, so any timer may.
+   */
   #dynamicTimers(registries: readonly Provider[], tokens: number, period: number): Timers {
     const count = registries.length * tokens;
     if (!this.jobs.isTest) return { count, firedAt: 0 };
@@ -50,7 +52,8 @@ export class TimerFinder {
     const firingJob = findFiringJob(registries);
     if (firingJob) return { count, firedAt: lastFiredAt(firingJob) };
 
-    // A test with several instances expects one run per tick, also if a callback awaits other work before it calls the job.
+    // A test with several instances expects one run per tick, also if a callback awaits other work before it
+    // calls the job.
     if (hasSeveralUsers(this.jobs.backend) && registries.some(hasTimers)) return { count, firedAt: 0 };
     return this.#intervalTimers(registries, tokens, period);
   }
@@ -65,8 +68,8 @@ export class TimerFinder {
 }
 
 /**
- * Counts a method's timers, given the number of candidates in each scheduler. A scheduler has at most one for each token
- * of the provider. `@nestjs/schedule` 12.0.4 has none for a `useExisting` alias.
+ * Counts a method's timers, given the number of candidates in each scheduler. A scheduler has at most one for each
+ * token of the provider. `@nestjs/schedule` 12.0.4 has none for a `useExisting` alias.
  */
 function countTimers(candidates: readonly number[], tokens: number): number {
   return candidates.reduce((sum, count) => sum + Math.min(count, tokens), 0);

@@ -3,15 +3,16 @@ const UNAMBIGUOUS =
   /\$\{[^}]*\}?|\{\{[^}]*\}*|(?<=^|[:/])#\{[^}]*\}?|(?<![\p{L}\p{N}])(?:%[sdiv](?![\p{L}\p{N}])|[$%]\d(?:\$[sd])?(?!\p{N})|\?(?=$|[:/]))/u;
 
 /**
- * Matches a word that may be meant as a placeholder: a word after a symbol (`$id`, `<id>`, `[id]`, `@id`, `%(id)s`), or after a separator
- * and a colon (`/:id`, `::id`). After a single colon, where keys often have ordinary words, it matches only `id`, `…Id` or `…_id`
- * at the end of the key.
+ * Matches a word that may be meant as a placeholder: a word after a symbol (`$id`, `<id>`, `[id]`, `@id`, `%(id)s`), or
+ * after a separator and a colon (`/:id`, `::id`). After a single colon, where keys often have ordinary words, it
+ * matches only `id`, `…Id` or `…_id` at the end of the key.
  */
 const NAMED =
   /(?:(?<=[/:.-]):|(?<![\p{L}\p{N}])[^\p{L}\p{N}\s:/.,;|+{}_-]|:(?=(?:id|\w+Id|\w+_id)$))(?<name>[\p{L}_$][\p{L}\p{N}_$]*)/gu;
 
 /**
- * Finds a placeholder that is not written in nestlock's `{name}` syntax. Returns its text and the parameter that it probably means.
+ * Finds a placeholder that is not written in nestlock's `{name}` syntax.
+ * Returns its text and the parameter that it probably means.
  *
  * @param names - the names of the method's parameters
  */

@@ -13,7 +13,11 @@ export type AnyMethod = (this: unknown, ...args: unknown[]) => unknown;
 /** A compiled template. @throws LockKeyError if a placeholder has no usable value */
 type Template = (args: readonly unknown[]) => string;
 
-/** Compiles the key of a locked method. `where` is the method's name, for messages. @throws LockKeyError, LockConfigError */
+/**
+ * Compiles the key of a locked method. `where` is the method's name, for messages.
+ *
+ * @throws LockKeyError, LockConfigError
+ */
 export function compileKey(
   key: unknown,
   { method, target, property }: { method: AnyMethod; target: object; property: string | symbol },
@@ -24,7 +28,8 @@ export function compileKey(
   }
 
   const own = parametersOf(method);
-  // Another decorator may have wrapped the method in a proxy or a `(...args)` function. If so, read the names from the class's source.
+  // Another decorator may have wrapped the method in a proxy or a `(...args)` function.
+  // If so, read the names from the class's source.
   const isWrapper = !own || own.every(({ rest }) => rest);
   const declared = isWrapper ? declaredParametersOf(target, property) : undefined;
   const parameters = declared ?? own;
@@ -48,7 +53,11 @@ export function compileKey(
   return (_, args) => template(args);
 }
 
-/** Compiles the key for `scope: 'request'`. @throws LockConfigError if the key uses method arguments, which do not exist at that point */
+/**
+ * Compiles the key for `scope: 'request'`.
+ *
+ * @throws LockConfigError if the key uses method arguments, which do not exist at that point
+ */
 export function compileRequestKey(key: unknown, where: string): KeyOf {
   const templates = [key].flat().map((template) => {
     if (typeof template === 'string' && !ARGUMENT_PLACEHOLDER.test(template)) {
@@ -68,7 +77,10 @@ const ARGUMENT_PLACEHOLDER = /\{(?!\s*req\s*[.?[}])/;
 
 const NAME = /^[\p{L}\p{N}_$-]+$/u;
 
-/** Matches a property name in a placeholder. Allows everything but operators, since JSON can have properties such as `@id`. */
+/**
+ * Matches a property name in a placeholder.
+ * Allows everything but operators, since JSON can have properties such as `@id`.
+ */
 const PROPERTY = /^[^!?|&()]+$/;
 
 /** Bracket notation in a placeholder: `[0]` or `['id']`. */
@@ -122,7 +134,10 @@ function compileTemplate(template: string, where: string, parameters: readonly P
   };
 }
 
-/** Returns a reader for the first segment of a placeholder: a parameter (by position or name), or `req` for the current request. */
+/**
+ * Returns a reader for the first segment of a placeholder: a parameter (by position or name), or `req` for the
+ * current request.
+ */
 function rootReader(
   root: string,
   parameters: readonly Parameter[] | undefined,
@@ -168,7 +183,10 @@ function property(value: unknown, name: string): unknown {
   return value === undefined || value === null ? undefined : (value as Record<string, unknown>)[name];
 }
 
-/** Converts a placeholder's value to a string. Rejects `undefined`, plain objects etc., since unrelated calls would share a lock. */
+/**
+ * Converts a placeholder's value to a string.
+ * Rejects `undefined`, plain objects etc., since unrelated calls would share a lock.
+ */
 function keyPart(root: unknown, properties: readonly string[], path: string, where: string): string {
   const value = properties.reduce(property, root);
   const isString = typeof value === 'string' && value !== '';
@@ -198,8 +216,8 @@ function adviceForValue(value: unknown, root: unknown, path: string): string {
 }
 
 /**
- * Converts a Date, an ObjectId or another value object to a string. Accepts the result of a custom `toString` only if it looks like an id:
- * a string without a digit may be the class name, which is the same for all instances.
+ * Converts a Date, an ObjectId or another value object to a string. Accepts the result of a custom `toString` only if
+ * it looks like an id: a string without a digit may be the class name, which is the same for all instances.
  */
 function valueObjectToString(value: unknown): string | undefined {
   if (typeof value !== 'object' || value === null) return undefined;

@@ -1,5 +1,7 @@
 export interface Parameter {
-  /** `undefined` if the parameter is destructured, or if its name is unreliable because a minifier may have renamed it. */
+  /**
+   * `undefined` if the parameter is destructured, or if its name is unreliable because a minifier may have renamed it.
+   */
   readonly name: string | undefined;
   readonly rest: boolean;
 }
@@ -11,7 +13,10 @@ const REG_EXP = /\/(?:\\.|\[(?:\\.|[^\]\\])*\]|[^/\\[\n])+\//y;
 const OPENING = '([{';
 const CLOSING = ')]}';
 
-/** Parses the parameters from a function's source. Returns `undefined` for native functions, bound functions and proxies. */
+/**
+ * Parses the parameters from a function's source.
+ * Returns `undefined` for native functions, bound functions and proxies.
+ */
 export function parametersOf(method: (...args: never[]) => unknown): readonly Parameter[] | undefined {
   const source = Function.prototype.toString.call(method);
   if (/\{\s*\[native code\]\s*\}\s*$/.test(source)) return undefined;
@@ -46,7 +51,10 @@ function identifierBefore(source: string, at: number): string | undefined {
   return /[\p{ID_Continue}$]+(?=\s*$)/u.exec(source.slice(0, at))?.[0];
 }
 
-/** Parses the parameter list at `start`. Drops single-letter names if the code is minified, that is, if no space follows the list. */
+/**
+ * Parses the parameter list at `start`. Drops single-letter names if the code is minified, that is, if no space
+ * follows the list.
+ */
 function parametersIn(source: string, start: number): Parameter[] {
   const afterList = source.slice(endOfBrackets(source, start - 1) + 1);
   const isMinified = /^(?:\{|=>)/.test(afterList);
@@ -56,7 +64,10 @@ function parametersIn(source: string, start: number): Parameter[] {
   });
 }
 
-/** Returns the index after the opening parenthesis. Skips the method's name, which may be a string or computed (`['a(b']`). */
+/**
+ * Returns the index after the opening parenthesis.
+ * Skips the method's name, which may be a string or computed (`['a(b']`).
+ */
 function parameterListStart(source: string): number | undefined {
   for (let at = 0; at < source.length; at = skip(source, at)) {
     if (source[at] === '(') return at + 1;

@@ -7,7 +7,9 @@ const INTERVAL = 3;
 /** Caches the results of `isCalledByNest` by class and method, since metadata lookups are slow. */
 const cache = new WeakMap<object, Map<PropertyKey, boolean>>();
 
-/** Checks whether Nest itself calls the method, without awaiting it, as it does for event handlers and scheduled jobs. */
+/**
+ * Checks whether Nest itself calls the method, without awaiting it, as it does for event handlers and scheduled jobs.
+ */
 export function isCalledByNest(instance: object, property: PropertyKey): boolean {
   const prototype = Object.getPrototypeOf(instance) as object; // not instance.constructor, which a Proxy may have bound
   let classCache = cache.get(prototype);

@@ -18,35 +18,45 @@ export interface DistributedLockOptions extends Omit<RunOptions, 'signal'> {
    * The outcome of a call if another caller still holds the lock after `waitTimeout`. Default: `'throw'`.
    *
    * - `'throw'`: the call rejects with `LockTimeoutError`.
-   * - `'skip'`: the call resolves with `undefined`, and `waitTimeout` defaults to 0. Use it for jobs that another instance may be running.
+   * - `'skip'`: the call resolves with `undefined`, and `waitTimeout` defaults to 0.
+   *   Use it for jobs that another instance may be running.
    * - a function: the call resolves with the function's result.
    */
   onBusy?: 'throw' | 'skip' | ((info: BusyInfo) => unknown);
   /**
-   * Skips the call if a successful call with the same key was made within this period: ms, or a string such as `'12h'`. A skipped call
-   * resolves with `undefined`. A duplicate call waits for the running one, up to `waitTimeout`, and takes over if that one fails. Requires
-   * a single exclusive lock and a method that returns a promise. A handler succeeds only if its whole request does, unless `scope` is
-   * `'method'`. `LockService.forget` resets the key. Default: every call runs.
+   * Skips the call if a successful call with the same key was made within this period: ms, or a string such as `'12h'`.
+   * A skipped call resolves with `undefined`. A duplicate call waits for the running one, up to `waitTimeout`, and
+   * takes over if that one fails. Requires a single exclusive lock and a method that returns a promise. A handler
+   * succeeds only if its whole request does, unless `scope` is `'method'`. `LockService.forget` resets the key.
+   * Default: every call runs.
    */
   once?: Duration;
   /**
-   * The extent of the lock when the method handles a request or message. Default: `'handler'`, but `'method'` for `@Sse` handlers. Locks
-   * held by a database transaction support only `'method'`. When your own code calls the method, the lock covers only the method.
+   * The extent of the lock when the method handles a request or message. Default: `'handler'`, but `'method'` for
+   * `@Sse` handlers. Locks held by a database transaction support only `'method'`. When your own code calls the method,
+   * the lock covers only the method.
    *
    * - `'method'`: acquired after the pipes, and released when the method has settled.
-   * - `'handler'`: acquired after the pipes, and released when the method has settled and the interceptors have finished.
-   * - `'request'`: like `'handler'`, but acquired after the guards, before the interceptors and pipes. The key may use `{req.…}`, but not
-   *   the method's arguments.
+   * - `'handler'`: acquired after the pipes, and released when the method has settled and the interceptors
+   *   have finished.
+   * - `'request'`: like `'handler'`, but acquired after the guards, before the interceptors and pipes.
+   *   The key may use `{req.…}`, but not the method's arguments.
    */
   scope?: 'method' | 'handler' | 'request';
-  /** Whether the method returns a promise or an Observable. Default: its declared return type, or `'promise'` if there is none. */
+  /**
+   * Whether the method returns a promise or an Observable.
+   * Default: its declared return type, or `'promise'` if there is none.
+   */
   returns?: 'promise' | 'observable';
 }
 
 /** Computes one or several lock keys from the method's arguments. `this` is the object whose method is called. */
 export type KeyFunction<A extends unknown[]> = (this: never, ...args: A) => LockKey;
 
-/** The key of a locked method: a template such as `'order:{id}'`, an array of templates, or a function of the method's arguments. */
+/**
+ * The key of a locked method: a template such as `'order:{id}'`, an array of templates, or a function of the
+ * method's arguments.
+ */
 export type LockedKey<A extends unknown[]> = string | readonly string[] | KeyFunction<A>;
 
 /** A method that can be locked: it returns a promise or an Observable. */
@@ -64,21 +74,31 @@ type ResultOf<T extends LockableMethod> =
         : V
       : never;
 
-/** The type that `onBusy` may return: the method's result type, or any type if that is `void` (as TypeScript allows for callbacks). */
+/**
+ * The type that `onBusy` may return: the method's result type, or any type if that is `void` (as TypeScript allows
+ * for callbacks).
+ */
 type Answerable<Result> = [void, Result] extends [Result, void] ? unknown : Result;
 
 /**
- * The constraint on the type of the decorator's options. If the options are invalid, TypeScript infers this constraint instead of their own
- * type. `BusyAnswer` detects invalid options by the `Symbol.species` marker, which only this constraint has.
+ * The constraint on the type of the decorator's options. If the options are invalid, TypeScript infers this constraint
+ * instead of their own type. `BusyAnswer` detects invalid options by the `Symbol.species` marker, which only this
+ * constraint has.
  */
 export type AnyOptions = OrUndefined<
   DistributedLockOptions & {
-    /** A marker that is never set. Its key is a well-known symbol, so editors do not suggest it and declaration files can refer to it. */
+    /**
+     * A marker that is never set. Its key is a well-known symbol, so editors do not suggest it and declaration files
+     * can refer to it.
+     */
     readonly [Symbol.species]?: never;
   }
 >;
 
-/** The result type of a call that skips the method. It is `never` if the options are invalid, to avoid a second compiler error. */
+/**
+ * The result type of a call that skips the method.
+ * It is `never` if the options are invalid, to avoid a second compiler error.
+ */
 export type BusyAnswer<O> = typeof Symbol.species extends keyof O
   ? never
   : (O extends { once: Duration } ? undefined : never) | AnswerOf<O>;
@@ -92,7 +112,10 @@ type AnswerOf<O> = O extends { onBusy?: infer B }
       : never
   : never;
 
-/** The options `O` as written. `AnyOptions` lets editors show the documentation of each option, and the `Record` rejects unknown names. */
+/**
+ * The options `O` as written. `AnyOptions` lets editors show the documentation of each option, and the `Record` rejects
+ * unknown names.
+ */
 export type CheckedOptions<O, Others = never> = O &
   AnyOptions &
   Record<Exclude<keyof O, keyof AnyOptions | Others>, Mismatch<'@DistributedLock has no such option'>>;
@@ -104,8 +127,8 @@ interface Mismatch<Message extends string> {
 }
 
 /**
- * Checks that the key function accepts the parameters of the method, and that the result of `onBusy` fits the return type of the method.
- * Evaluates to `unknown` if both checks pass, and to a `Mismatch` otherwise.
+ * Checks that the key function accepts the parameters of the method, and that the result of `onBusy` fits the return
+ * type of the method. Evaluates to `unknown` if both checks pass, and to a `Mismatch` otherwise.
  */
 export type Fits<T extends LockableMethod, A extends unknown[], Busy> = [(...args: A) => unknown] extends [
   (...args: Parameters<T>) => unknown,
@@ -117,7 +140,10 @@ export type Fits<T extends LockableMethod, A extends unknown[], Busy> = [(...arg
       : Mismatch<'onBusy returns a type that the method does not return; with "skip" or "once", that is undefined'>
   : Mismatch<'the parameters of the key function do not match those of the method'>;
 
-/** The method decorator that `DistributedLock()` returns. The descriptor is optional, because `applyDecorators` requires that. */
+/**
+ * The method decorator that `DistributedLock()` returns.
+ * The descriptor is optional, because `applyDecorators` requires that.
+ */
 export type LockDecorator<A extends unknown[], Busy> = <T extends LockableMethod>(
   target: object,
   property: string | symbol,

@@ -4,14 +4,19 @@ import { warnIfUnacknowledged } from '../requests/log-unhandled';
 import { RequestContext } from '../requests/request-context';
 import type { LockedMethod, MethodCall } from './locked-method';
 
-/** Returns the current request if Nest is calling the method as its handler. Returns `undefined` for calls that the handler has made. */
+/**
+ * Returns the current request if Nest is calling the method as its handler.
+ * Returns `undefined` for calls that the handler has made.
+ */
 export function requestHandledBy(method: LockedMethod): RequestContext | undefined {
   const request = RequestContext.current();
   const isHandlerCall = request?.handler?.locks.includes(method) && currentRetained() === request.handler.retained;
   return isHandlerCall ? request : undefined;
 }
 
-/** Lets the request keep the handler's lock, and cancel its wait. Returns a function to call when the call has ended. */
+/**
+ * Lets the request keep the handler's lock, and cancel its wait. Returns a function to call when the call has ended.
+ */
 export function joinRequest(
   call: MethodCall,
   request: RequestContext,

@@ -58,7 +58,10 @@ export interface MethodBody extends LockedBody {
   held?: (Lock | undefined)[];
 }
 
-/** One call of a locked method. `joinEnclosingCalls` and `joinRequest` adjust it, if they apply, before `runLocked` acquires the lock. */
+/**
+ * One call of a locked method. `joinEnclosingCalls` and `joinRequest` adjust it, if they apply, before `runLocked`
+ * acquires the lock.
+ */
 export class MethodCall {
   readonly locks: Locks;
   readonly key: LockKey;
@@ -87,7 +90,8 @@ export class MethodCall {
     this.runOnce = this.locks.once && method.runOnce; // a mock may have no once()
 
     const held: (Lock | undefined)[] = [];
-    // Do not assign this closure directly to a property: V8 would put it in the old generation, which makes each call much slower.
+    // Do not assign this closure directly to a property: V8 would put it in the old generation, which makes each
+    // call much slower.
     const body: MethodBody = (lock) => {
       const { earlier = [] } = this;
       for (const each of earlier) each?.assertHeld(); // it may have been lost while this call waited

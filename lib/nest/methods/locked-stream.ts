@@ -5,16 +5,20 @@ import type { Clock } from '../../core/runtime/clock';
 import { LockConfigError } from '../../core/errors';
 import type { Lock } from '../../core/lock';
 
-/** How long the lock waits for a subscriber after the client has disconnected, in ms. It is short, since Nest no longer subscribes. */
+/**
+ * How long the lock waits for a subscriber after the client has disconnected, in ms.
+ * It is short, since Nest no longer subscribes.
+ */
 const DISCONNECT_TIMEOUT = 500;
 
 /** Runs a critical section under the lock of one subscription. A mock of `LockService` may pass no lock. */
 type RunStream = (section: (lock?: Lock) => unknown, cancellation: AbortController) => Promise<unknown>;
 
 /**
- * Wraps a method that returns an Observable. Each subscription acquires the lock, calls the method, and holds the lock until the Observable
- * completes or fails, or the subscriber unsubscribes. The subscriber receives the completion or error only after the release. If the lock
- * is lost, the source is unsubscribed, and the subscriber receives the `LockLostError`.
+ * Wraps a method that returns an Observable. Each subscription acquires the lock, calls the method, and holds the lock
+ * until the Observable completes or fails, or the subscriber unsubscribes. The subscriber receives the completion or
+ * error only after the release. If the lock is lost, the source is unsubscribed, and the subscriber receives the
+ * `LockLostError`.
  */
 export function lockedStream(run: RunStream, call: () => unknown, where: string): Observable<unknown> {
   return new Observable((subscriber) => {
@@ -40,7 +44,8 @@ export function lockedStream(run: RunStream, call: () => unknown, where: string)
 }
 
 /**
- * Wraps the Observable that an async method resolves with. A single subscriber receives its values, under the lock of the call.
+ * Wraps the Observable that an async method resolves with.
+ * A single subscriber receives its values, under the lock of the call.
  *
  * @param call.subscribeTimeout - how long the lock is held without a subscriber, in ms
  * @param call.disconnected - aborts when the client disconnects
@@ -80,9 +85,11 @@ export function streamOnce(
   else startTimer(subscribeTimeout);
   disconnected?.addEventListener('abort', onDisconnect, { once: true });
 
-  const emit = AsyncResource.bind(emitAll); // runs the source in this critical section's async context, whoever subscribes
+  // Runs the source in this critical section's async context, whoever subscribes.
+  const emit = AsyncResource.bind(emitAll);
   const stream = new Observable<unknown>((subscriber) => {
-    if (state === 'open' && clock.now() >= deadline) state = 'timedOut'; // the deadline has passed, but the timer has not fired yet
+    // The deadline has passed, but the timer has not fired yet.
+    if (state === 'open' && clock.now() >= deadline) state = 'timedOut';
     if (state !== 'open') {
       subscriber.error(new LockConfigError(`The Observable of ${call.where} ${SUBSCRIBE_ERRORS[state]}`));
       return;
@@ -109,7 +116,9 @@ const SUBSCRIBE_ERRORS = {
   timedOut: 'was subscribed to after its lock was released: it had no subscriber within the ttl. Subscribe earlier.',
 };
 
-/** Forwards values until the source ends, the subscriber unsubscribes or the lock is lost. Rejects if the source fails. */
+/**
+ * Forwards values until the source ends, the subscriber unsubscribes or the lock is lost. Rejects if the source fails.
+ */
 function emitAll(source: Observable<unknown>, subscriber: Subscriber<unknown>, lock?: Lock): Promise<void> {
   return new Promise((resolve, reject) => {
     const stop = new Subject<void>();

@@ -12,7 +12,10 @@ const loggedKeys = new WeakMap<Locks, Set<string>>();
 /** The `prefix` option of each service that sets it. */
 export const prefixes = inAllCopies('prefixes', () => new WeakMap<Locks, string>());
 
-/** Logs at debug level that a call was skipped, and who holds its lock. `ifFree` is the reason to log if the lock has no holder. */
+/**
+ * Logs at debug level that a call was skipped, and who holds its lock.
+ * `ifFree` is the reason to log if the lock has no holder.
+ */
 export async function logSkipped(where: string, key: string | undefined, locks: Locks, ifFree?: string): Promise<void> {
   if (!isDebugEnabled()) return;
 
@@ -32,7 +35,10 @@ export function logSkippedBecause(where: string, reason: string): void {
   loggerOf('DistributedLock').debug(`${where} was skipped: ${reason}.`);
 }
 
-/** Logs that `once` skipped a call. The first skip of each key may be unexpected, so it uses the level `log`; later skips use `debug`. */
+/**
+ * Logs that `once` skipped a call. The first skip of each key may be unexpected, so it uses the level `log`; later
+ * skips use `debug`.
+ */
 export function logAlreadyDone(where: string, key: string, locks: Locks): void {
   const wasLogged = checkAndMarkLogged(key, locks);
   if (wasLogged && !isDebugEnabled()) return;

@@ -2,7 +2,10 @@ import 'reflect-metadata';
 import type { LockedMethod } from './locked-method';
 import { parent } from '../container/provided-instances';
 
-/** Metadata key for a method's locks, outermost first. Set on the property as well as the function, which a decorator may replace. */
+/**
+ * Metadata key for a method's locks, outermost first.
+ * Set on the property as well as the function, which a decorator may replace.
+ */
 const LOCKS = Symbol.for('nestlock: locks');
 
 const NONE: readonly LockedMethod[] = [];

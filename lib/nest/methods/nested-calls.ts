@@ -2,8 +2,9 @@ import { findBody } from '../../core/sections/sections';
 import type { LockedMethod, MethodBody, MethodCall } from './locked-method';
 
 /**
- * Adjusts a call that is made inside a critical section. It inherits the locks of the method's outer lock decorators. If an override calls
- * it as `super.method()`, it reuses the override's lock. `promise` is the promise that the method's caller receives.
+ * Adjusts a call that is made inside a critical section. It inherits the locks of the method's outer lock decorators.
+ * If an override calls it as `super.method()`, it reuses the override's lock. `promise` is the promise that the
+ * method's caller receives.
  */
 export function joinEnclosingCalls(call: MethodCall, promise: Promise<unknown> | undefined): void {
   const { method, self, locks } = call;

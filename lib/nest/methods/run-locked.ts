@@ -36,7 +36,10 @@ export function lockMethod(method: AnyMethod, locked: LockedMethod): AnyMethod {
   return proxy;
 }
 
-/** Runs an async method under its lock. If the method resolves with an Observable, holds the lock until the subscription ends. */
+/**
+ * Runs an async method under its lock. If the method resolves with an Observable, holds the lock until the
+ * subscription ends.
+ */
 function runPromise(locked: LockedMethod, self: unknown, args: unknown[], call: () => unknown): Promise<unknown> {
   let resolve!: (value: unknown) => void;
   let reject!: (error: unknown) => void;
@@ -125,7 +128,8 @@ export async function runLocked(
     if (isIndependent) return await runOutsideSection(run);
     return await run();
   } catch (error) {
-    // Once the critical section has started, a LockTimeoutError comes from another lock, to which `onBusy` does not apply.
+    // Once the critical section has started, a LockTimeoutError comes from another lock, to which `onBusy`
+    // does not apply.
     if (call.hasStarted) throw error;
     return answerRefusal(call, error);
   } finally {

@@ -12,7 +12,11 @@ export async function runOnce({ method, locks, key, body, options }: MethodCall)
   return result;
 }
 
-/** Returns the result of a call that did not get its lock, according to `onBusy`. @throws the error, if the call may not be skipped */
+/**
+ * Returns the result of a call that did not get its lock, according to `onBusy`.
+ *
+ * @throws the error, if the call may not be skipped
+ */
 export function answerRefusal({ method, self, locks, key, request }: MethodCall, error: unknown): unknown {
   const { where, property, once, onBusy, job } = method;
   const maySkip = !request && (once !== undefined || onBusy === 'skip');

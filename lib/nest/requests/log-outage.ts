@@ -5,7 +5,10 @@ import { loggerOf } from '../container/nest-copies';
 /** How long repeated failures are only counted, in ms. */
 const INTERVAL = 10_000;
 
-/** The maximum number of causes that are logged per interval and source. A cause may contain a number that differs for each call. */
+/**
+ * The maximum number of causes that are logged per interval and source.
+ * A cause may contain a number that differs for each call.
+ */
 const MAX_CAUSES = 3;
 
 /** For each source, the causes that were logged in this interval, and the further failures. */

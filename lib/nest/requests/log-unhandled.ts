@@ -16,8 +16,8 @@ export function isEventHandler(handler: object): boolean {
 }
 
 /**
- * Logs a call that failed because the store was unavailable, or a message that failed because its lock was busy. Nest logs the other lock
- * errors, which no filter catches.
+ * Logs a call that failed because the store was unavailable, or a message that failed because its lock was busy.
+ * Nest logs the other lock errors, which no filter catches.
  *
  * @param source - the interceptor or filter that calls this function
  * @param isLost - whether no client receives the error. Default: whether the message is, or may be, an event
@@ -58,7 +58,10 @@ const REMEDY =
   ' The message is lost unless it is delivered again. ' +
   'To retry it, lock in a service that the handler calls, catch the error, and requeue the message.';
 
-/** Warns once per handler that a RabbitMQ message may never be acknowledged. The context does not say whether `noAck` is set. */
+/**
+ * Warns once per handler that a RabbitMQ message may never be acknowledged.
+ * The context does not say whether `noAck` is set.
+ */
 export function warnIfUnacknowledged(execution: ExecutionContext): void {
   const isRabbitMq = execution.getType() === 'rpc' && 'getChannelRef' in Object(execution.getArgByIndex(1));
   if (!isRabbitMq) return;

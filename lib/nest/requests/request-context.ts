@@ -12,7 +12,10 @@ interface ResponseStream {
   readonly destroyed?: boolean;
   /** An HTTP/2 response has `destroyed` only on its stream. */
   readonly stream?: { readonly destroyed?: boolean };
-  /** Whether the application has called `end()`. `writableFinished` is unreliable: true after an HTTP/2 abort, and false on AWS Lambda. */
+  /**
+   * Whether the application has called `end()`.
+   * `writableFinished` is unreliable: true after an HTTP/2 abort, and false on AWS Lambda.
+   */
   readonly writableEnded?: boolean;
   readonly statusCode?: number;
   once(event: 'close', listener: () => void): unknown;
@@ -23,8 +26,8 @@ interface ResponseStream {
 const CLIENT_CLOSED_REQUEST = 499;
 
 /**
- * Thrown if the client disconnects while its handler waits for a lock. It is an `HttpException`, so that interceptors and filters see that
- * the request failed, but Nest does not log it.
+ * Thrown if the client disconnects while its handler waits for a lock.
+ * It is an `HttpException`, so that interceptors and filters see that the request failed, but Nest does not log it.
  */
 class ClientClosedRequestError extends HttpException {
   constructor() {
@@ -91,7 +94,9 @@ export class RequestContext implements Requester {
     return storage.getStore();
   }
 
-  /** Sets the context for the rest of the current synchronous call stack, and for the async operations that it starts. */
+  /**
+   * Sets the context for the rest of the current synchronous call stack, and for the async operations that it starts.
+   */
   static enter(context: RequestContext): void {
     storage.enterWith(context);
   }
@@ -112,7 +117,10 @@ export class RequestContext implements Requester {
     return inner;
   }
 
-  /** Runs an event listener in an already ended context. Only older copies of nestlock in the same process call this method. */
+  /**
+   * Runs an event listener in an already ended context.
+   * Only older copies of nestlock in the same process call this method.
+   */
   runUnawaited<T>(callback: () => T): T {
     const context = new RequestContext(this.execution);
     context.end();
@@ -134,19 +142,25 @@ export class RequestContext implements Requester {
   }
 
   /**
-   * A signal that cancels the handler's wait for its lock when the client disconnects or the request fails. `undefined` if either has
-   * already happened: the handler then runs anyway, as a handler without a lock would.
+   * A signal that cancels the handler's wait for its lock when the client disconnects or the request fails.
+   * `undefined` if either has already happened: the handler then runs anyway, as a handler without a lock would.
    */
   get waitSignal(): AbortSignal | undefined {
     return this.asRequester?.goneSignal;
   }
 
-  /** Like `waitSignal`, but returns this context, so that the `AbortSignal` is created only if the call has to wait for its lock. */
+  /**
+   * Like `waitSignal`, but returns this context, so that the `AbortSignal` is created only if the call has to
+   * wait for its lock.
+   */
   get asRequester(): Requester | undefined {
     return this.isGone || this.#isClosed ? undefined : this;
   }
 
-  /** Whether the application has yet to end its response. A timer that a request has started inherits the request's context. */
+  /**
+   * Whether the application has yet to end its response.
+   * A timer that a request has started inherits the request's context.
+   */
   get isOpen(): boolean {
     return !this.#isClosed && this.#response?.writableEnded === false;
   }
@@ -189,7 +203,9 @@ export class RequestContext implements Requester {
     if (this.#controller && this.#response) removeCloseCallback(this.#response, this.#onClose);
   }
 
-  /** Aborts `goneSignal` and cancels the child contexts. Called when the request has failed or Nest has unsubscribed. */
+  /**
+   * Aborts `goneSignal` and cancels the child contexts. Called when the request has failed or Nest has unsubscribed.
+   */
   cancel(): void {
     if (this.#hasEnded) return;
     this.end();
@@ -203,8 +219,9 @@ export class RequestContext implements Requester {
   }
 
   /**
-   * Aborts `goneSignal` if the response closed before `end()`, which means that the client has disconnected. For a handler without a lock
-   * decorator, no interceptor calls `cancel()` when the request fails, so an error status or a closed `@Sse` stream also aborts the signal.
+   * Aborts `goneSignal` if the response closed before `end()`, which means that the client has disconnected. For a
+   * handler without a lock decorator, no interceptor calls `cancel()` when the request fails, so an error status or a
+   * closed `@Sse` stream also aborts the signal.
    */
   readonly #onClose = (): void => {
     const isOver = (): boolean => this.hasErrorStatus || hasMetadata(this.execution.getHandler(), 'sse');

@@ -22,14 +22,17 @@ export function replacedInterceptor(execution: ExecutionContext): NestIntercepto
 }
 
 /**
- * Replaces the global interceptor with a guard while Nest builds the HTTP routes. The guard makes the request available to `{req.…}` keys,
- * without the RxJS chain that any interceptor adds to each request. Locked routes keep their own `LockInterceptor`. Does nothing if there is
- * another global interceptor, which locks must cover, or if the application could notice the guard.
+ * Replaces the global interceptor with a guard while Nest builds the HTTP routes. The guard makes the request available
+ * to `{req.…}` keys, without the RxJS chain that any interceptor adds to each request. Locked routes keep their own
+ * `LockInterceptor`. Does nothing if there is another global interceptor, which locks must cover, or if the application
+ * could notice the guard.
  *
- * @returns a function that restores the interceptor for the handlers that Nest builds later, such as resolvers and message handlers
+ * @returns a function that restores the interceptor for the handlers that Nest builds later, such as resolvers and
+ *   message handlers
  */
 export function useGuardForRoutes(config: ApplicationConfig, interceptor: NestInterceptor): (() => void) | undefined {
-  // Before Nest 12, which added this method, a guard may keep the async context of the next guard from reaching the handler.
+  // Before Nest 12, which added this method, a guard may keep the async context of the next guard from
+  // reaching the handler.
   if (!('getGlobalPreRequestHooks' in config) || contextOutlivesCallback()) return undefined;
   const [first, ...others] = [...config.getGlobalInterceptors(), ...config.getGlobalRequestInterceptors()];
   if (first !== interceptor || others.length > 0) return undefined;
@@ -43,7 +46,8 @@ export function useGuardForRoutes(config: ApplicationConfig, interceptor: NestIn
 
   // The guard must be first: only an async context that is entered before Nest's first `await` reaches the handler.
   config.getGlobalGuards().unshift(guard);
-  if (config.getGlobalGuards()[0] !== guard) return undefined; // Nest has returned a copy of its list, so keep the interceptor
+  // If Nest has returned a copy of its list, keep the interceptor.
+  if (config.getGlobalGuards()[0] !== guard) return undefined;
   config.getGlobalInterceptors().shift();
 
   return () => {
@@ -53,7 +57,9 @@ export function useGuardForRoutes(config: ApplicationConfig, interceptor: NestIn
   };
 }
 
-/** Checks whether `enterWith` would leak into the next request of a keep-alive connection, as it does before Node.js 24. */
+/**
+ * Checks whether `enterWith` would leak into the next request of a keep-alive connection, as it does before Node.js 24.
+ */
 function contextOutlivesCallback(): boolean {
   const storage = new AsyncLocalStorage<true>();
   const connection = new AsyncResource('nestlock');

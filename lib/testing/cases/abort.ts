@@ -2,7 +2,10 @@ import assert from 'node:assert/strict';
 import type { ObservedClaim } from './observed-claim';
 import type { CaseDefinition, CaseContext } from './case-context';
 
-/** @internal Cases for aborted lock requests, which must reject immediately and be removed from the store as soon as possible. */
+/**
+ * @internal Cases for aborted lock requests, which must reject immediately and be removed from the store as
+ * soon as possible.
+ */
 export const abortCases: readonly CaseDefinition[] = [
   {
     name: 'an already aborted signal never acquires, though the lock is free',
@@ -101,7 +104,8 @@ export const abortCases: readonly CaseDefinition[] = [
       }
     },
   },
-  // The signal aborts synchronously inside `contended()`, the callback with which the backend reports that the claim has to wait.
+  // The signal aborts synchronously inside `contended()`, the callback with which the backend reports that the
+  // claim has to wait.
   {
     name: 'a claim that is aborted while it is told that it waits neither waits nor holds',
     needs: ['acquire'],

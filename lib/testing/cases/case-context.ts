@@ -78,13 +78,16 @@ export class CaseContext extends TimedExpectations {
     return backend;
   }
 
-  /** Creates a `LockService`, to simulate another process. By default, callers wait forever, and locks do not expire. */
+  /**
+   * Creates a `LockService`, to simulate another process. By default, callers wait forever, and locks do not expire.
+   */
   async service(options: Partial<LockServiceInit> = {}): Promise<LockService> {
     const { backend = await this.connect(), ...others } = options;
     const { name, clock, attempts } = backend;
 
     const service = new LockService({
-      // This wrapper omits `close()`, because the backend must stay open until the case has checked what is left in the store.
+      // This wrapper omits `close()`, because the backend must stay open until the case has checked what is
+      // left in the store.
       backend: {
         name,
         clock,
@@ -140,7 +143,10 @@ export class CaseContext extends TimedExpectations {
     assert.equal(grant, null, `expected ${claim} to be refused`);
   }
 
-  /** Expects the rival's claim to be refused, unless a stall has let the holder's lock expire. Resolves with the rival's grant, if any. */
+  /**
+   * Expects the rival's claim to be refused, unless a stall has let the holder's lock expire.
+   * Resolves with the rival's grant, if any.
+   */
   async expectRefusedUntil(validUntil: number, holder: LockBackend, rival: LockBackend): Promise<Grant | null> {
     const grant = await this.settle(this.claim(rival, { wait: false }).result);
     assert.ok(!grant || this.now(holder) >= validUntil, 'expected the lock to be refused while it is held');
@@ -178,7 +184,10 @@ export class CaseContext extends TimedExpectations {
     return claims.find((each) => each.isSettled)!;
   }
 
-  /** Releases the locks in order, and expects that each was still held. If an argument is a claim, first waits for its grant. */
+  /**
+   * Releases the locks in order, and expects that each was still held.
+   * If an argument is a claim, first waits for its grant.
+   */
   async release(...held: readonly (Grant | ObservedClaim)[]): Promise<void> {
     for (const each of held) {
       const grant = each instanceof ObservedClaim ? await this.granted(each) : each;
@@ -200,7 +209,10 @@ export class CaseContext extends TimedExpectations {
     return answers.map((answer) => (answer === undefined ? late.shift()! : answer));
   }
 
-  /** Expects both a renewal and a release to report the lock as lost. The release may instead reject with `LockUnavailableError`. */
+  /**
+   * Expects both a renewal and a release to report the lock as lost.
+   * The release may instead reject with `LockUnavailableError`.
+   */
   async expectLost(backend: LockBackend, grant: Grant, outcome: Outcome = { ok: true }): Promise<void> {
     assert.deepEqual(await this.renew(backend, [grant]), [null]);
     const release = grant.release(outcome).catch((error: unknown) => error);
@@ -209,8 +221,8 @@ export class CaseContext extends TimedExpectations {
   }
 
   /**
-   * Runs a scenario that renews a lease. The scenario resolves with `false` if the machine stalled and the lease expired before its
-   * renewal. The scenario is then retried with twice the TTL, up to three attempts in total.
+   * Runs a scenario that renews a lease. The scenario resolves with `false` if the machine stalled and the lease
+   * expired before its renewal. The scenario is then retried with twice the TTL, up to three attempts in total.
    */
   async renewing(scenario: (ttl: number) => Promise<boolean>): Promise<void> {
     for (const times of [1, 2, 4]) {
@@ -237,7 +249,10 @@ export class CaseContext extends TimedExpectations {
     assert.deepEqual(residue, [], 'expected nothing to be left in the store');
   }
 
-  /** Acquires the lock to prove that it is free after the case. Retries, because a backend may still be cancelling claims. */
+  /**
+   * Acquires the lock to prove that it is free after the case.
+   * Retries, because a backend may still be cancelling claims.
+   */
   async #acquireAtEnd(backend: LockBackend, key: string): Promise<Grant> {
     for (let waited = 0; waited < MAX_WAIT; waited += 1 / 10) {
       const grant = await this.settle(this.claim(backend, { key, wait: false }).result, 'the last claim of the case');

@@ -116,7 +116,8 @@ export const exclusionCases: readonly CaseDefinition[] = [
       await countTogether(t, services, 15, (service, body) => service.run(t.key, body));
     },
   },
-  // Checks for lost counter updates when every caller acquires the lock from the store, never from another caller in its process.
+  // Checks for lost counter updates when every caller acquires the lock from the store, never from another caller
+  // in its process.
   {
     name: 'the same without local hand-off',
     needs: ['acquire'],
@@ -139,7 +140,8 @@ export const exclusionCases: readonly CaseDefinition[] = [
       await countTogether(t, services, 6, (service, body, i) => service.run(orders[i % orders.length]!, body));
     },
   },
-  // `tryAcquire()` resolves with null while the lock is held, and a critical section that throws still releases the lock.
+  // `tryAcquire()` resolves with null while the lock is held, and a critical section that throws still
+  // releases the lock.
   {
     name: 'tryAcquire says null while another process holds the lock, and nobody is hurt by a body that throws',
     needs: ['acquire'],
@@ -159,7 +161,10 @@ export const exclusionCases: readonly CaseDefinition[] = [
   },
 ];
 
-/** Has all callers read a counter, pause and write it back. The total is correct only if their critical sections never overlap. */
+/**
+ * Has all callers read a counter, pause and write it back.
+ * The total is correct only if their critical sections never overlap.
+ */
 async function countTogether(
   t: CaseContext,
   services: readonly LockService[],

@@ -71,7 +71,8 @@ export const expiryCases: readonly CaseDefinition[] = [
       await t.release(await t.acquire(c!));
     },
   },
-  // A holder whose lock has expired must not affect the new holder, even if the two holders use the same backend object.
+  // A holder whose lock has expired must not affect the new holder, even if the two holders use the same
+  // backend object.
   {
     name: 'the same within one process',
     needs: ['acquire', 'leases'],
@@ -84,7 +85,8 @@ export const expiryCases: readonly CaseDefinition[] = [
       await t.release(current);
     },
   },
-  // Renewing an expired lock that nobody took may succeed or return null, but the result must match the state of the store.
+  // Renewing an expired lock that nobody took may succeed or return null, but the result must match the
+  // state of the store.
   {
     name: 'what a late renewal says of a lock that nobody has taken meanwhile is true',
     needs: ['acquire', 'leases'],
@@ -172,7 +174,8 @@ export const expiryCases: readonly CaseDefinition[] = [
       await t.settle(lock.release(), 'the release of a lost lock');
     },
   },
-  // If a backend ties locks to a session instead of a lease, a lock outlives its TTL. A renewal only confirms that the session is alive.
+  // If a backend ties locks to a session instead of a lease, a lock outlives its TTL.
+  // A renewal only confirms that the session is alive.
   {
     name: 'a lock of a session lasts as long as the session does',
     needs: ['acquire'],
@@ -194,7 +197,10 @@ export const expiryCases: readonly CaseDefinition[] = [
   },
 ];
 
-/** Acquires the lock. Retries if the grant expired before the reply arrived, which can happen with a short TTL on a busy machine. */
+/**
+ * Acquires the lock. Retries if the grant expired before the reply arrived, which can happen with a short TTL on
+ * a busy machine.
+ */
 async function acquireInTime(t: CaseContext, locks: LockService): Promise<Lock> {
   for (;;) {
     try {

@@ -3,7 +3,10 @@ import { LockLostError } from '../../core/errors';
 import type { LockService } from '../../core/lock-service';
 import type { CaseContext, CaseDefinition } from './case-context';
 
-/** Creates two services and warms up their connections, because a first request can take longer than the period under test. */
+/**
+ * Creates two services and warms up their connections, because a first request can take longer than the
+ * period under test.
+ */
 async function warmedUpServices(t: CaseContext): Promise<readonly LockService[]> {
   const services = await t.services(2);
   for (const service of services) {
@@ -44,7 +47,8 @@ export const onceCases: readonly CaseDefinition[] = [
       assert.deepEqual(await once(b), { ran: true, result: 'done' });
     },
   },
-  // Among concurrent `once()` calls, exactly one completes the work. If the first call fails, another call runs the work.
+  // Among concurrent `once()` calls, exactly one completes the work.
+  // If the first call fails, another call runs the work.
   {
     name: 'of many calls at once, one does the work, and one that fails is replaced',
     needs: ['acquire'],
@@ -69,7 +73,8 @@ export const onceCases: readonly CaseDefinition[] = [
       assert.equal(attempts, 2);
     },
   },
-  // A call made within the `remember` period must skip the work, even if the period ends while the call waits for the lock.
+  // A call made within the `remember` period must skip the work, even if the period ends while the call
+  // waits for the lock.
   {
     name: 'a call that came in time does not repeat work that took longer than its time',
     needs: ['acquire'],

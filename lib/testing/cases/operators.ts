@@ -4,7 +4,9 @@ import type { Grant, LockBackend } from '../../core/backend';
 import { LockLostError } from '../../core/errors';
 import type { CaseDefinition } from './case-context';
 
-/** @internal Cases for `list()`, `free()` and `resume()`. A case passes automatically if the backend lacks its method. */
+/**
+ * @internal Cases for `list()`, `free()` and `resume()`. A case passes automatically if the backend lacks its method.
+ */
 export const operatorCases: readonly CaseDefinition[] = [
   {
     name: 'list finds each lock that is held, by the beginning of its key',
@@ -93,7 +95,8 @@ export const operatorCases: readonly CaseDefinition[] = [
       await t.settle(next.release(), 'release()');
     },
   },
-  // Resuming with the same holder id issues no new fencing token. A new holder id can resume only with a higher token than the last.
+  // Resuming with the same holder id issues no new fencing token.
+  // A new holder id can resume only with a higher token than the last.
   {
     name:
       'a holder that resumes its own lock keeps its token, ' +

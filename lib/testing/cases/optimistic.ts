@@ -2,7 +2,9 @@ import assert from 'node:assert/strict';
 import { LockConfigError, LockConflictError } from '../../core/errors';
 import type { CaseDefinition } from './case-context';
 
-/** @internal Cases for optimistic backends, which run critical sections concurrently and detect conflicts on release. */
+/**
+ * @internal Cases for optimistic backends, which run critical sections concurrently and detect conflicts on release.
+ */
 export const optimisticCases: readonly CaseDefinition[] = [
   // Concurrent claims are all granted. The first successful release wins, and later ones return 'conflict'.
   {

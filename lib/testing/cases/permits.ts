@@ -77,7 +77,8 @@ export const permitCases: readonly CaseDefinition[] = [
       await t.granted(claim);
       const again = await t.acquire(a!, { permits: 2, holder: claim.holder });
 
-      // `b` may have to wait: a store may record the repeated claim separately, and remove the original record shortly afterwards.
+      // `b` may have to wait: a store may record the repeated claim separately, and remove the original record
+      // shortly afterwards.
       const other = await t.granted(t.claim(b!, { permits: 2 }));
       await t.expectRefused(b!, { permits: 2 });
 

@@ -6,7 +6,8 @@ import type { CaseDefinition } from './case-context';
 
 /** @internal Cases for renewal, which must extend locks that are held, and never restore a lost or released lock. */
 export const renewalCases: readonly CaseDefinition[] = [
-  // `validUntil` must not exceed the current time plus the TTL, minus the safety margin that `provableUntil()` subtracts.
+  // `validUntil` must not exceed the current time plus the TTL, minus the safety margin that
+  // `provableUntil()` subtracts.
   {
     name: 'a grant is never said to be valid for longer than its ttl less the margin',
     needs: ['acquire', 'leases'],

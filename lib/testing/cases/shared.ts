@@ -3,7 +3,9 @@ import { systemClock } from '../../core/runtime/clock';
 import { LockConfigError } from '../../core/errors';
 import type { CaseDefinition } from './case-context';
 
-/** @internal Cases for shared locks: shared holders block exclusive claims but not each other, and no waiter starves. */
+/**
+ * @internal Cases for shared locks: shared holders block exclusive claims but not each other, and no waiter starves.
+ */
 export const sharedCases: readonly CaseDefinition[] = [
   {
     name: 'shared holders get along, and keep an exclusive claim out until the last has gone',
@@ -62,8 +64,9 @@ export const sharedCases: readonly CaseDefinition[] = [
         const late = await t.enqueue(c!, { mode: 'shared' });
 
         await t.release(holder);
-        // On a busy machine, the waiting writer may be silent for so long that the store treats it as crashed and serves the later
-        // reader first. That is not a fault of the backend, so skip the remaining checks for this mode.
+        // On a busy machine, the waiting writer may be silent for so long that the store treats it as crashed
+        // and serves the later reader first. That is not a fault of the backend, so skip the remaining checks
+        // for this mode.
         if ((await t.firstSettled([writer, late])) === late && systemClock.now() - since > t.ttl) {
           await t.release(late, writer);
           continue;
@@ -101,7 +104,8 @@ export const sharedCases: readonly CaseDefinition[] = [
         let lock = await readers[0]!.acquire(t.key, { mode: 'shared' });
         for (let i = 1; !isWritten; i++) {
           const next = readers[i % 2]!.acquire(t.key, { mode: 'shared' });
-          await Promise.race([next, t.harness.advance(t.ttl / 10)]); // wait until the next reader has the lock or has to wait
+          // Wait until the next reader has the lock or has to wait.
+          await Promise.race([next, t.harness.advance(t.ttl / 10)]);
           await lock.release();
           lock = await next;
           await t.pause();

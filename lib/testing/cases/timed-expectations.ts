@@ -6,8 +6,8 @@ import type { LockBackendHarness } from '../backend-harness';
 export const MAX_WAIT = 10;
 
 /**
- * @internal Assertions that advance time in small steps until they are met, so that the same case runs on a fake clock and in real time,
- * even on a slow machine.
+ * @internal Assertions that advance time in small steps until they are met, so that the same case runs on a fake clock
+ * and in real time, even on a slow machine.
  */
 export class TimedExpectations {
   /** The TTL of locks that expire during the case, in ms. */

@@ -109,7 +109,8 @@ export const tokenCases: readonly CaseDefinition[] = [
       assertIncreasing([first, second]);
     },
   },
-  // If a holder acquires its lock a second time, the next holder's fencing token must exceed all tokens of those two grants.
+  // If a holder acquires its lock a second time, the next holder's fencing token must exceed all tokens of
+  // those two grants.
   {
     name: 'a holder that asks again gets tokens that nobody else gets',
     needs: ['acquire'],

@@ -66,7 +66,8 @@ export const unavailableCases: readonly CaseDefinition[] = [
       if (backend.inspect) await t.rejects(backend.inspect(t.key), LockUnavailableError, 'inspect()');
     },
   },
-  // Without a response, `renew()` must return undefined or reject. It must not return null, which means that the lock is lost.
+  // Without a response, `renew()` must return undefined or reject.
+  // It must not return null, which means that the lock is lost.
   {
     name: 'a renewal that is not answered is unknown, not lost',
     needs: ['acquire'],
@@ -80,11 +81,13 @@ export const unavailableCases: readonly CaseDefinition[] = [
         );
 
       let answers = await renew();
-      if (answers.some((answer) => typeof answer === 'number')) answers = await renew(); // answered before the cut, so ask again
+      // If the store answered before the cut, ask again.
+      if (answers.some((answer) => typeof answer === 'number')) answers = await renew();
 
       assert.equal(answers.length, grants.length);
       for (const [i, answer] of answers.entries()) {
-        // Accept null too if the backend has already reported the grant as lost, for example because its session has ended.
+        // Accept null too if the backend has already reported the grant as lost, for example because its
+        // session has ended.
         if (lost.has(grants[i]!)) assert.ok(answer == null, `expected no renewal, got ${answer}`);
         else assert.equal(answer, undefined, `expected undefined, got ${answer}`);
       }

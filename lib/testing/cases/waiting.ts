@@ -80,7 +80,8 @@ export const waitingCases: readonly CaseDefinition[] = [
       await t.release(waiting);
     },
   },
-  // Aborting a waiter in the middle of the queue must not give the lock to another waiter early, or block the waiters behind it.
+  // Aborting a waiter in the middle of the queue must not give the lock to another waiter early, or block the
+  // waiters behind it.
   {
     name: 'one who gives up in the middle of the line costs the others nothing',
     needs: ['acquire'],

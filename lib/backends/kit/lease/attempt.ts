@@ -100,7 +100,8 @@ export class LeaseAttempt implements RowWaiter {
     const { strategy } = this;
     const send = (): Promise<number | undefined> => {
       if (this.#pending.isSettled) return Promise.resolve(undefined);
-      // Reuse a request that is still in flight. If a second request acquired the lock, undoing the first would release that lock.
+      // Reuse a request that is still in flight.
+      // If a second request acquired the lock, undoing the first would release that lock.
       this.#request ??= strategy.releases.tasks.add(this.#takeOrWait(reason, released));
       return strategy.releases.orReleaseError(this.rowClaim.row, this.#request);
     };
@@ -111,7 +112,9 @@ export class LeaseAttempt implements RowWaiter {
     });
   }
 
-  /** Acquires the lock if it is free, or else records the waiter in the row. See `RowWaiter.tryAcquire` for the result. */
+  /**
+   * Acquires the lock if it is free, or else records the waiter in the row. See `RowWaiter.tryAcquire` for the result.
+   */
   async #takeOrWait(reason: Reason, released?: Promise<unknown>): Promise<number | undefined> {
     try {
       if (released) {
@@ -158,7 +161,8 @@ export class LeaseAttempt implements RowWaiter {
 
     const place = this.#place;
     place.observe(row);
-    // Send the next statement without a read: between back-to-back writers, the row is not free for long enough to be read first.
+    // Send the next statement without a read: between back-to-back writers, the row is not free for long enough to
+    // be read first.
     const isNextInLine = place.hasChanged && !row.shared[place.markId] && isNext(this.rowClaim, row, this.waited);
     this.#turn = isNextInLine ? 'next' : 'blocked';
 
@@ -178,11 +182,15 @@ export class LeaseAttempt implements RowWaiter {
     return rows.take(this.rowClaim, yields, this.#onUnknownOutcome);
   }
 
-  /** Continues after a new claim's `take` was refused: acquires the lock if the waiting rule allows it, or else adds the claim's mark. */
+  /**
+   * Continues after a new claim's `take` was refused: acquires the lock if the waiting rule allows it, or else adds
+   * the claim's mark.
+   */
   async #takeIfAvailable(): Promise<number | undefined> {
     const { rows, context } = this.strategy;
     const isDecided = this.claim.wait && context.wakeups.namesWaiters; // `take` has applied the waiting rule
-    // The first attempt from `RowQueue` then adds the mark and reads the row in one statement, and cannot miss the notification.
+    // The first attempt from `RowQueue` then adds the mark and reads the row in one statement, and cannot miss
+    // the notification.
     if (isDecided && context.wakeups.hasNotifications) return 0;
 
     if (!isDecided) {
@@ -220,7 +228,10 @@ export class LeaseAttempt implements RowWaiter {
     return isGranted ? undefined : 0;
   }
 
-  /** Returns the row with the lease granted to this claim, or `undefined` if the lock is held or reserved, or the claim has ended. */
+  /**
+   * Returns the row with the lease granted to this claim, or `undefined` if the lock is held or reserved, or the
+   * claim has ended.
+   */
   #taken(row: LeaseRow): LeaseRow | undefined {
     this.#place.observe(row);
     const yields = this.claim.wait && row.holder !== this.claim.holder && this.#place.reservedFor() !== undefined;
@@ -261,7 +272,8 @@ export class LeaseAttempt implements RowWaiter {
 
   #grant(fence: bigint, sentAt: number): void {
     const validUntil = provableUntil(sentAt, this.claim.ttl);
-    // An earlier request that failed may still reach the server after the release, and acquire the lock again. `#cancel` undoes that.
+    // An earlier request that failed may still reach the server after the release, and acquire the lock again.
+    // `#cancel` undoes that.
     const onReleased = (): void => {
       if (this.#mayBeGranted) this.#cancel();
     };
@@ -270,7 +282,10 @@ export class LeaseAttempt implements RowWaiter {
     if (!this.#pending.resolve(grant)) this.#cancel();
   }
 
-  /** Releases a lock that a failed request may have acquired, and removes the waiter entry. Runs again if an in-flight request fails. */
+  /**
+   * Releases a lock that a failed request may have acquired, and removes the waiter entry.
+   * Runs again if an in-flight request fails.
+   */
   #cancelIfSent(): void {
     if (this.#mayBeGranted) this.#cancel();
     if (this.#isMarked) this.strategy.releases.unmark(this.rowClaim, this.#request);

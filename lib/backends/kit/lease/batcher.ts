@@ -1,7 +1,10 @@
 import { Alarm } from '../../../core/runtime/alarm';
 import { type Clock, setImmediate } from '../../../core/runtime/clock';
 
-/** Fewer requests are sent one by one, because the statement for one request is prepared and the statement for a batch is not. */
+/**
+ * Fewer requests are sent one by one, because the statement for one request is prepared and the statement for
+ * a batch is not.
+ */
 const MIN_BATCH = 3;
 const MAX_BATCH = 128;
 
@@ -11,7 +14,9 @@ const MAX_DELAY = 5;
 
 export interface BatchStatements<Request, Result> {
   one(request: Request): Promise<Result>;
-  /** Resolves with the results by row name. A request without a result has had no effect, and is sent again with `one`. */
+  /**
+   * Resolves with the results by row name. A request without a result has had no effect, and is sent again with `one`.
+   */
   all(requests: readonly Request[]): Promise<ReadonlyMap<string, Result>>;
 }
 
@@ -22,8 +27,8 @@ interface QueuedRequest<Request, Result> {
 }
 
 /**
- * Combines concurrent requests for different rows into one statement, and therefore one commit. A lone request is sent at once. If a batch
- * fails, each of its callers receives the error, and retries or undoes its own request.
+ * Combines concurrent requests for different rows into one statement, and therefore one commit. A lone request is sent
+ * at once. If a batch fails, each of its callers receives the error, and retries or undoes its own request.
  */
 export class Batcher<Request extends { readonly row: string }, Result> {
   #queue: QueuedRequest<Request, Result>[] = [];

@@ -1,9 +1,12 @@
-// The waiting rule of all lease databases. It decides only who tries next and when: a waiter's entry in the row (a mark) never grants a lock.
+// The waiting rule of all lease databases.
+// It decides only who tries next and when: a waiter's entry in the row (a mark) never grants a lock.
 //
 // 1. A writer adds a mark when it starts to wait. A reader adds one after `POLLED.patience` ms.
-// 2. A free lock is reserved for the oldest mark, once that waiter has waited `patience` ms. Until then, any writer may take the lock,
-//    which is faster than waiting for another process. A waiter that leaves the reserved lock unused for `reservation` ms loses its mark.
-// 3. While a lock keeps its holder, only the oldest waiter keeps its mark. The others add theirs again when the holder changes.
+// 2. A free lock is reserved for the oldest mark, once that waiter has waited `patience` ms. Until then, any writer may
+//    take the lock, which is faster than waiting for another process. A waiter that leaves the reserved lock unused for
+//    `reservation` ms loses its mark.
+// 3. While a lock keeps its holder, only the oldest waiter keeps its mark.
+//    The others add theirs again when the holder changes.
 // 4. A poll only reads the row. Polls are frequent at first, and become rarer while the lock keeps its holder.
 import { randomInt } from 'node:crypto';
 import type { RowClaim } from '../row-names';
@@ -11,20 +14,28 @@ import { earlierMarks, isReaderMark, type LeaseRow, MARK_TTL, markIdOf, micros, 
 import type { Mark } from './statements';
 import type { Wakeups } from './wakeups';
 
-/** The times of rule 2 in ms, if a release names the next waiter, and otherwise. A reservation must outlast a poll and two round trips. */
+/**
+ * The times of rule 2 in ms, if a release names the next waiter, and otherwise.
+ * A reservation must outlast a poll and two round trips.
+ */
 const NAMED = { patience: 50, reservation: RESERVATION };
 const POLLED = { patience: 500, reservation: 500 };
 /** The shortest interval between two polls, the range of the usual one, and the longest one, in ms. */
 const POLL = { first: 2, usual: [25, 75], last: 250 } as const;
-/** The longest wait for a notification, in ms. Notifications can be lost, and a waiter must renew its mark before it expires. */
+/**
+ * The longest wait for a notification, in ms.
+ * Notifications can be lost, and a waiter must renew its mark before it expires.
+ */
 const MAX_INTERVAL = 2_000;
 /**
- * How long a writer waits before its mark becomes visible to nestlock's first version, in ms. That version's readers wait behind every
- * visible mark, so they would starve if every briefly waiting writer were visible.
+ * How long a writer waits before its mark becomes visible to nestlock's first version, in ms. That version's readers
+ * wait behind every visible mark, so they would starve if every briefly waiting writer were visible.
  */
 const LEGACY_MARK_DELAY = 3_000;
 
-/** Applies the waiting rule for one claim. Call `observe` with each row that the claim reads, before the other methods. */
+/**
+ * Applies the waiting rule for one claim. Call `observe` with each row that the claim reads, before the other methods.
+ */
 export class PlaceInLine {
   readonly markId: string;
   /** Whether the lock was free, or had a new holder, in the last row. */
@@ -75,7 +86,10 @@ export class PlaceInLine {
     return markEnds <= row.now + micros(MARK_TTL / 2);
   }
 
-  /** Returns the mark to remove from the row, if any: that of a waiter that has not used its reservation, or this claim's own under rule 3. */
+  /**
+   * Returns the mark to remove from the row, if any: that of a waiter that has not used its reservation, or this
+   * claim's own under rule 3.
+   */
   obsoleteMark(row: LeaseRow): string | undefined {
     const isHeld = row.expiresAt > row.now;
     if (isHeld) {
@@ -97,7 +111,8 @@ export class PlaceInLine {
     if (this.wakeups.hasNotifications) return Math.min(limit, MAX_INTERVAL);
 
     const unchanged = this.#unchangedFor(row);
-    // Waiting as long again doubles the interval each time. The next waiter starts over with each holder, since the lock may be reserved.
+    // Waiting as long again doubles the interval each time.
+    // The next waiter starts over with each holder, since the lock may be reserved.
     const isNextWaiter = row.shared[this.markId] && this.#earlier.length === 0;
     const early = isNextWaiter ? unchanged : this.waited();
     const usual = Math.min(Math.max(randomInt(...POLL.usual), unchanged / 50), POLL.last);
@@ -112,7 +127,10 @@ export class PlaceInLine {
     return (now - this.#changed!.now) / 1_000;
   }
 
-  /** Returns whether rule 3 applies. A reader's mark does not block other readers, so it cannot replace the mark of a writer. */
+  /**
+   * Returns whether rule 3 applies. A reader's mark does not block other readers, so it cannot replace the
+   * mark of a writer.
+   */
   #isStandby(row: LeaseRow): boolean {
     const isCovered = this.#earlier.some(({ id }) => this.claim.mode === 'shared' || !isReaderMark(id));
     return isCovered && this.#unchangedFor(row) >= MARK_TTL / 2;

@@ -59,7 +59,10 @@ export class Releases {
     return this.#releases.get(row)?.catch(() => undefined);
   }
 
-  /** Applies `commandTimeout` to a request that waits for the row's release. On a timeout, reports the release's last error, if any. */
+  /**
+   * Applies `commandTimeout` to a request that waits for the row's release.
+   * On a timeout, reports the release's last error, if any.
+   */
   orReleaseError<T>(row: string, promise: Promise<T>): Promise<T> {
     const { context } = this.rows;
     return withTimeout(context, promise).catch((error: unknown) => {

@@ -33,7 +33,8 @@ export async function renew(
     }
   };
 
-  // This statement waits for a locked row. The timeout keeps a stuck row from delaying the answers for other rows beyond their deadlines.
+  // This statement waits for a locked row. The timeout keeps a stuck row from delaying the answers for other rows
+  // beyond their deadlines.
   const patience = grants.reduce((ms, { claim }) => Math.min(ms, claim.ttl / 4), context.commandTimeout);
   const renewRow = (holders: readonly LeaseGrant[]): Promise<void> => {
     const { row, ttl } = holders[0]!.claim;

@@ -3,17 +3,26 @@ import { RESERVATION } from './row';
 import type { LeaseContext } from './statements';
 import { NOTIFIED_WAITERS, type Wake } from './wakeups';
 
-/** Why a waiter retries: a release notification has named it, a retry is due, or it is a reader that follows a reader that is done. */
+/**
+ * Why a waiter retries: a release notification has named it, a retry is due, or it is a reader that follows a
+ * reader that is done.
+ */
 export type Reason = 'notified' | 'due' | 'following';
 
 export interface RowWaiter {
   /** The ID that identifies a writer in release notifications. A reader has none, and every release wakes it. */
   readonly markId?: string | undefined;
-  /** Tries to acquire the lock. Resolves with the delay before the next attempt, in ms, or with `undefined` if this waiter is done. */
+  /**
+   * Tries to acquire the lock. Resolves with the delay before the next attempt, in ms, or with `undefined` if this
+   * waiter is done.
+   */
   tryAcquire(reason: Reason): Promise<number | undefined>;
 }
 
-/** The waiters for one row in this process. Only the first waiter retries: on a notification, when the lease expires, or periodically. */
+/**
+ * The waiters for one row in this process.
+ * Only the first waiter retries: on a notification, when the lease expires, or periodically.
+ */
 export class RowQueue {
   readonly #waiters = new Set<RowWaiter>();
   readonly #stopListening: () => void;
@@ -56,8 +65,9 @@ export class RowQueue {
     const mayBeNext = next !== undefined && rank === 0;
     if (mayBeNext) this.#isNotified = true;
 
-    // Each waiter listed before `first` gets `RESERVATION` ms to acquire the lock. A list with fewer than `NOTIFIED_WAITERS` IDs is complete, so
-    // if it omits `first`, that waiter has no entry in the row and must retry to add one.
+    // Each waiter listed before `first` gets `RESERVATION` ms to acquire the lock. A list with fewer than
+    // `NOTIFIED_WAITERS` IDs is complete, so if it omits `first`, that waiter has no entry in the row and must
+    // retry to add one.
     if (rank > 0) {
       this.#wakeWithin(rank * RESERVATION);
     } else if (rank === 0 || next!.length < NOTIFIED_WAITERS) {
@@ -91,7 +101,10 @@ export class RowQueue {
     else if (this.#waiters.size > 0) this.#wake();
   }
 
-  /** Lets all readers before the first writer try in one batch. One at a time, a distant process could not keep up with new readers. */
+  /**
+   * Lets all readers before the first writer try in one batch.
+   * One at a time, a distant process could not keep up with new readers.
+   */
   #tryReaders(): Promise<unknown> {
     const attempts = [];
     for (const waiter of this.#waiters) {

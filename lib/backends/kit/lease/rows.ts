@@ -34,7 +34,8 @@ export class LeaseRows {
     if (!all) return one;
 
     const { clock, database, dialect } = this.context;
-    // A batch that the server has rejected had no effect. Its requests are sent one by one, so that one stuck row fails only its caller.
+    // A batch that the server has rejected had no effect.
+    // Its requests are sent one by one, so that one stuck row fails only its caller.
     const noneIfRefused = (error: unknown): ReadonlyMap<string, Result> => {
       if (dialect.isRefusal(error)) return new Map();
       throw error;
@@ -79,7 +80,10 @@ export class LeaseRows {
     return row ? { ...row, readAt } : this.read(mark.row);
   }
 
-  /** Writes `after` to the row. Resolves with `false`, and writes nothing, if the row has changed since `before` was read. */
+  /**
+   * Writes `after` to the row. Resolves with `false`, and writes nothing, if the row has changed since
+   * `before` was read.
+   */
   replace(before: LeaseRow, after: LeaseRow, onUnknownOutcome?: () => void): Promise<boolean> {
     return this.send((statements, database) => statements.replace(database, before, after), onUnknownOutcome);
   }

@@ -3,7 +3,10 @@ import type { LeaseRows, ReadRow } from './rows';
 
 /** A shared claim that asks for its lease. */
 export interface Joiner extends Reader {
-  /** What the claim's last read showed: only the exclusive holder blocked it (`next`), or something else did (`blocked`). */
+  /**
+   * What the claim's last read showed: only the exclusive holder blocked it (`next`), or something else
+   * did (`blocked`).
+   */
   readonly turn: 'unknown' | 'next' | 'blocked';
 }
 
@@ -13,9 +16,9 @@ export type Joined = { readonly fence: bigint; readonly sentAt: number } | ReadR
 type Send<Item, Result> = (row: string, items: readonly Item[], onUnknownOutcome: () => void) => Promise<Result[]>;
 
 /**
- * Adds, renews and removes shared holders with conditional statements. A compare-and-set would starve a distant process, because closer
- * processes change the row in every round trip. Each statement applies to all of its holders or to none. After a refusal, a read shows for
- * which holders the statement can be repeated.
+ * Adds, renews and removes shared holders with conditional statements. A compare-and-set would starve a distant
+ * process, because closer processes change the row in every round trip. Each statement applies to all of its holders or
+ * to none. After a refusal, a read shows for which holders the statement can be repeated.
  */
 export class SharedHolders {
   /** Grants the lease to a shared claim, if the waiting rule and the permits allow it. */
@@ -97,7 +100,10 @@ export class SharedHolders {
   }
 }
 
-/** Runs one `send` at a time for each row, so that a hot row occupies one connection. Items that arrive meanwhile form the next batch. */
+/**
+ * Runs one `send` at a time for each row, so that a hot row occupies one connection.
+ * Items that arrive meanwhile form the next batch.
+ */
 function batchedByRow<Item, Result>(send: Send<Item, Result>) {
   type Batch = { items: Item[]; listeners: (() => void)[]; results: Promise<Result[]>; isSent?: true };
   const latest = new Map<string, Batch>();

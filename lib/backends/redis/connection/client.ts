@@ -1,12 +1,13 @@
 import { randomInt } from 'node:crypto';
 import { LockConfigError } from '../../../core/errors';
 
-// eslint-disable-next-line @typescript-eslint/no-explicit-any -- as in Node's EventEmitter: no other type fits all clients
+// `any`, as in Node's EventEmitter: no other type fits all clients.
+// eslint-disable-next-line @typescript-eslint/no-explicit-any
 type Listener = (...args: any[]) => void;
 
 /**
- * An ioredis 5 or 6 client (`Redis` or `Cluster`), or a compatible client. nestlock copies its connection settings and opens
- * separate connections.
+ * An ioredis 5 or 6 client (`Redis` or `Cluster`), or a compatible client.
+ * nestlock copies its connection settings and opens separate connections.
  */
 export interface RedisClient {
   /** The connection state, such as `'ready'`. */
@@ -55,17 +56,26 @@ export function statusOf(client: { readonly status?: string }): string {
   return client.status ?? 'ready';
 }
 
-/** Returns the delay before the next connection attempt, in ms. The jitter keeps processes from all reconnecting at once. */
+/**
+ * Returns the delay before the next connection attempt, in ms.
+ * The jitter keeps processes from all reconnecting at once.
+ */
 export const retryStrategy = (attempts: number): number => Math.min(50 * attempts, 1_000) + randomInt(50);
 
-/** Copies client options, and sets the options that match `names` to `undefined`, so that a duplicated client uses its defaults. */
+/**
+ * Copies client options, and sets the options that match `names` to `undefined`, so that a duplicated client
+ * uses its defaults.
+ */
 export function without(names: RegExp, options: object = {}): object {
   return Object.fromEntries(
     Object.entries(options).map(([name, value]) => [name, names.test(name) ? undefined : (value as unknown)]),
   );
 }
 
-/** Creates the error for a driver version in which nestlock cannot read a setting. These settings are only available in private fields. */
+/**
+ * Creates the error for a driver version in which nestlock cannot read a setting.
+ * These settings are only available in private fields.
+ */
 export function unsupportedDriver(driver: string, setting: string): LockConfigError {
   return new LockConfigError(
     `nestlock cannot read ${setting} from this version of ${driver}, so it cannot tell where to store locks. ` +
@@ -74,8 +84,9 @@ export function unsupportedDriver(driver: string, setting: string): LockConfigEr
 }
 
 /**
- * Lets the process exit while the client is connected. The timer of `Batcher` keeps the process alive while requests are pending. Also
- * prevents a crash: a socket that ioredis closes during the TLS handshake can emit a second error, which has no listener.
+ * Lets the process exit while the client is connected. The timer of `Batcher` keeps the process alive while requests
+ * are pending. Also prevents a crash: a socket that ioredis closes during the TLS handshake can emit a second error,
+ * which has no listener.
  */
 export function allowProcessExit(client: OwnRedisClient): void {
   const disconnect = client.disconnect.bind(client);

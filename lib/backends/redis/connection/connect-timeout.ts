@@ -8,8 +8,9 @@ const MAX_CONNECT_TIMEOUT = 10_000;
 const FAILURES_PER_STEP = 4;
 
 /**
- * Returns the timeout for the next connection attempt, in ms. It starts short, so that an unresponsive host costs little time. It grows so
- * that a slow host is reached eventually: a DNS lookup may need longer, and so may the TLS handshakes of many clients at once.
+ * Returns the timeout for the next connection attempt, in ms. It starts short, so that an unresponsive host costs
+ * little time. It grows so that a slow host is reached eventually: a DNS lookup may need longer, and so may the TLS
+ * handshakes of many clients at once.
  */
 export function connectTimeoutAfter(failures: number, timeout: number): number {
   const steps = Math.floor(failures / FAILURES_PER_STEP);
@@ -19,7 +20,10 @@ export function connectTimeoutAfter(failures: number, timeout: number): number {
 
 type Timeouts = Partial<Record<'connectTimeout' | 'sentinelCommandTimeout', number>>;
 
-/** Returns a function that sets up an ioredis client to raise its connect timeouts after repeated timeouts, and reset them on success. */
+/**
+ * Returns a function that sets up an ioredis client to raise its connect timeouts after repeated timeouts, and reset
+ * them on success.
+ */
 export function connectTimeoutAdjuster(): (client: OwnRedisClient) => void {
   let failures = 0;
   return (client) => {

@@ -33,8 +33,9 @@ interface Credentials {
 }
 
 /**
- * Matches the options that are not copied from the application's client, because they are meant for the application's commands: retries,
- * timeouts, queues, replicas and reply types. All other options are copied, so that options added by future drivers apply to locks too.
+ * Matches the options that are not copied from the application's client, because they are meant for the application's
+ * commands: retries, timeouts, queues, replicas and reply types. All other options are copied, so that options added by
+ * future drivers apply to locks too.
  */
 const NOT_COPIED = new RegExp(
   [
@@ -49,17 +50,21 @@ const NOT_COPIED = new RegExp(
 /** The default options of the backend's own clients. */
 const DEFAULTS = {
   retryStrategy,
-  enableReadyCheck: false, // the check needs INFO, which some managed servers lack. Commands are retried while a server loads its data
+  // The check needs INFO, which some managed servers lack. Commands are retried while a server loads its data.
+  enableReadyCheck: false,
   maxRetriesPerRequest: null, // each operation has its own timeout
-  keepAlive: 10_000, // in ms. TCP keep-alive stops firewalls from dropping idle connections. ioredis ignores it for Cluster nodes
+  // In ms. TCP keep-alive stops firewalls from dropping idle connections. ioredis ignores it for Cluster nodes.
+  keepAlive: 10_000,
   disconnectTimeout: 200, // in ms; `close` has already waited for replies
   reconnectOnError: isReadOnly,
-  maintNotifications: 'disabled', // server maintenance would swap the socket without the `close` and `ready` events that `grace` needs
+  // Server maintenance would swap the socket without the `close` and `ready` events that `grace` needs.
+  maintNotifications: 'disabled',
 };
 
 /**
- * Creates a client, which connects with its first command. Copies the settings of the application's client if there is one. Locks
- * cannot share that client: a `SELECT`, a `MULTI`, a blocking command or `quit()` would affect them. @throws LockConfigError
+ * Creates a client, which connects with its first command. Copies the settings of the application's client if there is
+ * one. Locks cannot share that client: a `SELECT`, a `MULTI`, a blocking command or `quit()` would affect them. @throws
+ * LockConfigError
  */
 export function createClient({
   client,
@@ -71,8 +76,9 @@ export function createClient({
   commandTimeout,
   grace,
 }: RedisSettings): OwnRedisClient {
-  // With `grace`, ioredis must not resend requests after a reconnection, because the process has to restore its locks first.
-  // CLIENT SETINFO is disabled: if that command is lost, ioredis 5 mistakes the closed connection for a ready connection.
+  // With `grace`, ioredis must not resend requests after a reconnection, because the process has to restore its
+  // locks first. CLIENT SETINFO is disabled: if that command is lost, ioredis 5 mistakes the closed connection for a
+  // ready connection.
   const retries = grace === undefined ? {} : { maxRetriesPerRequest: 0, disableClientInfo: true };
   const timeout = Math.max(commandTimeout, 1_000); // connecting takes several round trips
   const timeouts = { connectTimeout: timeout, sentinelCommandTimeout: timeout };
@@ -124,7 +130,10 @@ function loadIoredis(): Driver {
 /** Matches the valid ioredis options that have no default value, and are therefore missing from `defaultOptions`. */
 const WITHOUT_DEFAULT = /^(path|tls|Connector|scripts|monitor|preferredSlaves|himport.*|.*Queue|sentinel.*|.*Timeout)$/;
 
-/** Warns of unknown options, which ioredis silently ignores. A misspelt option may put the locks on another server or under other keys. */
+/**
+ * Warns of unknown options, which ioredis silently ignores.
+ * A misspelt option may put the locks on another server or under other keys.
+ */
 function warnOfUnknown(names: readonly string[], { defaultOptions: known }: Partial<Driver['default']>): void {
   if (!known) return;
 
@@ -137,12 +146,16 @@ function warnOfUnknown(names: readonly string[], { defaultOptions: known }: Part
 /** Creates a client for the Cluster that a node belongs to, with the connection settings of that node's client. */
 export function createClusterClient(node: OwnRedisClient, settings: RedisSettings): OwnRedisClient {
   const { host, port, tls } = node.options as RedisAddress & { readonly tls?: unknown };
-  const keepName = (name: string, done: (error: null, name: string) => void): void => done(null, name); // TLS needs the host name
+  // TLS needs the host name.
+  const keepName = (name: string, done: (error: null, name: string) => void): void => done(null, name);
   const options = { redisOptions: without(NOT_COPIED, node.options), ...(tls ? { dnsLookup: keepName } : {}) };
   return createClient({ ...settings, url: undefined, cluster: [{ host, port }], options });
 }
 
-/** Returns the options that enable TLS with Sentinel. Without them, ioredis would use TLS for neither the sentinels nor the servers. */
+/**
+ * Returns the options that enable TLS with Sentinel.
+ * Without them, ioredis would use TLS for neither the sentinels nor the servers.
+ */
 function tlsOfSentinels({ tls = true }: { readonly tls?: unknown }): object {
   return { enableTLSForSentinelMode: true, sentinelTLS: tls };
 }
@@ -154,11 +167,16 @@ export function createSubscriber(client: RedisClient): OwnRedisClient {
   return duplicate(client, { keyPrefix: '' }, { lazyConnect: false, autoResubscribe: false });
 }
 
-/** Copies an ioredis client with the backend's options. @param nodeOptions - options that also apply to the nodes of a Cluster */
+/**
+ * Copies an ioredis client with the backend's options.
+ *
+ * @param nodeOptions - options that also apply to the nodes of a Cluster
+ */
 function duplicate(client: RedisClient, nodeOptions: object, rest: object = {}): OwnRedisClient {
   const create = client.duplicate.bind(client) as (...args: unknown[]) => OwnRedisClient;
   const options = { lazyConnect: true, ...nodeOptions, ...rest };
-  if (!('status' in client)) return create(); // ioredis-mock: pass no options, since `undefined` values would override its defaults
+  // ioredis-mock: pass no options, since `undefined` values would override its defaults.
+  if (!('status' in client)) return create();
 
   if (!isCluster(client)) {
     const all = { ...without(NOT_COPIED, client.options), ...DEFAULTS, ...options, ...databaseOf(client) };
@@ -170,7 +188,8 @@ function duplicate(client: RedisClient, nodeOptions: object, rest: object = {}):
     return copy;
   }
 
-  const redisOptions = { ...without(NOT_COPIED, client.options?.redisOptions), ...nodeOptions }; // ioredis 5 does not merge `redisOptions`
+  // ioredis 5 does not merge `redisOptions`.
+  const redisOptions = { ...without(NOT_COPIED, client.options?.redisOptions), ...nodeOptions };
   const copyOptions = {
     ...without(NOT_COPIED, client.options),
     ...options,
@@ -184,7 +203,10 @@ interface Selection {
   readonly select?: number;
 }
 
-/** Reads the database that the application has chosen with `select()`. While reconnecting, ioredis 5 keeps it in `prevCondition`. */
+/**
+ * Reads the database that the application has chosen with `select()`.
+ * While reconnecting, ioredis 5 keeps it in `prevCondition`.
+ */
 function databaseOf(client: RedisClient): { readonly db?: number } {
   const { prevCondition, condition } = client as { prevCondition?: Selection | null; condition?: Selection | null };
   const db = (prevCondition ?? condition)?.select;
@@ -197,8 +219,8 @@ function databaseOf(client: RedisClient): { readonly db?: number } {
 }
 
 /**
- * Makes a client reconnect after its `end` event, unless it was closed on purpose. ioredis stops reconnecting when a custom
- * `Connector` fails or `retryStrategy` gives up. Then no lock would work until the process is restarted.
+ * Makes a client reconnect after its `end` event, unless it was closed on purpose. ioredis stops reconnecting when a
+ * custom `Connector` fails or `retryStrategy` gives up. Then no lock would work until the process is restarted.
  */
 function keepReconnecting(client: OwnRedisClient): OwnRedisClient {
   const disconnect = client.disconnect.bind(client);
@@ -226,7 +248,10 @@ function keepReconnecting(client: OwnRedisClient): OwnRedisClient {
   return client;
 }
 
-/** Keeps a Cluster's node and subscriber connections from blocking process exit, and gives the nodes growing connect timeouts. */
+/**
+ * Keeps a Cluster's node and subscriber connections from blocking process exit, and gives the nodes growing
+ * connect timeouts.
+ */
 function configureCluster(client: OwnRedisClient): OwnRedisClient {
   client.on('+node', allowProcessExit);
   client.on('+node', connectTimeoutAdjuster());

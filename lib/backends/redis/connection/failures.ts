@@ -15,13 +15,17 @@ const DISABLED =
 /** Matches an error that is about the command itself: it names WAIT, or is as short as "ERR command not allowed". */
 const ABOUT_COMMAND = /\bWAIT\b|['"`]wait['"`]|^ERR (\w+ command|command (is )?(not )?\w+)\.?$/;
 
-/** How to react to an error. `refuse`: fail at boot, since the options must change. `fail`: fail the operation. `retry`: retry it. */
+/**
+ * How to react to an error. `refuse`: fail at boot, since the options must change. `fail`: fail the operation.
+ * `retry`: retry it.
+ */
 type Reaction = 'refuse' | 'fail' | 'retry';
 
 /**
- * The errors that nestlock recognises, with advice. The first match wins. The messages come from `src/server.c`, `src/script.c` and
- * `src/cluster.c` of Redis 6.2 to 8, and from ioredis and node-redis. Redis 6.2 and KeyDB put `@user_script: 22: -` before the error of a
- * command in a script, so a pattern must not begin with `^` if the script can cause the error.
+ * The errors that nestlock recognises, with advice. The first match wins. The messages come from `src/server.c`,
+ * `src/script.c` and `src/cluster.c` of Redis 6.2 to 8, and from ioredis and node-redis. Redis 6.2 and KeyDB put
+ * `@user_script: 22: -` before the error of a command in a script, so a pattern must not begin with `^` if the script
+ * can cause the error.
  */
 const KNOWN_ERRORS: readonly (readonly [text: RegExp, reaction: Reaction, advice: Advice])[] = [
   [/\bWRONGTYPE/, 'fail', 'a key of this lock contains other data: delete it, or choose another "prefix"'],
@@ -96,7 +100,10 @@ export function isPermanent(error: unknown): boolean {
   return reaction !== undefined && reaction !== 'retry';
 }
 
-/** Checks for a permanent error, an error that the server attributes to a script, or a command that a provider has disabled. */
+/**
+ * Checks for a permanent error, an error that the server attributes to a script, or a command that a
+ * provider has disabled.
+ */
 export function isRefusal(error: unknown): boolean {
   const message = messageOf(error);
   const isScriptError = /user_script|Error (running|compiling) script/.test(message);
@@ -130,7 +137,10 @@ export function isMoved(error: unknown): boolean {
   return /^MOVED/.test(messageOf(error));
 }
 
-/** Checks whether ioredis gave up on a request because the connection was lost. The connection's own error is more informative. */
+/**
+ * Checks whether ioredis gave up on a request because the connection was lost.
+ * The connection's own error is more informative.
+ */
 export function isAbandoned(error: unknown): boolean {
   return (error as Error | undefined)?.name === 'MaxRetriesPerRequestError';
 }
@@ -152,12 +162,18 @@ export function configAdviceFor(error: unknown): string | undefined {
   return advice !== undefined && reaction === 'refuse' ? adviceText(advice) : undefined;
 }
 
-/** Whether the error is a timeout of the driver or the socket. Such an error gives no advice, so callers use `describeTimeout`. */
+/**
+ * Whether the error is a timeout of the driver or the socket.
+ * Such an error gives no advice, so callers use `describeTimeout`.
+ */
 export function isDriverTimeout(error: unknown): boolean {
   return /\bETIMEDOUT/.test(messageOf(error));
 }
 
-/** Describes a timeout of `ms` for an error message. Hints at TLS, since a server without TLS never replies to a TLS handshake. */
+/**
+ * Describes a timeout of `ms` for an error message.
+ * Hints at TLS, since a server without TLS never replies to a TLS handshake.
+ */
 export function describeTimeout(client: RedisClient, ms: number): string {
   const { tls, socket } = (client.options ?? {}) as {
     readonly tls?: unknown;
@@ -174,7 +190,10 @@ export function backendClosed(): LockUnavailableError {
   return new LockUnavailableError('The backend was closed before Redis answered.');
 }
 
-/** Removes the arguments of AUTH and HELLO from an ioredis error, because they contain the password and errors are logged. */
+/**
+ * Removes the arguments of AUTH and HELLO from an ioredis error, because they contain the password and
+ * errors are logged.
+ */
 export function withoutPassword<T>(error: T): T {
   const { command, lastNodeError } = (error ?? {}) as Failed;
   if (lastNodeError) withoutPassword(lastNodeError); // a Cluster error wraps a node's error

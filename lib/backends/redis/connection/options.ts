@@ -30,12 +30,14 @@ export interface RedisAddress {
 
 /** Options for `redisBackend()`. Pass exactly one of `client`, `url`, `cluster` and `sentinels`, or only `options`. */
 export interface RedisBackendOptions {
-  /** An ioredis, iovalkey or node-redis client. nestlock copies its connection settings and opens separate connections. */
+  /**
+   * An ioredis, iovalkey or node-redis client. nestlock copies its connection settings and opens separate connections.
+   */
   client?: RedisClient | NodeRedisClient;
   /**
-   * The connection URL, such as `redis://user:password@cache:6379/0`, or the path of a Unix socket. Use `rediss://…` for TLS, and
-   * `redis://s1,s2?sentinel=mymaster&grace=30s` for Sentinel. The query string can contain ioredis options, such as
-   * `?keyPrefix=shop:`.
+   * The connection URL, such as `redis://user:password@cache:6379/0`, or the path of a Unix socket. Use `rediss://…`
+   * for TLS, and `redis://s1,s2?sentinel=mymaster&grace=30s` for Sentinel. The query string can contain ioredis
+   * options, such as `?keyPrefix=shop:`.
    */
   url?: string;
   /** The addresses or URLs of one or more Cluster nodes. The other nodes are discovered automatically. */
@@ -44,28 +46,30 @@ export interface RedisBackendOptions {
   sentinels?: readonly RedisAddress[];
   /** The name of the primary in the Sentinel configuration. Requires `sentinels`. Default: `'mymaster'`. */
   name?: string;
-  /** Additional ioredis options: for `Cluster` if `cluster` is set, otherwise for `Redis`. Not allowed with `client`. */
+  /**
+   * Additional ioredis options: for `Cluster` if `cluster` is set, otherwise for `Redis`. Not allowed with `client`.
+   */
   options?: object;
   /**
-   * Requires `atLeast` replicas to acknowledge each acquisition and renewal (`WAIT`) within `timeout`. This makes it less likely,
-   * but still possible, that a failover loses a lock. `timeout` must be shorter than `commandTimeout`, and defaults to half of it.
-   * Default: no acknowledgement is required.
+   * Requires `atLeast` replicas to acknowledge each acquisition and renewal (`WAIT`) within `timeout`. This makes it
+   * less likely, but still possible, that a failover loses a lock. `timeout` must be shorter than `commandTimeout`, and
+   * defaults to half of it. Default: no acknowledgement is required.
    */
   replicas?: { atLeast: number; timeout?: Duration };
   /**
-   * Protects held locks against a restart or failover that loses data. After such an event, new locks wait until all processes have
-   * restored their locks, or for at least this period if a process does not reconnect. Set it in all processes, to at least the
-   * longest `ttl`.
+   * Protects held locks against a restart or failover that loses data. After such an event, new locks wait until all
+   * processes have restored their locks, or for at least this period if a process does not reconnect. Set it in all
+   * processes, to at least the longest `ttl`.
    *
-   * Failovers are protected only with Sentinel and `min-replicas-to-write`. The option has no effect on a Cluster, or with several
-   * shards behind one address. Default: disabled.
+   * Failovers are protected only with Sentinel and `min-replicas-to-write`.
+   * The option has no effect on a Cluster, or with several shards behind one address. Default: disabled.
    */
   grace?: Duration;
   /** How long to wait for a response before the call rejects with `LockUnavailableError`. Default: `'2s'`. */
   commandTimeout?: Duration;
   /**
-   * Whether waiters are notified through pub/sub. Set it to `false` behind a proxy without pub/sub. Waiters then poll up to 20
-   * times per second. Default: `true`.
+   * Whether waiters are notified through pub/sub. Set it to `false` behind a proxy without pub/sub.
+   * Waiters then poll up to 20 times per second. Default: `true`.
    */
   notifications?: boolean;
 }

@@ -14,8 +14,9 @@ export class ConnectionProbe {
   ) {}
 
   /**
-   * Reports a reply to a command that was sent at `sentAt`. A connection answers in order, so a reply to a command that precedes the probe
-   * comes from a connection that is alive but has a backlog. On a Cluster, a silent node is then replaced when that backlog has ended.
+   * Reports a reply to a command that was sent at `sentAt`. A connection answers in order, so a reply to a command that
+   * precedes the probe comes from a connection that is alive but has a backlog. On a Cluster, a silent node is then
+   * replaced when that backlog has ended.
    */
   onReply(sentAt: number): void {
     if (sentAt <= this.#startedAt) this.#repliedAt = systemClock.now();
@@ -47,7 +48,9 @@ export class ConnectionProbe {
   }
 }
 
-/** Sends a command to a node. Returns a function to call later, which reconnects the node if it has still not answered. */
+/**
+ * Sends a command to a node. Returns a function to call later, which reconnects the node if it has still not answered.
+ */
 function ping(node: OwnRedisClient): () => void {
   const { status } = node;
   let isAlive = status !== 'ready' && status !== 'connect'; // a node that is not connected needs no forced reconnection

@@ -23,7 +23,10 @@ interface SentinelClient extends OwnRedisClient {
   call(...command: string[]): Promise<unknown>;
 }
 
-/** Creates an ioredis client. If the options list sentinels, the client connects to the newest primary that any of them reports. */
+/**
+ * Creates an ioredis client. If the options list sentinels, the client connects to the newest primary that any
+ * of them reports.
+ */
 export function followNewestPrimary(create: (options: object) => OwnRedisClient, options: Options): OwnRedisClient {
   if (!options.sentinels || options['Connector'] === SentinelConnector) return create(options);
   if (options['Connector']) {
@@ -47,7 +50,9 @@ export function followNewestPrimary(create: (options: object) => OwnRedisClient,
   return client;
 }
 
-/** Opens the socket to the primary. Implements `AbstractConnector`, for the `Connector` option of ioredis and iovalkey. */
+/**
+ * Opens the socket to the primary. Implements `AbstractConnector`, for the `Connector` option of ioredis and iovalkey.
+ */
 class SentinelConnector {
   firstError: Error | undefined;
   readonly #sentinels: Sentinels;
@@ -69,7 +74,10 @@ class SentinelConnector {
     });
   }
 
-  /** Connects to the primary. On failure, returns a closed socket so that ioredis retries: a rejection would fail all queued commands. */
+  /**
+   * Connects to the primary. On failure, returns a closed socket so that ioredis retries: a rejection would fail all
+   * queued commands.
+   */
   async connect(): Promise<Socket> {
     const { tls, enableTLSForSentinelMode } = this.options;
     try {
@@ -81,7 +89,8 @@ class SentinelConnector {
       this.#socket.on('close', () => this.#sentinels.close());
       return this.#socket;
     } catch (error) {
-      this.firstError = new Error(`No sentinel named a primary. Last error: ${messageOf(error)}`); // no `cause`: it may hold a password
+      // No `cause`: it may hold a password.
+      this.firstError = new Error(`No sentinel named a primary. Last error: ${messageOf(error)}`);
       return new Socket().destroy();
     }
   }

@@ -2,7 +2,10 @@ import { sleepUnref, systemClock } from '../../../core/runtime/clock';
 import { lacksReplicas } from './failures';
 import type { RedisAddress } from './options';
 
-/** The primary as one sentinel reports it. During a network partition, the report with the highest `epoch` names the newest primary. */
+/**
+ * The primary as one sentinel reports it. During a network partition, the report with the highest `epoch` names the
+ * newest primary.
+ */
 export interface PrimaryAddress extends RedisAddress {
   /** The configuration epoch, or -1 if the Redis user lacks the permission to read it. */
   readonly epoch: number;
@@ -16,7 +19,10 @@ const EXTRA_REPLY_WAIT = 200;
 /** How long a client must have been connected before a NOREPLICAS error makes it query the sentinels again, in ms. */
 const MIN_CONNECTION_AGE = 5_000;
 
-/** The delay before a lost connection to a sentinel is reopened, in ms. It doubles with each failure, up to the second value. */
+/**
+ * The delay before a lost connection to a sentinel is reopened, in ms.
+ * It doubles with each failure, up to the second value.
+ */
 const RECONNECT_DELAY = [500, 16_000] as const;
 
 /** Checks whether an error suggests that the client has missed a failover, and should query the sentinels again. */
@@ -25,10 +31,11 @@ export function mayBeReplaced(error: unknown, connectedAt: number): boolean {
 }
 
 /**
- * Picks the primary with the highest epoch from the replies of the sentinels. If all queries fail, rejects with the last query's error.
+ * Picks the primary with the highest epoch from the replies of the sentinels.
+ * If all queries fail, rejects with the last query's error.
  *
- * A stale sentinel from an old deployment may have the highest epoch. So a reply is ignored if its primary is down and a majority of the
- * sentinels names another primary.
+ * A stale sentinel from an old deployment may have the highest epoch.
+ * So a reply is ignored if its primary is down and a majority of the sentinels names another primary.
  */
 export async function newestOf<T extends PrimaryAddress>(asked: readonly Promise<T>[]): Promise<T> {
   const since = systemClock.now();
@@ -97,7 +104,9 @@ interface Search {
   isOutdated?: boolean;
 }
 
-/** Finds the newest primary, and listens for failovers. The drivers themselves trust the first sentinel that answers. */
+/**
+ * Finds the newest primary, and listens for failovers. The drivers themselves trust the first sentinel that answers.
+ */
 export class Sentinels {
   readonly #addresses: RedisAddress[];
   #search: Search | undefined;
@@ -145,8 +154,8 @@ export class Sentinels {
     search.connections.add(connection);
 
     try {
-      // Take the address from `get-master-addr-by-name`. `SENTINEL MASTER` reports the new epoch with the old address during a failover,
-      // and the Redis user may not be allowed to run it.
+      // Take the address from `get-master-addr-by-name`. `SENTINEL MASTER` reports the new epoch with the old address
+      // during a failover, and the Redis user may not be allowed to run it.
       const [state, primary, others] = await Promise.all([
         connection.ask('master', name).catch(() => undefined),
         connection.ask('get-master-addr-by-name', name) as Promise<[host: string, port: string] | null>,

@@ -44,13 +44,17 @@ export const plainUrl: Check<string> = (name, value) => {
 
   const { pathname } = new URL(clean);
   if (/^\/?\d*$/.test(pathname)) return clean;
-  throw new LockConfigError(`The URL in "${name}" must end with the number of a database, got ${show(pathname)}.`); // ioredis would use 0
+  // ioredis would use database 0 instead.
+  throw new LockConfigError(`The URL in "${name}" must end with the number of a database, got ${show(pathname)}.`);
 };
 
 /** The query parameters that nestlock reads. ioredis reads all others, such as `keyPrefix` and `sentinelPassword`. */
 const PARAMETERS = { sentinel: option(nonEmptyString), grace: option(duration(1_000)) };
 
-/** Matches nestlock's query parameters. Also matches likely wrong names, such as `masterName`, so that validation rejects them. */
+/**
+ * Matches nestlock's query parameters. Also matches likely wrong names, such as `masterName`, so that
+ * validation rejects them.
+ */
 const OWN_PARAMETER = /^(?:sentinel(?![A-Z])|master|grace)/;
 
 const DEFAULT_SENTINEL_PORT = 26_379;

@@ -6,7 +6,10 @@ import type { Batcher } from '../batcher';
 import { isPermanent } from '../connection/failures';
 import { limitOf, wholeMs } from '../keys';
 
-/** How many locks `forgetResumed` inspects per call. Matches the number of operations that `Batcher` sends in one command. */
+/**
+ * How many locks `forgetResumed` inspects per call.
+ * Matches the number of operations that `Batcher` sends in one command.
+ */
 const MAX_INSPECTIONS = 128;
 
 /** Tracks the locks that this process holds, so that they can be restored on a server that has lost them. */
@@ -15,13 +18,17 @@ export class HeldLocks {
   #added = 0;
   #nextToInspect = 0;
 
-  /** Whether all tracked locks have ended. Even at exit, a lock may still be held: it may be detached, or its `minHold` may not be over. */
+  /**
+   * Whether all tracked locks have ended. Even at exit, a lock may still be held: it may be detached, or its `minHold`
+   * may not be over.
+   */
   get isEmpty(): boolean {
     return this.#valid().length === 0;
   }
 
   add(attempt: Attempt, fence: number, validUntil: number): RedisGrant {
-    // `detach` sets a new ttl for the same holder. Keep tracking that holder's grant, which is renewed again if `detach` fails.
+    // `detach` sets a new ttl for the same holder.
+    // Keep tracking that holder's grant, which is renewed again if `detach` fails.
     if (attempt.resumes) {
       for (const each of this.#grants) {
         if (each.attempt.id !== attempt.id) continue;
@@ -48,8 +55,8 @@ export class HeldLocks {
   }
 
   /**
-   * Inspects the next batch of locks that went through `LockService.detach()` or `resume()`. Stops tracking a lock if it has ended, or
-   * if another process has taken it over. After a failover, that process restores the lock.
+   * Inspects the next batch of locks that went through `LockService.detach()` or `resume()`. Stops tracking a lock if
+   * it has ended, or if another process has taken it over. After a failover, that process restores the lock.
    */
   async forgetResumed(
     inspect: (key: string) => Promise<{ readonly isHeld: boolean; readonly last: bigint }>,

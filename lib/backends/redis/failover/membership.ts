@@ -11,32 +11,47 @@ import type { FailoverGate } from '../failover-gate';
 import { JOIN, type JoinReply, KEYS, LEAVE } from './registry';
 import { Confirmations, type Heartbeat } from './replicas';
 
-/** The interval between a process's heartbeats, and how long after its last heartbeat the process is considered dead, in ms. */
+/**
+ * The interval between a process's heartbeats, and how long after its last heartbeat the process is
+ * considered dead, in ms.
+ */
 const HEARTBEAT_INTERVAL = 2_000;
 const MEMBER_TIMEOUT = 15_000;
 
 /** A typical failover is assumed to lose only writes that are more recent than this, in ms. */
 const DATA_LOSS_WINDOW = 5_000;
 
-/** How long a primary is trusted after a heartbeat that its replicas confirmed, in ms. After that, a failover may have replaced it. */
+/**
+ * How long a primary is trusted after a heartbeat that its replicas confirmed, in ms.
+ * After that, a failover may have replaced it.
+ */
 const CONFIRMATION_TTL = 6_000;
 
 /** How long the old primary may still answer commands, or keep a replica, after a failover, in ms. */
 const OLD_PRIMARY_OVERLAP = 2_000;
 
-/** The operations that acquire a lock or grant it to a waiter. After a failover, they wait until all held locks are restored. */
+/**
+ * The operations that acquire a lock or grant it to a waiter.
+ * After a failover, they wait until all held locks are restored.
+ */
 const NEEDS_ALL_LOCKS = new Set(['acquire', 'acquireShared', 'resume', 'free']);
 
 /** The operations that are safe to send to a primary that was replaced. */
 const HARMLESS = new Set(['release', 'outdate', 'inspect', 'recall', 'forget']);
 
-/** A process gives up after the server has refused the JOIN script (registry.ts) or WAIT this many times without a success in between. */
+/**
+ * A process gives up after the server has refused the JOIN script (registry.ts) or WAIT this many times without a
+ * success in between.
+ */
 const MAX_REFUSALS = 5;
 
 /** The longest delay between two runs of the JOIN script while new locks are blocked, in ms. */
 const MAX_DELAY = 250;
 
-/** One run of `#join`: the server that has this process's locks, or '', and the failed attempts since the server last granted locks. */
+/**
+ * One run of `#join`: the server that has this process's locks, or '', and the failed attempts since the server last
+ * granted locks.
+ */
 type Round = { server: string; attempts: number; refusals: number };
 
 interface MembershipSettings {
@@ -53,31 +68,41 @@ interface MembershipSettings {
 }
 
 /**
- * Prevents a server that has lost its latest writes, in a failover or restart, from granting a lock that another process still holds. New
- * locks wait until all processes (the members) have restored their locks, or `grace` has passed.
+ * Prevents a server that has lost its latest writes, in a failover or restart, from granting a lock that
+ * another process still holds. New locks wait until all processes (the members) have restored their locks, or
+ * `grace` has passed.
  *
- * On each new connection, a process restores its locks and joins the registry (the list of members in Redis) before it sends anything
- * else. Acquiring a lock therefore needs no extra commands. For the rules, see docs/internals/decisions/0019-redis-failovers.md.
+ * On each new connection, a process restores its locks and joins the registry (the list of members in Redis) before it
+ * sends anything else. Acquiring a lock therefore needs no extra commands. For the rules, see
+ * docs/internals/decisions/0019-redis-failovers.md.
  */
 export class Membership implements FailoverGate {
   /**
-   * Limits the Redis operations. `unjoined` allows only restoring locks, `joined` everything except granting locks, and `open` everything.
-   * `contested` is like `joined`, but also blocks renewals: a missing member may still trust the old primary, where leases expire.
+   * Limits the Redis operations. `unjoined` allows only restoring locks, `joined` everything except granting locks, and
+   * `open` everything. `contested` is like `joined`, but also blocks renewals: a missing member may still trust the old
+   * primary, where leases expire.
    */
   #stage: 'unjoined' | 'contested' | 'joined' | 'open' = 'unjoined';
-  /** The server that this process has last joined, and the local time until which another member may trust its predecessor. */
+  /**
+   * The server that this process has last joined, and the local time until which another member may trust
+   * its predecessor.
+   */
   #joined = { server: '', contestedUntil: 0 };
   readonly #member = randomUUID();
   /**
-   * When two heartbeats ran, on the server's clock. The heartbeat at `known` is old enough to survive a typical failover. `last` replaces
-   * `known` once it is older than `DATA_LOSS_WINDOW`. If a new server has no record of the heartbeat at `known`, it has lost more than the
-   * latest writes, so other members may be missing from its registry too.
+   * When two heartbeats ran, on the server's clock. The heartbeat at `known` is old enough to survive a typical
+   * failover. `last` replaces `known` once it is older than `DATA_LOSS_WINDOW`. If a new server has no record
+   * of the heartbeat at `known`, it has lost more than the latest writes, so other members may be missing from
+   * its registry too.
    */
   #heartbeatTimes: readonly [known: number, last: number] | undefined;
   readonly #confirmations: Confirmations;
   /** Until when the server is provably the primary, on the local clock. */
   #primaryUntil = 0;
-  /** A newly joined server may be the old primary. Until this local time, replicas must confirm it even without `min-replicas-to-write`. */
+  /**
+   * A newly joined server may be the old primary.
+   * Until this local time, replicas must confirm it even without `min-replicas-to-write`.
+   */
   #newUntil = 0;
   /** Replaced for each connection, so that the `#join` loop of an earlier connection stops. */
   #round: Round | undefined;
@@ -111,7 +136,10 @@ export class Membership implements FailoverGate {
     return systemClock.now() < this.#primaryUntil;
   }
 
-  /** Why the server grants no new locks although it is reachable. `undefined` if it grants them, or if this process has not joined. */
+  /**
+   * Why the server grants no new locks although it is reachable.
+   * `undefined` if it grants them, or if this process has not joined.
+   */
   get blockReason(): string | undefined {
     if (this.#stage === 'unjoined' || this.#stage === 'open') return undefined;
     return this.isPrimary
@@ -122,7 +150,8 @@ export class Membership implements FailoverGate {
   /** Checks whether an operation may be sent at the local time `now`. */
   admits(operation: string, now: number): boolean {
     if (operation === 'reclaim') return true;
-    if (!this.#stopWaitingForExit) void this.#join(); // this process left the registry in order to exit, but is still running
+    // This process left the registry in order to exit, but is still running.
+    if (!this.#stopWaitingForExit) void this.#join();
     if (this.#stage === 'unjoined') return false;
 
     if (HARMLESS.has(operation)) return true;
@@ -131,7 +160,10 @@ export class Membership implements FailoverGate {
     return now < this.#primaryUntil && isAllowedInStage;
   }
 
-  /** Warns once if a lock's TTL is longer than `grace`, which is how long a new primary waits for the holder to restore the lock. */
+  /**
+   * Warns once if a lock's TTL is longer than `grace`, which is how long a new primary waits for the holder to
+   * restore the lock.
+   */
   checkTtl({ key, ttl }: Claim): void {
     if (ttl <= this.settings.grace || this.#hasWarned) return;
     this.#hasWarned = true;
@@ -148,14 +180,17 @@ export class Membership implements FailoverGate {
     emitWarning('GRACE', '"grace" has no effect with a Cluster, or with several shards behind one address.');
   }
 
-  /** Rejoins the registry. Call this after an error that may come from a proxy, which may route the next command to another server. */
+  /**
+   * Rejoins the registry. Call this after an error that may come from a proxy, which may route the next command to
+   * another server.
+   */
   rejoin(): void {
     if (this.#stage !== 'unjoined') void this.#join();
   }
 
   /**
-   * Leaves the registry on close or exit, so that other processes need not wait for this process after a failover. If a lock is still held,
-   * the membership lasts until the replicas should have received that lock.
+   * Leaves the registry on close or exit, so that other processes need not wait for this process after a failover.
+   * If a lock is still held, the membership lasts until the replicas should have received that lock.
    */
   async leave(): Promise<void> {
     this.#round = undefined;
@@ -190,7 +225,10 @@ export class Membership implements FailoverGate {
     }
   }
 
-  /** Sends a heartbeat, and updates how long the server is trusted to be the primary. Resolves with the result of `#advance`. */
+  /**
+   * Sends a heartbeat, and updates how long the server is trusted to be the primary.
+   * Resolves with the result of `#advance`.
+   */
   async #heartbeat(round: Round): Promise<number | void> {
     if (round.server === '') await this.settings.restoreLocks();
     if (round !== this.#round) return;
@@ -211,7 +249,8 @@ export class Membership implements FailoverGate {
     }
     this.#onJoined(round, server, sentAt, isNew === 1);
 
-    const lasts = needsReplicas ? CONFIRMATION_TTL : MEMBER_TIMEOUT; // how long the server is trusted to stay primary, in ms
+    // How long the server is trusted to stay primary, in ms.
+    const lasts = needsReplicas ? CONFIRMATION_TTL : MEMBER_TIMEOUT;
     this.#primaryUntil = Math.min(this.#primaryUntil, sentAt + lasts);
     const wasPrimary = this.isPrimary;
 
@@ -232,8 +271,8 @@ export class Membership implements FailoverGate {
   }
 
   /**
-   * Checks with WAIT whether the replicas follow the server. Without `min-replicas-to-write`, only a process that has just
-   * joined needs that check, so a refused WAIT does not disable the rest of `grace`.
+   * Checks with WAIT whether the replicas follow the server. Without `min-replicas-to-write`, only a process that has
+   * just joined needs that check, so a refused WAIT does not disable the rest of `grace`.
    */
   async #askReplicas(applied: readonly string[], needsReplicas: boolean): Promise<boolean> {
     try {
@@ -258,7 +297,10 @@ export class Membership implements FailoverGate {
     }
   }
 
-  /** Enters the stage that a heartbeat allows. Returns the server's remaining `wait` for missing members, in ms, if there is one. */
+  /**
+   * Enters the stage that a heartbeat allows.
+   * Returns the server's remaining `wait` for missing members, in ms, if there is one.
+   */
   #advance(round: Round, wait: number, isContested: boolean, wasPrimary: boolean): number | void {
     this.error = undefined;
     round.refusals = 0;
@@ -276,7 +318,10 @@ export class Membership implements FailoverGate {
     this.settings.onHeartbeat();
   }
 
-  /** Handles a failed heartbeat. An unknown error may come from a proxy during an outage, so it never ends the protection. */
+  /**
+   * Handles a failed heartbeat. An unknown error may come from a proxy during an outage, so it never ends
+   * the protection.
+   */
   #onError(round: Round, error: unknown): void {
     if (round !== this.#round) return;
     this.error = error;
@@ -291,7 +336,10 @@ export class Membership implements FailoverGate {
     if (round.refusals >= MAX_REFUSALS) this.#giveUp(messageOf(error));
   }
 
-  /** Trusts the server for `lasts` ms from a heartbeat, which counts as durable once it is replicated, or older than `DATA_LOSS_WINDOW`. */
+  /**
+   * Trusts the server for `lasts` ms from a heartbeat, which counts as durable once it is replicated, or older than
+   * `DATA_LOSS_WINDOW`.
+   */
   #confirm({ sentAt, time }: Heartbeat, lasts: number, isReplicated: boolean): void {
     this.#primaryUntil = Math.max(this.#primaryUntil, sentAt + lasts);
 
@@ -321,7 +369,10 @@ export class Membership implements FailoverGate {
     this.#enter('open');
   }
 
-  /** Resolves `checked`, which the boot check awaits, with the optional warning. If `checked` is already resolved, emits the warning. */
+  /**
+   * Resolves `checked`, which the boot check awaits, with the optional warning.
+   * If `checked` is already resolved, emits the warning.
+   */
   #report(warning?: string): void {
     if (warning !== undefined && this.#isChecked) emitWarning('GRACE', warning);
     this.#isChecked = true;

@@ -1,6 +1,7 @@
 /*
- * The registry that implements the `grace` option. It lists the processes (members) that use a server, and the members that have not
- * rejoined since a failover or restart. It is stored in the locks' database. See docs/internals/decisions/0019-redis-failovers.md.
+ * The registry that implements the `grace` option. It lists the processes (members) that use a server, and the members
+ * that have not rejoined since a failover or restart. It is stored in the locks' database. See
+ * docs/internals/decisions/0019-redis-failovers.md.
  */
 
 /**
@@ -13,12 +14,12 @@
 export const KEYS = ['server', 'members', 'missing', 'wait'].map((name) => `{nestlock:}:${name}`);
 
 /**
- * Joins the registry, or sends a heartbeat. Returns a `JoinReply`: the server id, the remaining wait for missing members in ms, the
- * server's time, whether the member is new, whether the server rejects writes without replicas, its replication offset before this script,
- * and the offset of each replica.
+ * Joins the registry, or sends a heartbeat. Returns a `JoinReply`: the server id, the remaining wait for missing
+ * members in ms, the server's time, whether the member is new, whether the server rejects writes without replicas, its
+ * replication offset before this script, and the offset of each replica.
  *
- * A server id identifies one history of writes: `run_id` changes with each start, and `master_replid2` with each promotion.
- * `master_replid2` is zero before the first promotion, and again after an hour without replicas.
+ * A server id identifies one history of writes: `run_id` changes with each start, and `master_replid2` with each
+ * promotion. `master_replid2` is zero before the first promotion, and again after an hour without replicas.
  *
  * ARGV, with times in ms:
  * 1. the member's id
@@ -26,8 +27,9 @@ export const KEYS = ['server', 'members', 'missing', 'wait'].map((name) => `{nes
  * 3. how long to wait for missing members
  * 4. the extra wait if `min-replicas-to-write` is set
  * 5. how long a membership lasts
- * 6. the membership expiry that a heartbeat wrote long enough ago to survive a typical failover, or 0. If the new server has an earlier
- *    expiry, its member list is outdated, so it also waits for unknown members (the entry `others`)
+ * 6. the membership expiry that a heartbeat wrote long enough ago to survive a typical failover, or 0. If the
+ *    new server has an earlier expiry, its member list is outdated, so it also waits for unknown members (the
+ *    entry `others`)
  */
 export const JOIN = `
 redis.call('PEXPIRE', KEYS[1], 86400000) -- first: if memory is full, Redis refuses ZADD unless the script has already written

@@ -1,6 +1,9 @@
 import type { OwnRedisClient } from '../connection/client';
 
-/** How long the WAIT command waits for replicas to confirm a heartbeat, in ms. WAIT blocks the other commands on the connection. */
+/**
+ * How long the WAIT command waits for replicas to confirm a heartbeat, in ms.
+ * WAIT blocks the other commands on the connection.
+ */
 const WAIT = 200;
 
 export interface Heartbeat {
@@ -19,8 +22,8 @@ export function majorityOf(replicas: number): number {
 const MAX_HEARTBEATS = 32;
 
 /**
- * Tracks the latest time at which the server was provably the primary. The proof is a heartbeat that a majority of the servers has applied:
- * a primary that was replaced or partitioned has no such majority for its latest writes.
+ * Tracks the latest time at which the server was provably the primary. The proof is a heartbeat that a majority of the
+ * servers has applied: a primary that was replaced or partitioned has no such majority for its latest writes.
  */
 export class Confirmations {
   /** The unconfirmed heartbeats, each with the primary's replication offset just before it. */
@@ -34,8 +37,9 @@ export class Confirmations {
   }
 
   /**
-   * Records a heartbeat, and returns the latest earlier heartbeat that is newly confirmed, if any. `written` is the primary's replication
-   * offset, and `applied` has each replica's offset. Confirmations lag, since replicas report their offsets only once a second.
+   * Records a heartbeat, and returns the latest earlier heartbeat that is newly confirmed, if any. `written` is the
+   * primary's replication offset, and `applied` has each replica's offset. Confirmations lag, since replicas report
+   * their offsets only once a second.
    */
   onHeartbeat(heartbeat: Heartbeat, written: string, applied: readonly string[]): Heartbeat | undefined {
     const byProgress = applied.map(Number).sort((a, b) => b - a);

@@ -15,10 +15,11 @@ const MAX_SIZE = 50_000;
 const TARGET_DURATION = 100;
 
 /**
- * Iterates over rows in batches, ordered by name, because one statement would take too long on a large table. Batches grow while the
- * database is fast. A batch that times out is retried with fewer rows.
+ * Iterates over rows in batches, ordered by name, because one statement would take too long on a large table.
+ * Batches grow while the database is fast. A batch that times out is retried with fewer rows.
  *
- * @param use - processes `size` rows, and resolves with the name of the following row as `next` (`undefined` at the end)
+ * @param use - processes `size` rows, and resolves with the name of the following row as `next`
+ *   (`undefined` at the end)
  */
 export async function* inBatches<T extends { readonly next: string | undefined }>(
   { clock, dialect }: { readonly clock: Clock; readonly dialect: { diagnose(error: unknown): Fault | undefined } },
@@ -34,7 +35,8 @@ export async function* inBatches<T extends { readonly next: string | undefined }
     try {
       batch = await use(next, size);
     } catch (error) {
-      // An error without a `cause` counts as a client-side timeout. The server's own timeout is diagnosed as 'cancelled'.
+      // An error without a `cause` counts as a client-side timeout.
+      // The server's own timeout is diagnosed as 'cancelled'.
       const isTooSlow = !(error as Error).cause || dialect.diagnose(error) === 'cancelled';
       if (size === 1 || !isTooSlow) throw error;
       size = Math.ceil(size / FIRST_SIZE);

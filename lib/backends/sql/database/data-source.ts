@@ -10,7 +10,10 @@ export function isDataSource(value: unknown): value is TypeOrmDataSource {
   return typeof (value as Partial<TypeOrmDataSource> | null)?.createQueryRunner === 'function';
 }
 
-/** Unwraps a DataSource to the driver's pool (with replicas, the primary's). Returns `undefined` until it is initialised. */
+/**
+ * Unwraps a DataSource to the driver's pool (with replicas, the primary's).
+ * Returns `undefined` until it is initialised.
+ */
 export function poolBehind(given: object): object | undefined {
   if (!isDataSource(given)) return given;
   const { driver = {} } = given as { driver?: Record<string, unknown> };

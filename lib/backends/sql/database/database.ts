@@ -15,7 +15,10 @@ interface DriverConnection {
 
 /** A connection that is checked out from a pool until `release` or `discard` is called. */
 export abstract class Connection<Client extends DriverConnection = DriverConnection> {
-  /** True if the connection is new, or a statement has succeeded since checkout. Otherwise it may be dead or have changed settings. */
+  /**
+   * True if the connection is new, or a statement has succeeded since checkout.
+   * Otherwise it may be dead or have changed settings.
+   */
   isFresh = false;
   failure: Error | undefined;
   /** The server's id of the session, once a transaction has read it. */
@@ -35,11 +38,20 @@ export abstract class Connection<Client extends DriverConnection = DriverConnect
   readonly implicitCommits?: RegExp;
   /** Returns the client as `transactionOf` hands it to users: with the driver's callback API or its promise API. */
   abstract asGiven(client: Client): unknown;
-  /** Whether any statement is running on the connection, including the user's. `undefined` if the driver does not expose this. */
+  /**
+   * Whether any statement is running on the connection, including the user's.
+   * `undefined` if the driver does not expose this.
+   */
   abstract readonly isBusy: boolean | undefined;
-  /** Emits the event on the application's pool, so that its listeners can configure the connection, for example for the current tenant. */
+  /**
+   * Emits the event on the application's pool, so that its listeners can configure the connection, for example for the
+   * current tenant.
+   */
   abstract announce(event: 'acquire' | 'release', application: object): void;
-  /** Runs SQL, and resolves with one result per statement. Not every driver accepts several statements. Can be called without `this`. */
+  /**
+   * Runs SQL, and resolves with one result per statement. Not every driver accepts several statements.
+   * Can be called without `this`.
+   */
   abstract readonly query: (sql: string) => Promise<readonly Result[]>;
   /** The driver's socket, if the driver exposes it. */
   protected abstract readonly stream: Partial<Socket> | undefined;
@@ -50,15 +62,18 @@ export abstract class Connection<Client extends DriverConnection = DriverConnect
     return this.#isReturned || this.failure !== undefined;
   }
 
-  /** Calls the listener once when the connection is lost, or immediately if it is already lost. Replaces the previous listener. */
+  /**
+   * Calls the listener once when the connection is lost, or immediately if it is already lost.
+   * Replaces the previous listener.
+   */
   whenLost(listener: (cause: Error) => void): void {
     if (this.failure) listener(this.failure);
     else this.#lossListener = listener;
   }
 
   /**
-   * Destroys the socket, so that running statements reject with `cause`. Otherwise they would wait for an unresponsive server until TCP
-   * times out, which takes many minutes. The caller must still call `discard`.
+   * Destroys the socket, so that running statements reject with `cause`. Otherwise they would wait for an unresponsive
+   * server until TCP times out, which takes many minutes. The caller must still call `discard`.
    */
   break(cause: Error): void {
     this.stream?.destroy?.(cause);
@@ -81,7 +96,8 @@ export abstract class Connection<Client extends DriverConnection = DriverConnect
       this.giveBack(isBroken);
     } finally {
       this.client.removeListener('end', this.#fail);
-      if (!isBroken) this.client.removeListener('error', this.#fail); // a broken client may still emit errors, which need a listener
+      // A broken client may still emit errors, which need a listener.
+      if (!isBroken) this.client.removeListener('error', this.#fail);
       if (!this.failure) this.onEnd?.(isBroken);
     }
   }
@@ -98,8 +114,9 @@ export interface StatementDetails {
   /** MySQL only: a statement to send first on the same connection. */
   readonly before?: string | undefined;
   /**
-   * The parameter values. A statement with values is prepared, if the server and any pooler allow it. MySQL's placeholder is `?`.
-   * PostgreSQL's placeholders start at `$2`, because `$1` is reserved for the row lock timeout, in ms.
+   * The parameter values. A statement with values is prepared, if the server and any pooler allow it. MySQL's
+   * placeholder is `?`. PostgreSQL's placeholders start at `$2`, because `$1` is reserved for the row lock
+   * timeout, in ms.
    */
   readonly values?: readonly (string | null)[];
 }
@@ -107,7 +124,10 @@ export interface StatementDetails {
 export interface Database {
   /** Runs a statement on any connection, outside transactions. */
   query(sql: string, details?: StatementDetails): Promise<readonly Result[]>;
-  /** Runs several statements on one connection. The callback receives the connection and the timeout for all statements, in ms. */
+  /**
+   * Runs several statements on one connection.
+   * The callback receives the connection and the timeout for all statements, in ms.
+   */
   use<T>(statements: (connection: Connection, ms: number) => Promise<T>): Promise<T>;
   /** Checks out a connection, and first runs `statements` on it. The caller must release or discard the connection. */
   connect(statements?: (connection: Connection) => Promise<void>): Promise<Connection>;

@@ -21,9 +21,10 @@ import { checkSources, source } from '../../kit/sources';
  * The locking strategy of a SQL backend:
  *
  * - `'lease'`: a row records the holder and the expiry time. A held lock does not occupy a connection.
- * - `'transaction'`: a transaction locks a row (`SELECT … FOR UPDATE`). The critical section can write through that transaction.
- * - `'optimistic'`: nothing is locked. The critical section writes through a transaction that commits only if no other critical
- *   section for the key has committed in the meantime. Otherwise, the critical section is retried.
+ * - `'transaction'`: a transaction locks a row (`SELECT … FOR UPDATE`).
+ *   The critical section can write through that transaction.
+ * - `'optimistic'`: nothing is locked. The critical section writes through a transaction that commits only if no other
+ *   critical section for the key has committed in the meantime. Otherwise, the critical section is retried.
  */
 export type SqlStrategy = 'lease' | 'transaction' | 'optimistic';
 
@@ -40,25 +41,25 @@ export interface SqlBackendOptions<Pool> {
   /**
    * The name of the lock table, optionally with a schema, such as `'app.locks'`. Default: `'nestlock'`.
    *
-   * In PostgreSQL, a table without a schema is created in the current schema, or in the schema `nestlock` if Prisma Migrate or
-   * Drizzle Kit manages the database.
+   * In PostgreSQL, a table without a schema is created in the current schema, or in the schema `nestlock` if Prisma
+   * Migrate or Drizzle Kit manages the database.
    */
   table?: string;
   /**
-   * Whether to create the lock table if it is missing. With `false`, create it in a migration with the DDL from `postgresTable()`
-   * or `mysqlTable()`. Default: `true`.
+   * Whether to create the lock table if it is missing.
+   * With `false`, create it in a migration with the DDL from `postgresTable()` or `mysqlTable()`. Default: `true`.
    */
   createTable?: boolean;
   /** How long to wait for a response before the call rejects with `LockUnavailableError`. Default: `'2s'`. */
   commandTimeout?: Duration;
   /**
-   * The maximum number of connections that locks can occupy in this process. Only for the strategies `'transaction'` and
-   * `'optimistic'`. Default: half the size of the pool.
+   * The maximum number of connections that locks can occupy in this process.
+   * Only for the strategies `'transaction'` and `'optimistic'`. Default: half the size of the pool.
    */
   maxConnections?: number;
   /**
-   * The maximum number of times that a conflicting critical section runs before the call rejects with `LockConflictError`. Only for
-   * the strategy `'optimistic'`. Default: 5.
+   * The maximum number of times that a conflicting critical section runs before the call rejects with
+   * `LockConflictError`. Only for the strategy `'optimistic'`. Default: 5.
    */
   attempts?: number;
 }
@@ -72,12 +73,18 @@ export interface SqlFamily<Pool> {
   isPool(value: unknown): value is Pool;
 }
 
-/** The number of connections for short statements, in addition to those that transactions occupy while they hold locks. */
+/**
+ * The number of connections for short statements, in addition to those that transactions occupy while they hold locks.
+ */
 const STATEMENT_CONNECTIONS = 5;
 
 type PoolSettings = Pick<SqlSettings<unknown>, 'strategy' | 'maxConnections'>;
 
-/** Returns how many connections locks may occupy. @param size - the size of the application's pool, 10 by default in all drivers */
+/**
+ * Returns how many connections locks may occupy.
+ *
+ * @param size - the size of the application's pool, 10 by default in all drivers
+ */
 export function maxConnectionsOf({ maxConnections }: PoolSettings, size = 10): number {
   return maxConnections ?? Math.max(1, Math.floor(size / 2));
 }

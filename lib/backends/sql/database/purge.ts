@@ -8,15 +8,18 @@ import { codeOf } from './failures';
 import { inBatches } from './batches';
 
 /**
- * How long an unused row is kept, in ms. A recreated row takes its fencing token from the server's clock, so the token keeps increasing
- * unless the clock is set back by more than this.
+ * How long an unused row is kept, in ms. A recreated row takes its fencing token from the server's clock, so the token
+ * keeps increasing unless the clock is set back by more than this.
  */
 const RETENTION = 24 * 60 * 60_000;
 /** The interval between purges across all processes, in ms. */
 const PURGE_INTERVAL = 60 * 60_000;
 /** How long a purge may make no progress before another process takes it over, in ms. */
 const TAKE_OVER_AFTER = 2_000;
-/** The pause between batches, in ms. Long enough for `PooledDatabase` to release its connection, which lets the process exit. */
+/**
+ * The pause between batches, in ms. Long enough for `PooledDatabase` to release its connection, which lets
+ * the process exit.
+ */
 const BATCH_PAUSE = 20;
 /** How long `close` waits for the running batch, in ms. */
 const CLOSE_TIMEOUT = 500;
@@ -24,8 +27,9 @@ const CLOSE_TIMEOUT = 500;
 const TEMPORARY_FAULTS: readonly unknown[] = ['conflict', 'locked', 'noTable', 'readOnly'];
 
 /**
- * Deletes long-unused rows in batches. Only one process purges at a time, and another process resumes the purge if the first one exits. The
- * row `purge:` stores when the next purge is due (in `used_at`) and the row at which to resume (in `label`).
+ * Deletes long-unused rows in batches. Only one process purges at a time, and another process resumes the purge if
+ * the first one exits. The row `purge:` stores when the next purge is due (in `used_at`) and the row at which to
+ * resume (in `label`).
  */
 export class Purge {
   #nextCheckAt = -Infinity;
@@ -39,7 +43,10 @@ export class Purge {
     private readonly table: string,
   ) {}
 
-  /** Checks whether a purge is due, at most once an hour and only after `use` has succeeded. Call it on every use of the table. */
+  /**
+   * Checks whether a purge is due, at most once an hour and only after `use` has succeeded.
+   * Call it on every use of the table.
+   */
   after(use: Promise<unknown>): void {
     if (this.clock.now() < this.#nextCheckAt) return;
     this.#nextCheckAt = this.clock.now() + PURGE_INTERVAL;
@@ -89,8 +96,8 @@ export class Purge {
 
   #warn(error: unknown): void {
     const { diagnose, isRefusal } = this.dialect;
-    // Warn about a timeout, but not about an outage. Most outages have an error code. pg's error for a lost connection has none, like a
-    // timeout, so only the message tells the two apart.
+    // Warn about a timeout, but not about an outage. Most outages have an error code.
+    // pg's error for a lost connection has none, like a timeout, so only the message tells the two apart.
     const isUnavailable = !isRefusal(error) && (codeOf(error) !== undefined || /connection/i.test(messageOf(error)));
     if (this.#isClosed || isUnavailable || TEMPORARY_FAULTS.includes(diagnose(error))) return;
 

@@ -1,8 +1,10 @@
-// Closing a connection does not end a statement that waits on the server, for example for a backup or a synchronous standby. If each such
-// connection were replaced, the sessions would pile up until the server refused the whole application.
+// Closing a connection does not end a statement that waits on the server, for example for a backup or a
+// synchronous standby. If each such connection were replaced, the sessions would pile up until the server refused
+// the whole application.
 //
-// A discarded connection therefore counts towards the connection limit until the server reports that its statement is no longer running.
-// Only the server can tell a blocked statement from a dead connection, which must stop counting so that it is replaced after a failover.
+// A discarded connection therefore counts towards the connection limit until the server reports that its statement is
+// no longer running. Only the server can tell a blocked statement from a dead connection, which must stop counting so
+// that it is replaced after a failover.
 import { type Clock, sleepUnref } from '../../../core/runtime/clock';
 import type { Timeouts } from '../../kit/timeouts';
 import { timeoutDetails } from '../../kit/unavailable';
@@ -27,7 +29,9 @@ interface SessionLimitContext {
   findRunning(abandoned: readonly Abandoned[]): Promise<readonly Connection[]>;
 }
 
-/** Limits a backend's sessions on the server. Also counts discarded connections whose statements may still be running. */
+/**
+ * Limits a backend's sessions on the server. Also counts discarded connections whose statements may still be running.
+ */
 export class SessionLimit {
   #inUse = 0;
   /** When each connection was discarded. */
@@ -40,7 +44,11 @@ export class SessionLimit {
 
   constructor(private readonly context: SessionLimitContext) {}
 
-  /** Reserves one connection within the limit, until `release` is called. @throws after a timeout, or if the server is unreachable */
+  /**
+   * Reserves one connection within the limit, until `release` is called.
+   *
+   * @throws after a timeout, or if the server is unreachable
+   */
   async reserve(): Promise<void> {
     if (this.#requests.size === 0 && this.#hasRoom) {
       this.#inUse++;
@@ -48,7 +56,8 @@ export class SessionLimit {
     }
 
     const { timeouts, commandTimeout } = this.context;
-    // If abandoned statements are still running, time out before the caller does, because `#timeoutError` names that cause.
+    // If abandoned statements are still running, time out before the caller does, because `#timeoutError`
+    // names that cause.
     const ms = this.#running > 0 ? commandTimeout / 2 : commandTimeout;
 
     let stopTimeout!: () => void;
@@ -75,7 +84,10 @@ export class SessionLimit {
     if (this.#requests.size > 0) this.check();
   }
 
-  /** Asks the server which discarded connections still run a statement. Repeats the query while callers wait for a connection. */
+  /**
+   * Asks the server which discarded connections still run a statement.
+   * Repeats the query while callers wait for a connection.
+   */
   check(): void {
     this.#isCheckDue = true;
     if (!this.#isChecking) void this.#checkWhileNeeded();

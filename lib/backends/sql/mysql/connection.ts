@@ -3,7 +3,9 @@ import { Connection, type StatementDetails } from '../database/database';
 import { isPromisePool, type MysqlConnectionOfPool, type MysqlPool } from './client';
 import { type MysqlResult, send } from './statement';
 
-/** Matches the common statements that commit implicitly: https://dev.mysql.com/doc/refman/8.4/en/implicit-commit.html */
+/**
+ * Matches the common statements that commit implicitly: https://dev.mysql.com/doc/refman/8.4/en/implicit-commit.html
+ */
 const IMPLICIT_COMMITS =
   /^\s*(?:(?:alter|rename|truncate|lock\s+tables?|create(?!\s+(?:or\s+replace\s+)?temporary)|drop(?!\s+(?:temporary|prepare)))\s|set\s+(?:session\s+|@@(?:session\.)?)?autocommit\s*:?=\s*(?:1|on|true)\b)/i;
 
@@ -12,7 +14,10 @@ export class MysqlConnection extends Connection<MysqlConnectionOfPool> {
   /** The `reject` functions of running statements. Called on discard, because the driver would never call back. */
   readonly #running = new Set<(cause: Error) => void>();
 
-  /** @param hasPromises - whether critical sections receive a `mysql2/promise` connection instead of a callback-based one */
+  /**
+   * @param hasPromises - whether critical sections receive a `mysql2/promise` connection instead of a
+   *   callback-based one
+   */
   constructor(
     client: MysqlConnectionOfPool,
     private readonly hasPromises: boolean,

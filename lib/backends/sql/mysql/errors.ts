@@ -85,7 +85,8 @@ export class OtherShapeError extends Error {}
 
 export function diagnoseMysql(error: unknown): Fault | undefined {
   if (error instanceof OtherShapeError) return 'otherShape';
-  // MySQL reports "unknown database" if the table's database is missing. At login, the same error means that the URL is wrong instead.
+  // MySQL reports "unknown database" if the table's database is missing.
+  // At login, the same error means that the URL is wrong instead.
   if (hasCode(error, Code.unknownDatabase) && !isUnsent(error)) return 'noTable';
   if (messageOf(error).includes('authentication using unknown plugin')) return 'refused'; // mysql2 has no code for this
   return FAULTS[codeOf(error) ?? ''] ?? (stateOf(error) === '40001' ? 'conflict' : undefined);

@@ -4,7 +4,10 @@ import { type MysqlResult, Status } from './statement';
 import { literal } from '../database/names';
 import type { TransactionId } from '../transaction/statements';
 
-/** The `TransactionId.stamp` of a transaction that holds a shared lock. With an exclusive lock, the stamp is the fencing token. */
+/**
+ * The `TransactionId.stamp` of a transaction that holds a shared lock.
+ * With an exclusive lock, the stamp is the fencing token.
+ */
 export const SHARED = 'shared';
 /** The `TransactionId.stamp` of a transaction that holds no lock. */
 export const NOT_LOCKED = '';
@@ -15,9 +18,10 @@ export class Liveness {
   constructor(private readonly names: { readonly table: string }) {}
 
   /**
-   * Checks that the lock's transaction is still open. While it is, its fencing token is uncommitted: visible on the transaction's own
-   * connection, but on no other. If the transaction wrote no token, any open transaction on the connection passes this check. Only
-   * `MysqlTransaction.commit` or `commitVersioned` then detects that the lock's transaction has ended and another has begun.
+   * Checks that the lock's transaction is still open. While it is, its fencing token is uncommitted: visible on the
+   * transaction's own connection, but on no other. If the transaction wrote no token, any open transaction on the
+   * connection passes this check. Only `MysqlTransaction.commit` or `commitVersioned` then detects that the lock's
+   * transaction has ended and another has begun.
    */
   async ping(
     connection: Connection,
@@ -42,12 +46,14 @@ export class Liveness {
 
     const [thread] = result!.rows;
     if (!thread || thread['command'] === 'Killed') return false;
-    // An idle session is inconclusive: its last response may have been lost, and the server closes it once it has idled for the ttl.
+    // An idle session is inconclusive: its last response may have been lost, and the server closes it once it has
+    // idled for the ttl.
     if (!['Query', 'Execute'].includes(textOf(thread['command']))) return undefined;
     if (stamp === NOT_LOCKED) return true;
     if (stamp === SHARED) return this.#isLocked(database, row);
 
-    // Check that our fencing token is written but uncommitted. A locked row is no proof, since another transaction may hold it by now.
+    // Check that our fencing token is written but uncommitted.
+    // A locked row is no proof, since another transaction may hold it by now.
     const written = await this.#fenceOf(database, row, UNCOMMITTED);
     if (written !== stamp) return false;
     const committed = await this.#fenceOf(database, row);
@@ -70,7 +76,10 @@ export class Liveness {
   }
 }
 
-/** A SQL expression that identifies a session. Includes the server ID, since another server may reuse the thread ID after a failover. */
+/**
+ * A SQL expression that identifies a session.
+ * Includes the server ID, since another server may reuse the thread ID after a failover.
+ */
 export const SESSION = "CONCAT(@@server_id, ':', CONNECTION_ID())";
 
 export function isThread(session: string): string {

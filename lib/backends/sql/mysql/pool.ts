@@ -14,7 +14,10 @@ import { resolveTls } from './url';
 
 type ConnectionConfig = Readonly<Record<string, unknown>>;
 
-/** The defaults of the mysql2 options that change statements or results. The `lease` strategy uses them instead of the application's. */
+/**
+ * The defaults of the mysql2 options that change statements or results.
+ * The `lease` strategy uses them instead of the application's.
+ */
 const LEASE_OVERRIDES = {
   queryFormat: undefined,
   namedPlaceholders: false,
@@ -84,7 +87,10 @@ export class MysqlPools implements PoolDriver<MysqlPool> {
     return withSessionDefaults(pool);
   }
 
-  /** Copies the application's config. Keeps options such as `timezone` for transactions, which also run the user's queries. */
+  /**
+   * Copies the application's config. Keeps options such as `timezone` for transactions, which also run the
+   * user's queries.
+   */
   #connectionConfig(application: ConnectionConfig): ConnectionConfig {
     const { commandTimeout: connectTimeout, strategy } = this.settings;
     const copy = Object.create(Object.getPrototypeOf(application) as object) as ConnectionConfig;
@@ -152,8 +158,8 @@ export class MysqlPools implements PoolDriver<MysqlPool> {
   }
 
   /**
-   * Finds the discarded connections that still run a statement. Kills the statements that use the lock table, because the server does not
-   * notice that a connection has closed while its statement waits.
+   * Finds the discarded connections that still run a statement. Kills the statements that use the lock table, because
+   * the server does not notice that a connection has closed while its statement waits.
    */
   async findRunning(abandoned: readonly Abandoned<MysqlConnection>[], query: Connection['query']) {
     // Also compare the running time: after a failover, another client's thread may have the same id.
@@ -182,7 +188,8 @@ function coreOf(pool: MysqlPool): CorePool {
 function withSessionDefaults(pool: CorePool): CorePool {
   pool.on('connection', (connection) => {
     connection.query({ sql: 'SET autocommit = 1' }, () => undefined);
-    // Override a possible READ UNCOMMITTED: this connection must not see the uncommitted writes of a lock holder's transaction.
+    // Override a possible READ UNCOMMITTED: this connection must not see the uncommitted writes of a lock
+    // holder's transaction.
     connection.query({ sql: 'SET SESSION TRANSACTION ISOLATION LEVEL REPEATABLE READ' }, () => undefined);
   });
   return pool;

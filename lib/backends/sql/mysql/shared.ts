@@ -6,11 +6,17 @@ import { sql } from '../database/sql-template';
 import { NOW } from './sql';
 import { truncateLabel } from './table';
 
-/** Lifts the limit that MariaDB documents for the result of JSON_OBJECTAGG. MySQL has no such limit, and ignores the comment. */
+/**
+ * Lifts the limit that MariaDB documents for the result of JSON_OBJECTAGG.
+ * MySQL has no such limit, and ignores the comment.
+ */
 const UNLIMITED = '/*M! SET STATEMENT group_concat_max_len = 1073741824 FOR */';
 const TEXT = 'VARCHAR(255) CHARACTER SET ascii COLLATE ascii_bin';
 
-/** Selects the entries at `path` in a JSON document. `permits` is negative for a waiter. Before 10.6.9, MariaDB selects only scalars. */
+/**
+ * Selects the entries at `path` in a JSON document. `permits` is negative for a waiter.
+ * Before 10.6.9, MariaDB selects only scalars.
+ */
 const entriesIn = (json: string, path = '$.*'): string => sql`
   JSON_TABLE(${json}, '${path}' COLUMNS (
     n FOR ORDINALITY,
@@ -22,7 +28,10 @@ const entriesIn = (json: string, path = '$.*'): string => sql`
   )) e
 `;
 
-/** Aggregates the selected entries into an object, or NULL if there are none. Old servers select a JSON null as a string. */
+/**
+ * Aggregates the selected entries into an object, or NULL if there are none.
+ * Old servers select a JSON null as a string.
+ */
 const objectOf = (ends: string): string => sql`
   JSON_OBJECTAGG(
     id,
@@ -37,7 +46,10 @@ const objectOf = (ends: string): string => sql`
 export class MysqlShared {
   constructor(protected readonly names: { readonly table: string }) {}
 
-  /** Reports the outcome like `MysqlLease.take`. No assignment changes `admits`: it ignores the claims' own entries, and `holder` comes first. */
+  /**
+   * Reports the outcome like `MysqlLease.take`.
+   * No assignment changes `admits`: it ignores the claims' own entries, and `holder` comes first.
+   */
   async share(database: Database, { row, claims, yields, needed, limit, fences }: Share): Promise<bigint | undefined> {
     const entries = claims.map((claim) => {
       const values = [limitOf(claim), literal(claim.holder), literal(truncateLabel(claim.label))];

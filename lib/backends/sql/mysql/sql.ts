@@ -1,4 +1,7 @@
-/** The statement's start time, in µs since 1970 on the server's clock. Uses UTC, because daylight saving sets local time back. */
+/**
+ * The statement's start time, in µs since 1970 on the server's clock.
+ * Uses UTC, because daylight saving sets local time back.
+ */
 export const NOW = "TIMESTAMPDIFF(MICROSECOND, '1970-01-01', UTC_TIMESTAMP(6))";
 
 export function textOf(value: unknown): string {

@@ -3,7 +3,10 @@ import type { MysqlConnectionOfPool } from './client';
 
 /** The result of a statement, and the state of the session after it. */
 export interface MysqlResult extends Result {
-  /** A bit set of `Status` flags. `undefined` after a statement that returns rows, for which the driver reports no status. */
+  /**
+   * A bit set of `Status` flags. `undefined` after a statement that returns rows, for which the driver
+   * reports no status.
+   */
   readonly status: number | undefined;
 }
 
@@ -25,7 +28,9 @@ const PLAIN = {
   typeCast: (field: { string(encoding: string): string | null }): string | null => field.string('utf8'),
 };
 
-/** Sends a statement. Prepares it only if it has `values`, because the server limits the number of prepared statements. */
+/**
+ * Sends a statement. Prepares it only if it has `values`, because the server limits the number of prepared statements.
+ */
 export function send(
   connection: MysqlConnectionOfPool,
   sql: string,
@@ -45,7 +50,10 @@ export function send(
   });
 }
 
-/** Converts the driver's reply to results. A compound statement (`BEGIN … END`) returns several results, and the first one has rows. */
+/**
+ * Converts the driver's reply to results. A compound statement (`BEGIN … END`) returns several results, and the
+ * first one has rows.
+ */
 function resultsOf(answer: unknown): readonly MysqlResult[] {
   const isCompound = Array.isArray(answer) && Array.isArray(answer[0]);
   return isCompound ? answer.map(resultOf) : [resultOf(answer)];

@@ -28,7 +28,9 @@ export function truncateLabel(label: string | null): string | null {
 }
 
 export class MysqlNames {
-  /** The quoted table name. Includes the schema once it is known, so that a session's `USE` cannot select another table. */
+  /**
+   * The quoted table name. Includes the schema once it is known, so that a session's `USE` cannot select another table.
+   */
   table!: string;
   schema: string | undefined;
   readonly name: string;
@@ -50,10 +52,11 @@ function quoted(name: string): string {
 }
 
 /**
- * Returns the DDL that creates the lock table of `mysqlBackend()`, for use in a migration. The DDL has no effect if the table
- * exists. The table stores times as microseconds since the Unix epoch, on the server's clock.
+ * Returns the DDL that creates the lock table of `mysqlBackend()`, for use in a migration. The DDL has no effect if the
+ * table exists. The table stores times as microseconds since the Unix epoch, on the server's clock.
  *
- * @param table - the value of the `table` option, optionally with a database, such as `'app.nestlock'`. Default: `'nestlock'`
+ * @param table - the value of the `table` option, optionally with a database, such as `'app.nestlock'`.
+ *   Default: `'nestlock'`
  * @throws LockConfigError if the name is invalid
  */
 export function mysqlTable(table = 'nestlock'): string {
@@ -216,9 +219,9 @@ export class MysqlTables implements TableStatements {
 export const NEW_COLUMNS = '(`key`, fence, version, used_at)';
 
 /**
- * Returns the SQL values of a new row. `LAST_INSERT_ID(…)` makes the INSERT report the row's `version` as its insert id. `fence` starts at
- * the server's clock, so that fencing tokens keep increasing after a row is deleted and recreated. This matters for shared locks in a
- * transaction, which derive their token from `fence` alone.
+ * Returns the SQL values of a new row. `LAST_INSERT_ID(…)` makes the INSERT report the row's `version` as its insert
+ * id. `fence` starts at the server's clock, so that fencing tokens keep increasing after a row is deleted and
+ * recreated. This matters for shared locks in a transaction, which derive their token from `fence` alone.
  */
 export function newValues(row: string): string {
   return `${literal(row)}, ${NOW}, LAST_INSERT_ID(${NOW}), ${NOW}`;

@@ -19,15 +19,18 @@ import type {
 } from '../transaction/statements';
 import { MAX_WAIT } from '../transaction/statements';
 
-/** A savepoint that is set in the lock's transaction. If it is missing at commit time, that transaction has ended too early. */
+/**
+ * A savepoint that is set in the lock's transaction.
+ * If it is missing at commit time, that transaction has ended too early.
+ */
 const SAVEPOINT = 'nestlock_held';
 
 /** A local variable in MariaDB's compound statement (block). Its name must differ from all column names. */
 const FENCE = 'nestlock_fence';
 
 /**
- * Prefixes that set the timeouts of a MariaDB compound statement. An insert blocks if another process has just created and locked the same
- * row, so inserts get a short timeout. The retry then finds the row.
+ * Prefixes that set the timeouts of a MariaDB compound statement. An insert blocks if another process has just created
+ * and locked the same row, so inserts get a short timeout. The retry then finds the row.
  */
 const LIMITS: Readonly<Record<string, string>> = {
   wait: `SET STATEMENT innodb_lock_wait_timeout = ${MAX_WAIT / 1_000}, max_statement_time = 0 FOR `,
@@ -35,9 +38,9 @@ const LIMITS: Readonly<Record<string, string>> = {
 };
 
 /**
- * The MySQL statements for lock transactions. "autocommit" is off, so the first statement begins the transaction. If a deadlock or a DDL
- * statement ends it, later statements of the critical section begin a new transaction, which `commit` detects and rolls back. With
- * "autocommit" on, those statements would be committed one by one, without the lock.
+ * The MySQL statements for lock transactions. "autocommit" is off, so the first statement begins the transaction. If a
+ * deadlock or a DDL statement ends it, later statements of the critical section begin a new transaction, which `commit`
+ * detects and rolls back. With "autocommit" on, those statements would be committed one by one, without the lock.
  */
 export class MysqlTransaction implements TransactionStatements {
   readonly #sessions = new WeakMap<Connection, MysqlSession>();
@@ -72,7 +75,8 @@ export class MysqlTransaction implements TransactionStatements {
 
   async addRow(connection: Connection, claim: RowClaim): Promise<void> {
     await this.#prepareSession(connection, claim);
-    // Without NOT EXISTS, the INSERT would wait for the holder of an existing row. The subquery takes no locks in READ COMMITTED.
+    // Without NOT EXISTS, the INSERT would wait for the holder of an existing row.
+    // The subquery takes no locks in READ COMMITTED.
     const isMissing = `NOT EXISTS (SELECT 1 FROM ${this.names.table} WHERE \`key\` = ${literal(claim.row)})`;
     await this.#insert(connection, `SELECT ${newValues(claim.row)} FROM DUAL WHERE ${isMissing}`);
   }
@@ -99,7 +103,8 @@ export class MysqlTransaction implements TransactionStatements {
     if (answer) return answer.status === 'locked' ? answer : undefined;
 
     const session = this.#sessions.get(connection)!;
-    checkBegun(await connection.query(`SAVEPOINT ${SAVEPOINT}`)); // set before locking the row, so that the row is locked for less time
+    // Set the savepoint before locking the row, so that the row is locked for less time.
+    checkBegun(await connection.query(`SAVEPOINT ${SAVEPOINT}`));
     await session.set({ lockTimeout: String(MAX_WAIT / 1_000), statementTime: '0' });
 
     const [locked] = await connection.query(this.#select(claim));
@@ -204,7 +209,9 @@ export class MysqlTransaction implements TransactionStatements {
     });
   }
 
-  /** Inserts and commits a row, and begins the next transaction. Resolves with `undefined` if the row already exists. */
+  /**
+   * Inserts and commits a row, and begins the next transaction. Resolves with `undefined` if the row already exists.
+   */
   async #insert({ query }: Connection, values: string): Promise<Result | undefined> {
     try {
       const [result] = await query(`INSERT INTO ${this.names.table} ${NEW_COLUMNS} ${values}`);
@@ -214,14 +221,15 @@ export class MysqlTransaction implements TransactionStatements {
       return result;
     } catch (error) {
       if (!hasCode(error, Code.duplicateKey)) throw error;
-      await query('ROLLBACK'); // the failed INSERT keeps a shared lock on the existing row, which would deadlock with other lock requests
+      // The failed INSERT keeps a shared lock on the existing row, which would deadlock with other lock requests.
+      await query('ROLLBACK');
       return undefined;
     }
   }
 
   /**
-   * Locks the row with one compound statement (one round trip). Resolves with `undefined` unless the lock is exclusive and the server
-   * accepts compound statements.
+   * Locks the row with one compound statement (one round trip).
+   * Resolves with `undefined` unless the lock is exclusive and the server accepts compound statements.
    */
   async #lockInBlock(
     { query }: Connection,
@@ -288,8 +296,8 @@ export class MysqlTransaction implements TransactionStatements {
   }
 
   /**
-   * Builds the result for a locked row. Shared holders cannot write a new fencing token to the row, so they use the stored token + 1.
-   * Exclusive tokens increase by at least 2 to leave that number free.
+   * Builds the result for a locked row. Shared holders cannot write a new fencing token to the row, so they use the
+   * stored token + 1. Exclusive tokens increase by at least 2 to leave that number free.
    */
   async #locked(connection: Connection, claim: RowClaim, row: Readonly<Record<string, unknown>>): Promise<Locked> {
     const isShared = claim.mode === 'shared';
@@ -312,7 +320,9 @@ export class MysqlTransaction implements TransactionStatements {
     `;
   }
 
-  /** Checks that the lock's transaction is still open and, if so, runs `next` in the same request. Otherwise rolls back. */
+  /**
+   * Checks that the lock's transaction is still open and, if so, runs `next` in the same request. Otherwise rolls back.
+   */
   async #isSame({ query }: Connection, next?: string): Promise<boolean> {
     const release = `RELEASE SAVEPOINT ${SAVEPOINT}`;
     try {
@@ -326,7 +336,9 @@ export class MysqlTransaction implements TransactionStatements {
   }
 }
 
-/** @throws if an earlier critical section has turned "autocommit" on, so that the row was locked for one statement only */
+/**
+ * @throws if an earlier critical section has turned "autocommit" on, so that the row was locked for one statement only
+ */
 function checkBegun(results: readonly Result[]): void {
   const { status = Status.inTransaction } = results.at(-1) as MysqlResult;
   const isInTransaction = (status & Status.inTransaction) !== 0;

@@ -7,13 +7,22 @@ import { sql } from '../database/sql-template';
 import type { Statements } from '../within/application-transaction';
 import type { WithinAnswer, WithinRow, WithinStatements, WithinWait } from '../within/statements';
 
-/** A savepoint that can be released only if a transaction is open. Without a transaction, each statement would unlock its row at once. */
+/**
+ * A savepoint that can be released only if a transaction is open.
+ * Without a transaction, each statement would unlock its row at once.
+ */
 const SAVEPOINT = 'nestlock_within';
 const RELEASE = `RELEASE SAVEPOINT ${SAVEPOINT}`;
 
-/** Locks the rows one by one. If one fails, the earlier rows stay locked, since InnoDB releases locks only when the transaction ends. */
+/**
+ * Locks the rows one by one. If one fails, the earlier rows stay locked, since InnoDB releases locks only when the
+ * transaction ends.
+ */
 export class MysqlWithin implements WithinStatements {
-  /** Becomes `false` if a client sends SAVEPOINT as a prepared statement, which MySQL rejects. Prisma prepares all statements. */
+  /**
+   * Becomes `false` if a client sends SAVEPOINT as a prepared statement, which MySQL rejects.
+   * Prisma prepares all statements.
+   */
   #canUseSavepoints = true;
 
   constructor(
@@ -71,7 +80,10 @@ export class MysqlWithin implements WithinStatements {
     }
   }
 
-  /** Checks whether another connection sees the fencing token. If so, the update was committed, and no transaction holds the lock. */
+  /**
+   * Checks whether another connection sees the fencing token.
+   * If so, the update was committed, and no transaction holds the lock.
+   */
   async #isCommitted(runOutside: Statements, { name }: WithinRow, fence: bigint): Promise<boolean> {
     const select = `SELECT 1 FROM ${this.names.table} WHERE \`key\` = ${literal(name)} AND fence >= ${fence}`;
     return (await runOutside(select)).length > 0;
@@ -98,8 +110,9 @@ export class MysqlWithin implements WithinStatements {
     const keys = rows.map(({ name }) => inHex(name));
     const where = `WHERE \`key\` IN (${keys.join(', ')})`;
 
-    // Detect a stale snapshot by comparing fencing tokens. FOR UPDATE has read the latest rows, but in REPEATABLE READ this plain SELECT
-    // reads the transaction's snapshot. If the snapshot lacks a row, compare with the row's initial token, which equals its `version`.
+    // Detect a stale snapshot by comparing fencing tokens. FOR UPDATE has read the latest rows, but in REPEATABLE READ
+    // this plain SELECT reads the transaction's snapshot. If the snapshot lacks a row, compare with the row's initial
+    // token, which equals its `version`.
     const answer = await run(`SELECT \`key\` AS name, fence FROM ${indexed} ${where} UNION ALL SELECT '', ${NOW}`);
     const seen = new Map(answer.map((row) => [row['name'], textOf(row['fence'])]));
     const isStale = locked.some(({ name, fence, version }) => {
@@ -108,7 +121,8 @@ export class MysqlWithin implements WithinStatements {
     });
     if (isStale) return 'conflict';
 
-    // Fencing tokens are timestamps. The time was read under the lock, so it exceeds all earlier tokens, even those that were rolled back.
+    // Fencing tokens are timestamps. The time was read under the lock, so it exceeds all earlier tokens, even those
+    // that were rolled back.
     const now = BigInt(seen.get('')!);
     const nextTokens = locked.map(({ fence }) => BigInt(textOf(fence)) + 2n);
     const fence = nextTokens.reduce((greatest, token) => (greatest > token ? greatest : token), now);
@@ -124,7 +138,10 @@ async function hasRolledBack(run: Statements, error: unknown): Promise<boolean> 
   return rows.length > 0;
 }
 
-/** Releases the savepoint. Resolves with `true` if no transaction is open, as after a timeout with `innodb_rollback_on_timeout`. */
+/**
+ * Releases the savepoint. Resolves with `true` if no transaction is open, as after a timeout with
+ * `innodb_rollback_on_timeout`.
+ */
 async function hasEnded(run: Statements): Promise<boolean> {
   try {
     await run(RELEASE);

@@ -19,7 +19,10 @@ export class PostgresConnection extends Connection<PostgresPoolClient> {
   /** The last statement that nestlock has sent. */
   statement = '';
   #isUnconfirmed = false;
-  /** Detects a cancelled wait for a synchronous standby. The server then only sends a warning, and reports the commit as successful. */
+  /**
+   * Detects a cancelled wait for a synchronous standby.
+   * The server then only sends a warning, and reports the commit as successful.
+   */
   readonly #onNotice = ({ routine }: { routine?: string }): void => {
     this.#isUnconfirmed ||= routine === 'SyncRepWaitForLSN';
   };

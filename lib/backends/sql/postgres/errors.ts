@@ -57,10 +57,15 @@ export function hasState(error: unknown, state: string): boolean {
   return codeOf(error) === state;
 }
 
-/** Matches the codes for a failure of the connection or the whole server. The statement may still have been executed. */
+/**
+ * Matches the codes for a failure of the connection or the whole server. The statement may still have been executed.
+ */
 const FATAL = /^(08|53|57P0|58|XX|25P0[34])/;
 
-/** Returns whether the server rejected only the statement, not the connection. Decides by `code`, because `severity` is localised. */
+/**
+ * Returns whether the server rejected only the statement, not the connection.
+ * Decides by `code`, because `severity` is localised.
+ */
 export function isRefusal(error: unknown): boolean {
   const { code, severity } = (error ?? {}) as { code?: unknown; severity?: unknown };
   if (typeof severity !== 'string' || typeof code !== 'string') return false;

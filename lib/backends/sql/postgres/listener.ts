@@ -12,13 +12,19 @@ import { CHANNEL } from './sql';
 /** How long the connection is kept when there are no waiters, in ms. */
 const LINGER = 2_000;
 
-/** Listens for release notifications on one connection, which all waiters of this process share. Connects only while needed. */
+/**
+ * Listens for release notifications on one connection, which all waiters of this process share.
+ * Connects only while needed.
+ */
 export class PostgresListener implements Wakeups {
   readonly #wakes = new Map<string, Set<Wake>>();
   readonly #notifications: Notifications;
   #connecting: Promise<Connection> | undefined;
   #connection: Connection | undefined;
-  /** A release sends `next <ids> <row>`, then only `<row>` for older nestlock versions. Remembers the row, to ignore the second message. */
+  /**
+   * A release sends `next <ids> <row>`, then only `<row>` for older nestlock versions.
+   * Remembers the row, to ignore the second message.
+   */
   #lastNextRow: string | undefined;
   #hasReceived = false;
   readonly #lingerTimer: Alarm;

@@ -22,18 +22,30 @@ interface Pool extends PostgresPool {
   end(): Promise<void>;
 }
 
-/** Matches the pool options that change results or cancel statements. The `lease` strategy does not copy them from the application. */
+/**
+ * Matches the pool options that change results or cancel statements.
+ * The `lease` strategy does not copy them from the application.
+ */
 const APPLICATION_ONLY =
   /^(types|binary|client_encoding|pipeline|(query|statement|lock|idle_in_transaction_session)_timeout)$/;
 
-/** How many characters are compared to find a statement in `pg_stat_activity`, which shows only the first 1,023 bytes by default. */
+/**
+ * How many characters are compared to find a statement in `pg_stat_activity`, which shows only the first 1,023
+ * bytes by default.
+ */
 const STATEMENT_PREFIX_LENGTH = 500;
 
-/** The server's timeout as a fraction of the client's. The server cancels the statement first, so the connection stays usable. */
+/**
+ * The server's timeout as a fraction of the client's.
+ * The server cancels the statement first, so the connection stays usable.
+ */
 const SERVER_TIMEOUT_RATIO = 0.9;
 
 export class PostgresPools implements PoolDriver<Pool> {
-  /** Set once a prepared statement is lost, which indicates a pooler that switches sessions. Statements are then no longer prepared. */
+  /**
+   * Set once a prepared statement is lost, which indicates a pooler that switches sessions.
+   * Statements are then no longer prepared.
+   */
   #isPooled = false;
 
   constructor(private readonly settings: SqlSettings<unknown>) {}
@@ -58,7 +70,10 @@ export class PostgresPools implements PoolDriver<Pool> {
     if (!options) return undefined;
     const { commandTimeout: connectionTimeoutMillis, strategy } = this.settings;
 
-    /** Copies the application's options. Keeps options such as `types` for transactions, which also run the user's queries. */
+    /**
+     * Copies the application's options. Keeps options such as `types` for transactions, which also run the
+     * user's queries.
+     */
     const currentOptions = (): object => {
       const { password, ...others } = application().options ?? {};
       const kept = Object.entries(others).filter(([name]) => strategy !== 'lease' || !APPLICATION_ONLY.test(name));
@@ -88,14 +103,18 @@ export class PostgresPools implements PoolDriver<Pool> {
     return options?.max;
   }
 
-  /** Returns an unconnected client, which has resolved the address from the options, the URL and the environment variables. */
+  /**
+   * Returns an unconnected client, which has resolved the address from the options, the URL and the
+   * environment variables.
+   */
   addressOf({ Client, options }: Pool): object {
     return options ? new Client(options) : {};
   }
 
   connect(pool: Pool): Promise<PostgresConnection> {
     return new Promise((resolve, reject) => {
-      // Use a callback: with a promise, an error arriving together with the connection would have no listener and crash the process.
+      // Use a callback: with a promise, an error arriving together with the connection would have no listener and
+      // crash the process.
       pool.connect((error, client) => {
         if (error) reject(error);
         else resolve(new PostgresConnection(client!));
@@ -131,7 +150,10 @@ export class PostgresPools implements PoolDriver<Pool> {
     });
   }
 
-  /** Runs a statement with a timeout. If access is denied, resets the role and retries: another client of a pooler may have changed it. */
+  /**
+   * Runs a statement with a timeout. If access is denied, resets the role and retries: another client of a pooler may
+   * have changed it.
+   */
   async #runUnprepared({ query }: Connection, sql: string, limit: number): Promise<readonly Result[]> {
     const limited = `SET LOCAL statement_timeout = ${limit}; ${sql}`;
     try {
@@ -147,12 +169,14 @@ export class PostgresPools implements PoolDriver<Pool> {
   }
 
   /**
-   * Finds the discarded connections that still run a statement. Matches by process id or by SQL text, because behind a pooler the process id
-   * is known only inside a transaction. Cancels nothing: a cancelled commit would become visible before the synchronous standby has it.
+   * Finds the discarded connections that still run a statement. Matches by process id or by SQL text, because behind a
+   * pooler the process id is known only inside a transaction. Cancels nothing: a cancelled commit would become visible
+   * before the synchronous standby has it.
    */
   async findRunning(abandoned: readonly Abandoned<PostgresConnection>[], query: Connection['query']) {
     const counts = abandoned.map(({ connection: { session = '', statement }, age }, i) => {
-      // Do not match a wait for a row lock by its SQL: waiters in other processes send the same statement, and may wait for minutes.
+      // Do not match a wait for a row lock by its SQL: waiters in other processes send the same statement, and may
+      // wait for minutes.
       const text = statement.endsWith(END_OF_WAIT) ? 'NULL' : inHex(statement.slice(0, STATEMENT_PREFIX_LENGTH));
       const isSame = `pid::text = ${literal(session)} OR left(query, ${STATEMENT_PREFIX_LENGTH}) = ${text}`;
       const isOldEnough = `query_start <= now() - interval '${Math.floor(age)} ms'`;
@@ -166,7 +190,10 @@ export class PostgresPools implements PoolDriver<Pool> {
   }
 }
 
-/** Names a prepared statement by the hash of its SQL, because a pooler may share the session with another version of nestlock. */
+/**
+ * Names a prepared statement by the hash of its SQL, because a pooler may share the session with another
+ * version of nestlock.
+ */
 function nameOf(sql: string): string {
   let name = names.get(sql);
   if (!name) {

@@ -22,9 +22,9 @@ import { PostgresWithin } from './within';
 /** Options for `postgresBackend()`. */
 export interface PostgresBackendOptions extends SqlBackendOptions<PostgresPool | TypeOrmDataSource> {
   /**
-   * Whether waiters are notified of releases through LISTEN/NOTIFY, which uses one connection while callers are waiting. Set it to
-   * `false` behind a connection pooler in transaction mode. The first waiter for each lock then polls, usually every 25 to 75 ms.
-   * Only for the strategy `'lease'`. Default: `true`.
+   * Whether waiters are notified of releases through LISTEN/NOTIFY, which uses one connection while callers are
+   * waiting. Set it to `false` behind a connection pooler in transaction mode. The first waiter for each lock then
+   * polls, usually every 25 to 75 ms. Only for the strategy `'lease'`. Default: `true`.
    */
   notifications?: boolean;
 }

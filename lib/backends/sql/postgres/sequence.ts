@@ -5,8 +5,8 @@ import { NOW } from './sql';
 import type { PostgresNames } from './table';
 
 /**
- * A session variable, set once the session has checked that the fencing sequence is not behind the clock. A crash or failover ends all
- * sessions, so the check then runs again.
+ * A session variable, set once the session has checked that the fencing sequence is not behind the clock.
+ * A crash or failover ends all sessions, so the check then runs again.
  */
 const CHECKED = 'nestlock.checked';
 
@@ -25,7 +25,9 @@ export class FenceSequence {
     return this.#checkedBy.has(client);
   }
 
-  /** Advances the sequence to the server's clock if it is behind. Runs once per session. Call it outside transactions. */
+  /**
+   * Advances the sequence to the server's clock if it is behind. Runs once per session. Call it outside transactions.
+   */
   async check({ client, query }: Connection): Promise<void> {
     if (this.#checkedBy.has(client)) return;
 

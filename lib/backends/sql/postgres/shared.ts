@@ -4,10 +4,15 @@ import type { Database } from '../database/database';
 import { sql } from '../database/sql-template';
 import { ASYNC_COMMIT, BEGUN_AT, LIMIT_WAIT, NOW, notifyIf, textOf } from './sql';
 
-/** The latest expiry of the holders among the aggregated entries. The second value of an entry is negative for a waiter. */
+/**
+ * The latest expiry of the holders among the aggregated entries. The second value of an entry is negative for a waiter.
+ */
 const LAST_END = "coalesce(max((entry->>0)::numeric) FILTER (WHERE entry->1 > '0'), 0)";
 
-/** The statements for the shared holders in a row's column `shared`. Lists are passed as JSON, so that the statements can be prepared. */
+/**
+ * The statements for the shared holders in a row's column `shared`.
+ * Lists are passed as JSON, so that the statements can be prepared.
+ */
 export class PostgresShared {
   constructor(protected readonly names: { readonly table: string }) {}
 

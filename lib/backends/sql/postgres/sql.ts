@@ -4,23 +4,33 @@ export const NOW = epochMicros('clock_timestamp()');
 /** When the transaction began, in microseconds since 1970. Different for each transaction of a connection. */
 export const BEGUN_AT = epochMicros('now()');
 
-/** Converts a time to microseconds since 1970. Avoids `extract`, which computes with `numeric` and takes ten times as long. */
+/**
+ * Converts a time to microseconds since 1970.
+ * Avoids `extract`, which computes with `numeric` and takes ten times as long.
+ */
 export function epochMicros(time: string): string {
   return `(date_part('epoch', ${time}) * 1e6)::bigint`;
 }
 
-/** A statement prefix that forces an index scan. On a table without statistics, the planner might otherwise scan all rows for a range. */
+/**
+ * A statement prefix that forces an index scan.
+ * On a table without statistics, the planner might otherwise scan all rows for a range.
+ */
 export const BY_INDEX = 'SET LOCAL enable_seqscan = off; SET LOCAL enable_bitmapscan = off;';
 
-/** The channel that notifies waiters of a release. The payload is `<row name>`, or `next <ids of the first waiters> <row name>`. */
+/**
+ * The channel that notifies waiters of a release.
+ * The payload is `<row name>`, or `next <ids of the first waiters> <row name>`.
+ */
 export const CHANNEL = 'nestlock';
 
 /** An always-true WHERE condition. As a side effect, it limits the statement's wait for a row lock to `$1` ms. */
 export const LIMIT_WAIT = "set_config('lock_timeout', $1, true) <> ''";
 
 /**
- * An expression that lets the statement commit without waiting for the disk or a standby. Never use it to grant or extend a lease. If a
- * crash loses a release, the lock only lasts until it expires: the commit of the next holder flushes all earlier commits.
+ * An expression that lets the statement commit without waiting for the disk or a standby. Never use it to grant or
+ * extend a lease. If a crash loses a release, the lock only lasts until it expires: the commit of the next holder
+ * flushes all earlier commits.
  */
 export const ASYNC_COMMIT = "set_config('synchronous_commit', 'off', true)";
 
@@ -30,7 +40,10 @@ export const ASYNC_COMMIT = "set_config('synchronous_commit', 'off', true)";
  */
 export const END_OF_WAIT = 'FOR UPDATE) AS locked';
 
-/** Returns a result column that notifies waiters. PostgreSQL commits transactions with NOTIFY one at a time, so the commit must be fast. */
+/**
+ * Returns a result column that notifies waiters.
+ * PostgreSQL commits transactions with NOTIFY one at a time, so the commit must be fast.
+ */
 export function notifyIf(condition: string, row: string): string {
   return `CASE WHEN ${condition} THEN pg_notify('${CHANNEL}', ${row})::text || ${ASYNC_COMMIT} END AS notified`;
 }
@@ -45,7 +58,11 @@ export function inHex(text: string): string {
   return `convert_from(decode('${Buffer.from(text).toString('hex')}', 'hex'), 'UTF8')`;
 }
 
-/** Returns an expression that fails with `word` in the error message, so that a COMMIT in the same request is not executed. */
+/**
+ * Returns an expression that fails with `word` in the error message, so that a COMMIT in the same request
+ * is not executed.
+ */
 export function failWith(word: string): string {
-  return `concat('${word} ', pg_backend_pid())::integer`; // not a constant, whose cast would already fail during parsing
+  // The value is not a constant, whose cast would already fail during parsing.
+  return `concat('${word} ', pg_backend_pid())::integer`;
 }

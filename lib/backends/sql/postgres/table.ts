@@ -12,12 +12,18 @@ import { BY_INDEX, NOW, textOf } from './sql';
 /** The oldest supported `server_version_num`: PostgreSQL 10. */
 const MIN_SERVER_VERSION = 100_000;
 
-/** May hold the table if the `table` option names no schema. Migration tools drop unknown tables only in the application's schemas. */
+/**
+ * May hold the table if the `table` option names no schema.
+ * Migration tools drop unknown tables only in the application's schemas.
+ */
 const OWN_SCHEMA = 'nestlock';
 
 /** The quoted names of the lock table and its sequence. */
 export class PostgresNames {
-  /** The quoted table name. Includes the schema once it is known, so that a session's search path cannot select another table. */
+  /**
+   * The quoted table name. Includes the schema once it is known, so that a session's search path cannot select
+   * another table.
+   */
   table!: string;
   schema!: string | undefined;
   sequence!: string;
@@ -47,10 +53,11 @@ export class PostgresNames {
 }
 
 /**
- * Returns the DDL that creates the lock table of `postgresBackend()`, for use in a migration. The DDL has no effect if the table
- * exists. The table stores times as microseconds since the Unix epoch, on the server's clock.
+ * Returns the DDL that creates the lock table of `postgresBackend()`, for use in a migration. The DDL has no effect if
+ * the table exists. The table stores times as microseconds since the Unix epoch, on the server's clock.
  *
- * @param table - the value of the `table` option, optionally with a schema, such as `'app.locks'`. Default: `'nestlock'`
+ * @param table - the value of the `table` option, optionally with a schema, such as `'app.locks'`.
+ *   Default: `'nestlock'`
  * @throws LockConfigError if the name is invalid
  */
 export function postgresTable(table = 'nestlock'): string {
@@ -88,13 +95,15 @@ END $nestlock$;
 }
 
 /**
- * Returns DDL that creates the table in the schema `nestlock` if Prisma Migrate or Drizzle Kit manages the database, or if the user may not
- * create tables in the default schema. Adds a view in the default schema, where older versions of nestlock look for the table.
+ * Returns DDL that creates the table in the schema `nestlock` if Prisma Migrate or Drizzle Kit manages the database, or
+ * if the user may not create tables in the default schema. Adds a view in the default schema, where older versions of
+ * nestlock look for the table.
  */
 function ownSchemaDdl({ schema, name, table }: PostgresNames): string {
   const own = new PostgresNames([OWN_SCHEMA, name]);
   const mayCreate = (schemaName: string): string => `has_schema_privilege(to_regnamespace('${schemaName}'), 'CREATE')`;
-  // Do not create the schema if a role has the same name: by default, all new objects of that role would go into the schema.
+  // Do not create the schema if a role has the same name: by default, all new objects of that role would go
+  // into the schema.
   const mayCreateSchema = sql`
     to_regrole('${OWN_SCHEMA}') IS NULL
     AND has_database_privilege(current_database(), 'CREATE')
@@ -115,7 +124,10 @@ END $apart$;
 `;
 }
 
-/** Returns a subquery for the table's OID in the schema `nestlock`. Avoids `to_regclass`, which fails without access to that schema. */
+/**
+ * Returns a subquery for the table's OID in the schema `nestlock`.
+ * Avoids `to_regclass`, which fails without access to that schema.
+ */
 function ownTable(name: string): string {
   return `(SELECT oid FROM pg_class WHERE relname = '${name}' AND relnamespace = to_regnamespace('${OWN_SCHEMA}'))`;
 }
@@ -159,7 +171,8 @@ export class PostgresTables implements TableStatements {
     const lockName = literal(`create ${this.names.given}`);
     const lock = `SELECT pg_advisory_xact_lock(hashtext(${lockName}))`;
     const inOwnSchema = this.names.givenSchema === undefined ? ownSchemaDdl(this.names) : '';
-    // Omit BEGIN: the statements of one request already form a transaction, and after BEGIN an error would leave that transaction open.
+    // Omit BEGIN: the statements of one request already form a transaction, and after BEGIN an error would leave that
+    // transaction open.
     await database.query(`${lock}; ${inOwnSchema}${ddlOf(this.names)}`);
   }
 
@@ -253,8 +266,8 @@ export class PostgresTables implements TableStatements {
   }
 
   /**
-   * Creates a view of the moved table in its previous schema. Older versions of nestlock look only there, and would create a second table.
-   * A failure is harmless: a user who may not create the view may not create that table either.
+   * Creates a view of the moved table in its previous schema. Older versions of nestlock look only there, and would
+   * create a second table. A failure is harmless: a user who may not create the view may not create that table either.
    */
   async #leaveView(database: Database, schema: string): Promise<void> {
     const { names } = this;
@@ -270,7 +283,8 @@ export class PostgresTables implements TableStatements {
   /** Finds the table's schema or, if the table is missing, the schema in which to create it. */
   async #findSchema(database: Database): Promise<string> {
     const { name } = this.names;
-    // The fallback if no schema in the search path exists: the only schema that has the lock table, or `nestlock` if no schema has it.
+    // The fallback if no schema in the search path exists: the only schema that has the lock table, or `nestlock` if no
+    // schema has it.
     const only = `SELECT CASE count(*) WHEN 0 THEN '${OWN_SCHEMA}' WHEN 1 THEN min(relnamespace::regnamespace::text) END
       FROM pg_class WHERE relkind = 'r' AND relname = '${name}'`;
     const schema = sql`

@@ -1,6 +1,9 @@
 import { takeTls } from '../../kit/url-tls';
 
-/** The TLS parameters that `pg` understands. `pg` ignores other TLS parameters, and misreads `ssl=false` as a request for TLS. */
+/**
+ * The TLS parameters that `pg` understands.
+ * `pg` ignores other TLS parameters, and misreads `ssl=false` as a request for TLS.
+ */
 const PG_TLS_PARAMETERS = /^(sslmode=[a-z-]+|ssl=(true|1|0|no-verify))$/;
 
 const SSLMODE = { off: 'disable', encrypted: 'no-verify', verified: 'verify-full', identified: 'verify-full' };

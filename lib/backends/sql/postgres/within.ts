@@ -12,7 +12,10 @@ import type { WithinAnswer, WithinRow, WithinStatements, WithinWait } from '../w
 /** A transaction-local setting in which the DO block stores its result, since a DO block cannot return a value. */
 const ANSWER = 'nestlock.answer';
 
-/** Locks all rows or none in one DO block. The block catches errors, since they would abort the application's whole transaction. */
+/**
+ * Locks all rows or none in one DO block. The block catches errors, since they would abort the application's
+ * whole transaction.
+ */
 export class PostgresWithin implements WithinStatements {
   constructor(
     private readonly names: PostgresNames,

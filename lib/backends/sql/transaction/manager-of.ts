@@ -5,10 +5,10 @@ import { isDataSource } from '../database/data-source';
 import { transactionGrantOf } from './transaction-of';
 
 /**
- * Returns a TypeORM `EntityManager` for the lock's transaction. Writes through its repositories, query builders and nested
- * transactions are committed when the lock is released, and rolled back if the critical section throws or the lock is lost. Do not
- * use other managers or repositories in the critical section: they write through separate connections. Subscribers' hooks
- * for this transaction, such as `afterTransactionCommit`, are not called.
+ * Returns a TypeORM `EntityManager` for the lock's transaction. Writes through its repositories, query builders and
+ * nested transactions are committed when the lock is released, and rolled back if the critical section throws or the
+ * lock is lost. Do not use other managers or repositories in the critical section: they write through separate
+ * connections. Subscribers' hooks for this transaction, such as `afterTransactionCommit`, are not called.
  *
  * @example
  * await locks.run(`account:${id}`, async (lock) => {
@@ -16,7 +16,8 @@ import { transactionGrantOf } from './transaction-of';
  * });
  *
  * @param dataSource - the `DataSource` with your entities. Default: the `DataSource` that was passed to the backend
- * @throws LockConfigError if the lock has no transaction or was returned by `acquire()`, or if no `DataSource` is available
+ * @throws LockConfigError if the lock has no transaction or was returned by `acquire()`, or if no
+ *   `DataSource` is available
  * @throws LockLostError if the lock is no longer held
  */
 export function managerOf<Manager>(
@@ -46,7 +47,10 @@ export function managerOf<Manager>(
 
 const checked = new WeakSet<object>();
 
-/** Warns once about a subscriber with transaction hooks. TypeORM has no public way to end a transaction that it has not begun. */
+/**
+ * Warns once about a subscriber with transaction hooks.
+ * TypeORM has no public way to end a transaction that it has not begun.
+ */
 function warnOfHooks(subscriber: object): void {
   if (checked.has(subscriber)) return;
   checked.add(subscriber);
@@ -60,8 +64,8 @@ function warnOfHooks(subscriber: object): void {
 type QueryRunner = { manager: unknown } & Record<'connect' | 'release' | 'query', (...args: unknown[]) => unknown>;
 
 /**
- * Binds the query runner to the lock's connection and returns its manager. This sets a protected field of TypeORM, so the first query
- * verifies that `connect()` returns that connection.
+ * Binds the query runner to the lock's connection and returns its manager.
+ * This sets a protected field of TypeORM, so the first query verifies that `connect()` returns that connection.
  */
 function attach(runner: QueryRunner, client: unknown): unknown {
   const { query, release } = runner;

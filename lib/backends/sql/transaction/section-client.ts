@@ -1,6 +1,8 @@
 import { LockConfigError, LockLostError } from '../../../core/errors';
 
-/** If the critical section or an ORM begins a transaction inside the lock's transaction, this savepoint is set instead. */
+/**
+ * If the critical section or an ORM begins a transaction inside the lock's transaction, this savepoint is set instead.
+ */
 const NESTED = 'nestlock_nested';
 
 const SAVEPOINTS: Readonly<Record<string, string>> = {
@@ -16,7 +18,10 @@ const SAVEPOINTS: Readonly<Record<string, string>> = {
 const PLAIN =
   /^\s*(begin|start(?=\s+transaction\b)|commit|end|rollback|abort)(?:\s+(?:work|transaction))?(?:\s|;|\/\*(?:[^*]|\*(?!\/))*\*\/)*$/i;
 
-/** Matches statements that begin or end a transaction, but not savepoints, blocks (BEGIN NOT ATOMIC) or COMMIT/ROLLBACK PREPARED. */
+/**
+ * Matches statements that begin or end a transaction, but not savepoints, blocks (BEGIN NOT ATOMIC) or
+ * COMMIT/ROLLBACK PREPARED.
+ */
 const TRANSACTION_CONTROL =
   /^\s*(?:begin(?=\s*;|\s*$|\s+(?:work|transaction|isolation|read|deferrable|not\s+deferrable)\b)|start\s+transaction|commit(?!\s+prepared\b)|end|rollback(?!\s+(?:(?:work|transaction)\s+)?to\b|\s+prepared\b)|abort|prepare\s+transaction)\b/i;
 
@@ -24,8 +29,8 @@ const TRANSACTION_CONTROL =
 const METHODS: readonly unknown[] = ['query', 'execute', 'prepare'];
 
 /**
- * Wraps the driver's connection for a critical section. The wrapper rejects statements that would end the lock's transaction before
- * they are sent, and turns a nested transaction, such as an ORM's, into a savepoint.
+ * Wraps the driver's connection for a critical section. The wrapper rejects statements that would end the lock's
+ * transaction before they are sent, and turns a nested transaction, such as an ORM's, into a savepoint.
  *
  * @param implicit - matches statements that end a transaction implicitly, such as DDL in MySQL
  * @param isOver - returns whether another critical section may be using the connection by now. May throw LockLostError
@@ -37,7 +42,11 @@ export function sectionClient<Client extends object>(
 ): Client {
   let isNested = false;
 
-  /** Returns the statement to send: `sql` itself, or the savepoint statement that replaces it. @throws LockConfigError */
+  /**
+   * Returns the statement to send: `sql` itself, or the savepoint statement that replaces it.
+   *
+   * @throws LockConfigError
+   */
   function allowed(sql: string): string {
     if (isOver()) throw new LockConfigError(SECTION_ENDED);
 

@@ -43,7 +43,10 @@ export class TransactionGrant implements Grant {
   #pinging: Promise<boolean | undefined> | undefined;
   #released: Promise<ReleaseAnswer> | undefined;
   readonly #deadline: Alarm;
-  /** The `Lock` passed to `transactionOf()` or `managerOf()`. Once it is lost, the transaction's statements fail with its LockLostError. */
+  /**
+   * The `Lock` passed to `transactionOf()` or `managerOf()`.
+   * Once it is lost, the transaction's statements fail with its LockLostError.
+   */
   lock: Lock | undefined;
   /** TypeORM's managers for this transaction, by DataSource. */
   readonly managers = new Map<object, unknown>();
@@ -51,8 +54,8 @@ export class TransactionGrant implements Grant {
   #givenClient: unknown;
   #hasReturnedConnection = false;
   /**
-   * Whether a multi-key call was cancelled while it waited for a further key. If so, the connection is not reused, since the server may
-   * receive the cancel request late and cancel the next statement instead.
+   * Whether a multi-key call was cancelled while it waited for a further key. If so, the connection is not reused,
+   * since the server may receive the cancel request late and cancel the next statement instead.
    */
   isCancelled = false;
 
@@ -65,7 +68,8 @@ export class TransactionGrant implements Grant {
   }
 
   /**
-   * The grant that owns the transaction. `AdditionalKeyGrant.transaction` returns the same grant for the other keys of a multi-key call.
+   * The grant that owns the transaction. `AdditionalKeyGrant.transaction` returns the same grant for the other keys of
+   * a multi-key call.
    */
   get transaction(): this {
     return this;
@@ -84,12 +88,16 @@ export class TransactionGrant implements Grant {
     if (!this.#client) {
       const { client, implicitCommits } = this.connection;
       this.#client = sectionClient(client, implicitCommits, () => this.#isOver);
-      this.#announce('acquire'); // emitted here, so that the pool's listeners run in the critical section's async context
+      // Emit the event here, so that the pool's listeners run in the critical section's async context.
+      this.#announce('acquire');
     }
     return this.#client;
   }
 
-  /** The wrapped connection that `transactionOf()` returns. For mysql2, it uses callbacks or promises, depending on the pool. */
+  /**
+   * The wrapped connection that `transactionOf()` returns.
+   * For mysql2, it uses callbacks or promises, depending on the pool.
+   */
   get givenClient(): unknown {
     this.#givenClient ??= this.connection.asGiven(this.client as Connection['client']);
     return this.#givenClient;
@@ -114,7 +122,10 @@ export class TransactionGrant implements Grant {
     else this.#lossListeners.push(listener);
   }
 
-  /** Sets a timer that breaks the connection when the lock expires, so that no statement of the critical section outlasts the lock. */
+  /**
+   * Sets a timer that breaks the connection when the lock expires, so that no statement of the critical section
+   * outlasts the lock.
+   */
   #endAt(time: number): void {
     const { clock } = this.init.context;
     const onTime = (): void => {
@@ -133,7 +144,11 @@ export class TransactionGrant implements Grant {
     return this.lock?.signal.reason as LockLostError | undefined;
   }
 
-  /** Whether the connection was returned to the pool or discarded. @throws LockLostError if the lock is lost and the connection failed */
+  /**
+   * Whether the connection was returned to the pool or discarded.
+   *
+   * @throws LockLostError if the lock is lost and the connection failed
+   */
   get #isOver(): boolean {
     if (this.connection.failure && this.#lostError) throw this.#lostError;
     return this.#hasReturnedConnection;
@@ -142,7 +157,8 @@ export class TransactionGrant implements Grant {
   #lose(cause: Error): void {
     const { connections, connection, onEnd } = this.init;
     if (!this.#hasReturnedConnection) {
-      // Keep the connection until the lock is released. If it were discarded now, the critical section's queries would hang in mysql2.
+      // Keep the connection until the lock is released.
+      // If it were discarded now, the critical section's queries would hang in mysql2.
       connections.writeOff(connection);
       onEnd?.();
     }
@@ -155,8 +171,8 @@ export class TransactionGrant implements Grant {
   }
 
   /**
-   * Checks that the transaction is alive, which also resets the session's idle timeout. Resolves with the new deadline, with `null` if the
-   * lock is lost, or with `undefined` if the check was inconclusive.
+   * Checks that the transaction is alive, which also resets the session's idle timeout.
+   * Resolves with the new deadline, with `null` if the lock is lost, or with `undefined` if the check was inconclusive.
    */
   renew(): Promise<number | null | undefined> {
     this.#renewing ??= this.#renew().finally(() => {
@@ -213,7 +229,9 @@ export class TransactionGrant implements Grant {
     });
   }
 
-  /** Commits or rolls back. All keys of a multi-key lock share the transaction, so only the first call has an effect. */
+  /**
+   * Commits or rolls back. All keys of a multi-key lock share the transaction, so only the first call has an effect.
+   */
   release(outcome: Outcome): Promise<ReleaseAnswer> {
     this.#deadline.stop();
 
@@ -265,8 +283,8 @@ export class TransactionGrant implements Grant {
   }
 
   /**
-   * Rolls back, whatever state the transaction is in. If the lock was lost, closes the connection instead: the critical section may still
-   * be running, and its next statements would be executed after the ROLLBACK.
+   * Rolls back, whatever state the transaction is in. If the lock was lost, closes the connection instead: the critical
+   * section may still be running, and its next statements would be executed after the ROLLBACK.
    */
   async #rollBack(canReuse = true): Promise<void> {
     const { context, id } = this.init;

@@ -16,7 +16,8 @@ export function transactionGrantOf(lock: Lock, caller: string, databaseName?: st
 
   const isTransaction = grant instanceof TransactionGrant;
   if (isTransaction && (databaseName ?? grant.databaseName) === grant.databaseName) {
-    // A multi-key lock (`HoldSet`) may be released before the transaction ends, so store the lock of its last key instead.
+    // A multi-key lock (`HoldSet`) may be released before the transaction ends, so store the lock of its
+    // last key instead.
     grant.lock = lock instanceof HoldSet ? lock.last : lock;
     return grant;
   }

@@ -13,10 +13,14 @@ type RunOn = (client: Client, ...statement: Parameters<Run>) => PromiseLike<unkn
 const onMysql2: RunOn = (client, sql, ...values) =>
   client['query']!({ sql, rowsAsArray: false, nestTables: false }, ...values);
 
-/** How to run a statement on each kind of client. The first entry whose method exists on the client is used, so the order matters. */
+/**
+ * How to run a statement on each kind of client.
+ * The first entry whose method exists on the client is used, so the order matters.
+ */
 const CLIENTS: readonly (readonly [method: string, run: RunOn])[] = [
   ['$queryRawUnsafe', (prisma, sql, values = []) => prisma['$queryRawUnsafe']!(sql, ...values)],
-  ['promise', (mysql2, ...statement) => onMysql2((mysql2 as unknown as { promise(): Client }).promise(), ...statement)], // callback API
+  // mysql2's callback API.
+  ['promise', (mysql2, ...statement) => onMysql2((mysql2 as unknown as { promise(): Client }).promise(), ...statement)],
   ['changeUser', onMysql2],
   ['unsafe', (postgresJs, ...statement) => postgresJs['unsafe']!(...statement)],
   ['raw', (knex, sql, ...values) => knex['raw']!(withQuestionMarks(sql), ...values)],
@@ -26,7 +30,10 @@ const CLIENTS: readonly (readonly [method: string, run: RunOn])[] = [
   ['execute', (drizzle, sql, params) => drizzle['execute']!(params ? { getSQL: () => queryOf(sql, params) } : sql)],
 ];
 
-/** Like `CLIENTS`, but for statements that change rows: Prisma's `$queryRawUnsafe` does not return the number of changed rows. */
+/**
+ * Like `CLIENTS`, but for statements that change rows: Prisma's `$queryRawUnsafe` does not return the number
+ * of changed rows.
+ */
 const CHANGING: typeof CLIENTS = [
   ['$executeRawUnsafe', (prisma, sql, values = []) => prisma['$executeRawUnsafe']!(sql, ...values)],
   ...CLIENTS,
@@ -47,7 +54,10 @@ export function statementsIn(
   return async (...statement) => rowsOf(await run(...statement));
 }
 
-/** Returns a function that runs a MySQL statement in the application's transaction and resolves with the number of changed rows. */
+/**
+ * Returns a function that runs a MySQL statement in the application's transaction and resolves with the number
+ * of changed rows.
+ */
 export function changesIn(transaction: unknown, caller: string): (...statement: Parameters<Run>) => Promise<number> {
   const run = runnerOf(transaction, caller, CHANGING);
   return async (...statement) => {
@@ -112,7 +122,10 @@ function rowsOf(answer: unknown): Result['rows'] {
   return (Array.isArray(rows[0]) ? rows[0] : rows) as Result['rows'];
 }
 
-/** Extracts the number of changed rows from a result of Kysely or a driver. Some drivers put it in the first item of an array. */
+/**
+ * Extracts the number of changed rows from a result of Kysely or a driver.
+ * Some drivers put it in the first item of an array.
+ */
 function countIn(answer: unknown): unknown {
   const [first] = [answer].flat();
   const { numAffectedRows, affectedRows = numAffectedRows } = (first ?? {}) as Record<string, unknown>;

@@ -4,12 +4,16 @@ import type { Statements } from './application-transaction';
 
 export type WithinContext = StrategyContext<WithinStatements>;
 
-/** The SQL for locks that are held until the application's transaction ends. The application's client runs one statement at a time. */
+/**
+ * The SQL for locks that are held until the application's transaction ends.
+ * The application's client runs one statement at a time.
+ */
 export interface WithinStatements {
   /** Inserts the row if it is missing, using one of nestlock's own connections. Resolves with the row's version. */
   addRow(database: Database, row: string): Promise<string>;
   /**
-   * Locks the rows in order, and generates one fencing token for all. Embeds `options.id` in the SQL text, so `cancel` can find it.
+   * Locks the rows in order, and generates one fencing token for all.
+   * Embeds `options.id` in the SQL text, so `cancel` can find it.
    *
    * @param runOutside - runs a statement on one of nestlock's connections
    * @throws LockConfigError if the isolation level allows stale reads under the lock. Also throws the errors of `run`
@@ -19,7 +23,10 @@ export interface WithinStatements {
   cancel(database: Database, id: string): Promise<void>;
 }
 
-/** A row to lock, as nestlock's connection sees it. A transaction that sees a different `version` may be using another database. */
+/**
+ * A row to lock, as nestlock's connection sees it.
+ * A transaction that sees a different `version` may be using another database.
+ */
 export interface WithinRow {
   readonly name: string;
   readonly version: string;

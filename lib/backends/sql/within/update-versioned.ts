@@ -23,7 +23,10 @@ export interface Notation {
   parameter(position: number): string;
 }
 
-/** Thrown if the row is missing, or its version has changed. With the strategy `'optimistic'`, it causes a retry of the critical section. */
+/**
+ * Thrown if the row is missing, or its version has changed.
+ * With the strategy `'optimistic'`, it causes a retry of the critical section.
+ */
 export class StaleVersionError extends LockConflictError {
   constructor(table: string, id: unknown) {
     const row = `${table} ${typeof id === 'object' ? Object.values(id as object).join(', ') : String(id)}`;
@@ -103,7 +106,10 @@ export function checkUpdated(count: number, { table, id }: VersionedUpdate): voi
   );
 }
 
-/** Creates the error for an invalid value. These values come from the application's rows, not from environment variables. */
+/**
+ * Creates the error for an invalid value. These values come from the application's rows, not from
+ * environment variables.
+ */
 function expected(name: string, what: string, got: unknown): LockConfigError {
   return new LockConfigError(`Expected "${name}" to be ${what}, got ${show(got)}.`);
 }
@@ -115,7 +121,10 @@ function columnsOf(name: string, given: unknown): [string, unknown][] {
   throw expected(name, 'a value (string, number, bigint, Buffer, Date), or values by column', given);
 }
 
-/** Checks for a single SQL value. Other objects are rejected, since mysql2 would turn them into conditions on other columns. */
+/**
+ * Checks for a single SQL value. Other objects are rejected, since mysql2 would turn them into conditions on
+ * other columns.
+ */
 function isScalar(value: unknown): boolean {
   return ['string', 'number', 'bigint'].includes(typeof value) || value instanceof Buffer || value instanceof Date;
 }

@@ -6,33 +6,51 @@ import { type EnclosingSection, isInSection } from '../../sections/sections';
 import { callerFailed, type NestedCall, type ReentryRule } from '../reentry-rule';
 import { watchPromise } from './watch-promise';
 
-/** If a stack trace cannot show that the critical section is what awaits a nested call, assume so after this many ms, and re-enter. */
+/**
+ * If a stack trace cannot show that the critical section is what awaits a nested call, assume so after this
+ * many ms, and re-enter.
+ */
 const JOIN_AFTER = 1_000;
 
-/** Replaces `JOIN_AFTER` for a call in another transaction, which is rejected after this delay. Capped at half of `waitTimeout`. */
+/**
+ * Replaces `JOIN_AFTER` for a call in another transaction, which is rejected after this delay.
+ * Capped at half of `waitTimeout`.
+ */
 const REJECT_AFTER = 5_000;
 
-/** After this many consecutive calls from one call site have waited for `JOIN_AFTER`, later calls from there re-enter the lock at once. */
+/**
+ * After this many consecutive calls from one call site have waited for `JOIN_AFTER`, later calls from there re-enter
+ * the lock at once.
+ */
 const LEARN_AFTER = 3;
 
-/** How long a call site may skip `JOIN_AFTER`, in ms. Without a limit, one slow period of the database would have a permanent effect. */
+/**
+ * How long a call site may skip `JOIN_AFTER`, in ms.
+ * Without a limit, one slow period of the database would have a permanent effect.
+ */
 const LEARNED_FOR = 600_000;
 
 /** The shortest and the longest pause between two stack traces, in ms. */
 const MIN_PAUSE = 5;
 const MAX_PAUSE = 100;
 
-/** A call site ends at these functions. Frames further out are unrelated: they may belong to a timer, as microtasks run between timers. */
+/**
+ * A call site ends at these functions. Frames further out are unrelated: they may belong to a timer, as microtasks run
+ * between timers.
+ */
 const STACK_ROOTS: readonly (string | null)[] = [SECTION, 'processTicksAndRejections'];
 
 /**
- * `reentry: 'infer'`: deprecated, and kept for programs that were written against earlier releases. A nested call re-enters the lock
- * if a stack trace shows that the enclosing critical section awaits the call. If the trace shows nothing, the call re-enters after
- * `JOIN_AFTER`, which is wrong for a slow critical section that does not await the call. No better inference exists: see
- * docs/internals/decisions/0020-sections-in-one-transaction.md.
+ * `reentry: 'infer'`: deprecated, and kept for programs that were written against earlier releases. A nested call
+ * re-enters the lock if a stack trace shows that the enclosing critical section awaits the call. If the trace shows
+ * nothing, the call re-enters after `JOIN_AFTER`, which is wrong for a slow critical section that does not await the
+ * call. No better inference exists: see docs/internals/decisions/0020-sections-in-one-transaction.md.
  */
 export class InferredReentry implements ReentryRule {
-  /** For each call site: how many consecutive calls re-entered the lock only because `JOIN_AFTER` had elapsed, and when the last did. */
+  /**
+   * For each call site: how many consecutive calls re-entered the lock only because `JOIN_AFTER` had elapsed, and
+   * when the last did.
+   */
   readonly #sites = new Map<string, { count: number; at: number }>();
   #hasWarned = false;
 
@@ -93,7 +111,8 @@ export class InferredReentry implements ReentryRule {
 
       // The function of the critical section has settled.
       if (site !== undefined) this.#sites.delete(site);
-      if (isAwaited && within.failedAt !== undefined) throw callerFailed([key]); // the critical section may have stopped awaiting this call
+      // The critical section may have stopped awaiting this call.
+      if (isAwaited && within.failedAt !== undefined) throw callerFailed([key]);
       if (now - start > options.waitTimeout) throw timedOut();
       return false;
     }
@@ -122,7 +141,10 @@ export class InferredReentry implements ReentryRule {
     return isLearned ? 0 : JOIN_AFTER;
   }
 
-  /** Counts a call that waited for the full delay at this call site. Overlapping calls count once, as one slowdown can delay them all. */
+  /**
+   * Counts a call that waited for the full delay at this call site.
+   * Overlapping calls count once, as one slowdown can delay them all.
+   */
   #learn(site: string, since: number): void {
     const { count, at } = this.#sites.get(site) ?? { count: 0, at: -Infinity };
     if (since >= at) this.#sites.set(site, { count: count + 1, at: this.engine.clock.now() });
@@ -138,8 +160,8 @@ export class InferredReentry implements ReentryRule {
 
 /** Checks whether some code waits for the call. That code may or may not be the critical section. */
 function seemsAwaited(holder: EnclosingSection, call: NestedCall, awaiting: Awaiting): boolean {
-  // In an event handler (`isApart`), finding an awaiter proves nothing, because Nest's wrapper awaits every handler. The code that
-  // emitted the event waits only if it used emitAsync(), which shows as Promise.all (`isCombined`).
+  // In an event handler (`isApart`), finding an awaiter proves nothing, because Nest's wrapper awaits every handler.
+  // The code that emitted the event waits only if it used emitAsync(), which shows as Promise.all (`isCombined`).
   if (holder.isApart) return awaiting.isCombined;
   return awaiting.hasAwaiter || call.isTaken();
 }

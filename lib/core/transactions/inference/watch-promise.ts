@@ -1,8 +1,8 @@
 import { nameInTraces } from '../../sections/awaiting';
 
 /**
- * `await` bypasses the `then` method of a native promise. A watched promise gets this class as its `constructor`, so that `await` calls
- * `then`. Promises derived from the watched promise stay native.
+ * `await` bypasses the `then` method of a native promise. A watched promise gets this class as its `constructor`, so
+ * that `await` calls `then`. Promises derived from the watched promise stay native.
  */
 class Watched extends Promise<unknown> {
   static override get [Symbol.species](): PromiseConstructor {
@@ -12,8 +12,8 @@ class Watched extends Promise<unknown> {
 nameInTraces(Watched, 'Promise');
 
 /**
- * Returns a function that reports whether any code waits for the value of the promise. `catch()` and `finally()` only pass the value on,
- * so the promises that they return are watched instead.
+ * Returns a function that reports whether any code waits for the value of the promise.
+ * `catch()` and `finally()` only pass the value on, so the promises that they return are watched instead.
  */
 export function watchPromise(promise: Promise<unknown>): () => boolean {
   let isTaken = false;

@@ -73,7 +73,8 @@ const timeouts = new Timeouts(systemClock);
 const ignore = (): void => undefined;
 
 /**
- * Options that are not copied, because they are meant for the application's own commands. `NodeRedisConnection` adds `keyPrefix` itself.
+ * Options that are not copied, because they are meant for the application's own commands.
+ * `NodeRedisConnection` adds `keyPrefix` itself.
  */
 const NOT_COPIED =
   /^(keyPrefix|name|readonly|pingInterval|commandsQueueMaxLength|disableOfflineQueue|clientSideCache|cacheTypeMapping|emitInvalidate|himportRegistry|metrics)$/;

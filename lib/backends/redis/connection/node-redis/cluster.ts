@@ -10,8 +10,8 @@ import { NodeRedisCommands, NodeRedisConnection } from './connection';
 const MAX_REDIRECTIONS = 5;
 
 /**
- * Manages the connections to the nodes of a Cluster. node-redis is only used to discover the nodes, because node-redis 5 ignores
- * failovers, and no node-redis version replaces an unresponsive connection.
+ * Manages the connections to the nodes of a Cluster. node-redis is only used to discover the nodes, because node-redis
+ * 5 ignores failovers, and no node-redis version replaces an unresponsive connection.
  */
 export class NodeRedisCluster extends NodeRedisCommands implements RedisClusterClient, OwnRedisClient {
   readonly isCluster = true;
@@ -54,7 +54,9 @@ export class NodeRedisCluster extends NodeRedisCommands implements RedisClusterC
     return { exec: () => this.#onNodeOf(commands[0]!, (node) => node.pipeline(commands).exec()) };
   }
 
-  /** Opens a connection for notifications. Any node will do, since a Cluster forwards published messages to all nodes. */
+  /**
+   * Opens a connection for notifications. Any node will do, since a Cluster forwards published messages to all nodes.
+   */
   duplicate(): NodeRedisConnection {
     return new NodeRedisConnection(() => Promise.resolve(this.#anyNode().copy()), '');
   }
@@ -70,7 +72,8 @@ export class NodeRedisCluster extends NodeRedisCommands implements RedisClusterC
 
   async #refresh(): Promise<void> {
     try {
-      if (this.#discoveryClient.isOpen) this.#discoveryClient.destroy(); // node-redis only discovers the nodes when it connects
+      // node-redis only discovers the nodes when it connects.
+      if (this.#discoveryClient.isOpen) this.#discoveryClient.destroy();
       if (this.#attempts > 0) {
         this.#discoveryClient = discoveryClientOf(this.client, connectTimeoutAfter(this.#attempts, this.timeout));
       }
@@ -140,7 +143,10 @@ export class NodeRedisCluster extends NodeRedisCommands implements RedisClusterC
     return choice[randomInt(choice.length)]!;
   }
 
-  /** Lets node-redis create a node's client, since it knows the password and how to map the Cluster's internal addresses. */
+  /**
+   * Lets node-redis create a node's client, since it knows the password and how to map the Cluster's
+   * internal addresses.
+   */
   async #clientFor(address: string): Promise<SingleClient> {
     const [, host, port] = /^(.*):(\d+)$/.exec(address)!;
     const client = await this.#discoveryClient.nodeClient({ address, host: host!, port: Number(port) });
@@ -174,7 +180,10 @@ export class NodeRedisCluster extends NodeRedisCommands implements RedisClusterC
   }
 }
 
-/** Computes a key's slot as the Redis Cluster specification defines it: the CRC16 of the hash tag, or else of the whole key. */
+/**
+ * Computes a key's slot as the Redis Cluster specification defines it: the CRC16 of the hash tag, or else of
+ * the whole key.
+ */
 function slotOf(key: string): number {
   const tag = /^[^{]*\{([^}]+)\}/.exec(key)?.[1] ?? key;
   let crc = 0;

@@ -6,7 +6,11 @@ import { NodeRedisCluster } from './cluster';
 import { NodeRedisConnection } from './connection';
 import { NodeRedisSentinels } from './sentinels';
 
-/** Opens a separate connection with the settings of the application's client. @param timeout - per connection attempt, in ms */
+/**
+ * Opens a separate connection with the settings of the application's client.
+ *
+ * @param timeout - per connection attempt, in ms
+ */
 export function connectLike(client: NodeRedisClient, timeout: number): OwnRedisClient {
   if (isCluster(client)) {
     if (!Array.isArray(client._options?.rootNodes)) throw unsupportedDriver('node-redis', 'the Cluster options');
@@ -29,7 +33,10 @@ export function connectLike(client: NodeRedisClient, timeout: number): OwnRedisC
   return connection;
 }
 
-/** Reads the key prefix from the private `_keyPrefix` field, because node-redis before 6.1 ignores the `keyPrefix` option. */
+/**
+ * Reads the key prefix from the private `_keyPrefix` field, because node-redis before 6.1 ignores the
+ * `keyPrefix` option.
+ */
 function keyPrefixOf(client: Pick<SingleClient, '_keyPrefix'>, options?: { readonly keyPrefix?: unknown }): string {
   const isFrom62 = 'sUnionCard' in client;
   if (isFrom62 && options?.keyPrefix && !client._keyPrefix) throw unsupportedDriver('node-redis', '"keyPrefix"');

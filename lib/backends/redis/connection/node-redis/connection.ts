@@ -87,7 +87,8 @@ export class NodeRedisConnection extends NodeRedisCommands implements OwnRedisCl
     const isConnected = status === 'ready' || status === 'connect';
     if (reconnect && isConnected) this.#retry();
     if (!reconnect) this.#end();
-    if (isConnected) this.#client!.destroy(); // not while connecting: node-redis 5 would leak the socket. `#connect` closes it later
+    // Do not destroy a connecting client: node-redis 5 would leak the socket. `#connect` closes it later.
+    if (isConnected) this.#client!.destroy();
   }
 
   /** Sends a command. Waits for the current connection attempt first, if there is one. */
@@ -177,7 +178,8 @@ export class NodeRedisConnection extends NodeRedisCommands implements OwnRedisCl
     const connect = (): void => {
       if (!this.#isClosed) this.#attempt = this.#connect();
     };
-    const delayFactor = 'sentinels' in this.options ? 4 : 1; // retry less often: node-redis needs 0.1 s of CPU time to query sentinels
+    // Retry less often: node-redis needs 0.1 s of CPU time to query sentinels.
+    const delayFactor = 'sentinels' in this.options ? 4 : 1;
     this.#failures++;
     systemClock.setTimeout(connect, retryStrategy(delayFactor * this.#failures)).unref?.();
   }

@@ -19,7 +19,10 @@ interface SentinelOptions {
 
 const ignore = (): void => undefined;
 
-/** Reads the options of `createSentinel()`. node-redis keeps them private, but `duplicate` passes them to the client's constructor. */
+/**
+ * Reads the options of `createSentinel()`.
+ * node-redis keeps them private, but `duplicate` passes them to the client's constructor.
+ */
 function optionsOf({ duplicate, _self, _execute }: SentinelClient): SentinelOptions {
   class Duplicate {
     readonly _self = _self;
@@ -39,7 +42,10 @@ function optionsOf({ duplicate, _self, _execute }: SentinelClient): SentinelOpti
 export class NodeRedisSentinels {
   readonly options: SentinelOptions;
   readonly #sentinels: Sentinels;
-  /** The client that all later clients are copied from. It is obtained by letting node-redis's Sentinel client find the primary once. */
+  /**
+   * The client that all later clients are copied from.
+   * It is obtained by letting node-redis's Sentinel client find the primary once.
+   */
   #template: SingleClient | undefined;
   readonly #socket = { reconnectStrategy: false, connectTimeout: 0 };
 
