@@ -22,8 +22,8 @@ export const latency: readonly Mutant[] = [
     name: 'postgres-share-checks-before-locking',
     breaks: 'The condition is checked while the row is locked.',
     file: 'backends/sql/postgres/shared.ts',
-    from: ' WHERE ${admits} RETURNING',
-    to: ' RETURNING',
+    from: 'WHERE ${admits}',
+    to: '',
     suspects: ['backends/sql/stuck-row.test.ts'],
   },
   {

@@ -69,8 +69,8 @@ export const mongodb: readonly Mutant[] = [
     name: 'mongodb-overtakes-marks',
     breaks: 'A free lock is left to an earlier waiter.',
     file: 'backends/mongodb/statements.ts',
-    from: ', shared: {} }, [',
-    to: ' }, [',
+    from: 'expiresAt: 0, shared: {} }',
+    to: 'expiresAt: 0 }',
     suspects: ['backends/mongodb/statements.test.ts'],
   },
   {

@@ -10,7 +10,7 @@ const ATTEMPT = 'backends/redis/attempt.ts';
 const FAULTS: readonly (readonly [name: string, breaks: string, file: string, from: string, to: string])[] = [
   ['grace-grants-while-closed', 'A new primary grants no lock while a member is missing.', MEMBERSHIP, '!NEEDS_ALL_LOCKS.has(operation)', 'true'],
   ['grace-restores-nothing', 'A process restores its locks before it joins.', MEMBERSHIP, 'await this.settings.restoreLocks();', 'await null;'],
-  ['grace-trusts-old-primary', 'Only a confirmed primary is used.', MEMBERSHIP, 'if (needsNoConfirmation || (', 'if (true || ('],
+  ['grace-trusts-old-primary', 'Only a confirmed primary is used.', MEMBERSHIP, 'if (needsNoConfirmation) {', 'if (true) {'],
   ['grace-renews-while-contested', 'No lease is renewed while an old primary may grant it.', MEMBERSHIP, "operation.startsWith('renew')", 'false'],
   ['grace-accepts-late-grant', 'A grant counts only while its server is confirmed.', ATTEMPT, 'isPrimary === false', 'isPrimary === null'],
   ['grace-release-grants', 'A release grants nothing while a member is missing.', 'backends/redis/batcher.ts', 'operation.isRelease && this', 'false && this'],

@@ -93,8 +93,8 @@ export const sql: readonly Mutant[] = [
     name: 'mysql-overtakes-marks',
     breaks: "MySQL's single-statement acquisition leaves a free lock to an earlier waiter.",
     file: 'backends/sql/mysql/lease.ts',
-    from: ' AND shared IS NULL) OR holder',
-    to: ') OR holder',
+    from: 'AND shared IS NULL',
+    to: '',
     suspects: ['backends/sql/lease-order.test.ts'],
   },
   {
@@ -141,8 +141,8 @@ export const sql: readonly Mutant[] = [
     name: 'postgres-releases-any-holder',
     breaks: 'A late release does not free the lock of the next holder.',
     file: 'backends/sql/postgres/lease.ts',
-    from: 'key = $2 AND holder = $3 AND',
-    to: 'key = $2 AND $3::text IS NOT NULL AND',
+    from: 'AND holder = $3',
+    to: 'AND $3::text IS NOT NULL',
     suspects: ['backends/sql/postgres/conformance-lease.test.ts'],
   },
   {
@@ -365,8 +365,8 @@ export const sql: readonly Mutant[] = [
     name: 'batch-release-waits-for-stuck-row',
     breaks: 'A stuck row does not delay the other releases of its batch.',
     file: 'backends/sql/postgres/lease.ts',
-    from: 'v.holder FOR NO KEY UPDATE SKIP LOCKED',
-    to: 'v.holder FOR NO KEY UPDATE',
+    from: 'v.holder\n          FOR NO KEY UPDATE SKIP LOCKED',
+    to: 'v.holder\n          FOR NO KEY UPDATE',
     suspects: ['backends/sql/postgres/lease-batches.test.ts'],
   },
   {
@@ -381,8 +381,8 @@ export const sql: readonly Mutant[] = [
     name: 'batch-takes-held-row',
     breaks: 'A batch does not take a row that another process has just taken.',
     file: 'backends/sql/postgres/lease.ts',
-    from: "WHERE ${isFree('excluded.holder')} RETURNING",
-    to: 'RETURNING',
+    from: "WHERE ${isFree('excluded.holder')}",
+    to: '',
     suspects: ['backends/sql/postgres/lease-batches.test.ts'],
   },
   {

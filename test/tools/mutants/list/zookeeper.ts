@@ -5,8 +5,8 @@ export const zookeeper: readonly Mutant[] = [
     name: 'zookeeper-deadline-from-reply',
     breaks: 'The deadline of a session counts from before its heartbeat was sent.',
     file: 'backends/zookeeper/session-lease.ts',
-    from: 'shift()!.sentAt',
-    to: 'shift()!.answeredAt',
+    from: 'reported.sentAt',
+    to: 'reported.answeredAt',
     suspects: ['backends/zookeeper/unit/session-lease.test.ts'],
   },
   {
@@ -141,8 +141,8 @@ export const zookeeper: readonly Mutant[] = [
     name: 'zookeeper-burst-stale-listing',
     breaks: 'A caller only gets a listing that was requested after its node.',
     file: 'backends/zookeeper/listings.ts',
-    from: '(pending.next ??= pending.last!.then(sendNext, sendNext))',
-    to: 'pending.last!',
+    from: 'pending.next ??= pending.last!.then(sendNext, sendNext);\n      listing = pending.next;',
+    to: 'listing = pending.last!;',
     suspects: ['backends/zookeeper/unit/listings.test.ts'],
   },
   {
