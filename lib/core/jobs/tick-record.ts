@@ -153,7 +153,7 @@ export function markerCall(key: string, { time, next, period }: Tick, markers: M
         () => false,
         (error: unknown) => {
           if (error instanceof LockTimeoutError) return true; // another call has set the marker
-          return Promise.reject(error as Error);
+          return Promise.reject(error);
         },
       );
     },
