@@ -5,9 +5,11 @@ import { median } from '../statistics.mjs';
 
 const CONNECTIONS = 32;
 
-/** Compares a Nest route without a lock in applications with and without `LockModule`. */
-export const unlockedRoute = (bench, row) =>
-  compare(bench, { ...row, libraries: ['unlocked', 'no-lock', 'no-interceptor'], plan: bench.plan.unlockedRoute });
+/** Compares a Nest route without a lock in applications with and without `LockModule`, and the baseline with itself. */
+export function unlockedRoute(bench, row) {
+  const libraries = ['unlocked', 'no-lock', 'no-interceptor', 'control'];
+  return compare(bench, { ...row, libraries, plan: bench.plan.unlockedRoute });
+}
 
 /** Compares a Nest route that locks a new key per request with the same route under murlock, and without a lock. */
 export const route = (bench, row) =>
