@@ -4,7 +4,7 @@ import { redisBackend } from 'nestlock/redis';
 import { serve } from '../nest/support';
 import { type RedisServer, startRedis } from '../support/servers/redis';
 import { until } from '../support/servers/until';
-import { readPage } from './pages';
+import { blockWith } from './pages';
 import { run } from './run';
 
 let redis: RedisServer;
@@ -14,7 +14,7 @@ beforeAll(async () => {
 afterAll(() => redis?.stop());
 
 it('docs/guide/health.md: up, down while the store is down, and up again', async () => {
-  const { HealthController } = await run(readPage('docs/guide/health.md').blocks[0]!);
+  const { HealthController } = await run(blockWith('docs/guide/health.md', 'HealthController'));
   const backend = redisBackend({ url: redis.url, commandTimeout: '5s' });
   const { app, url } = await serve({
     imports: [TerminusModule.forRoot({ logger: false }), LockModule.forRoot({ backend })],

@@ -133,6 +133,13 @@ it("redlock shares a lock through nestlock's full Redis key, in both directions"
   expect(await mostInside(section, withNestlock, withFullKey)).toBe(1);
 });
 
+it('the first example locks its order', async () => {
+  const locks = newService();
+  const send = async () => locks.current()?.keys;
+  const { sendOrder } = await run(blockWith(GUIDE, 'sendOrder'), { context: { locks, send } });
+  expect(await sendOrder('7')).toEqual(['order:7']);
+});
+
 it('a cooldown ends after minHold, whereas an unreleased lock is renewed', async () => {
   const clock = new FakeClock();
   const backend = new TestLockBackend({ clock });

@@ -11,15 +11,18 @@ import {
 } from 'nestlock';
 import { LockTestingModule, TestLockBackend } from 'nestlock/testing';
 import { boot, serve } from '../nest/support';
-import { readPage } from './pages';
+import { blockWith, readPage } from './pages';
 import { expectAllToHaveRun, run } from './run';
 import { recordSubscriptions } from './subscriptions';
+
+const GUIDE = 'docs/guide/prometheus.md';
+const [lossAlert, jobAlert] = readPage(GUIDE).blocks.filter(({ lang }) => lang === 'yaml');
 
 afterAll(recordSubscriptions());
 
 it('the metrics route reports waits, timeouts, outages, lost locks and ticks, each with a name', async () => {
-  const { MetricsController } = await run(readPage('docs/guide/prometheus.md').blocks[0]!);
-  const { HealthController } = await run(readPage('docs/guide/health.md').blocks[0]!);
+  const { MetricsController } = await run(blockWith(GUIDE, 'MetricsController'));
+  const { HealthController } = await run(blockWith('docs/guide/health.md', 'HealthController'));
   const { app, url } = await serve({
     imports: [LockTestingModule.forRoot({ waitTimeout: 0 }), TerminusModule.forRoot({ logger: false })],
     controllers: [MetricsController, HealthController],
@@ -27,7 +30,8 @@ it('the metrics route reports waits, timeouts, outages, lost locks and ticks, ea
   const [locks, backend] = [app.get(LockService), app.get(TestLockBackend)];
   const scrape = async () => (await (await fetch(`${url}/metrics`)).text()).split('\n');
   const report = (work: () => unknown = () => 1) => locks.run('report', work, { label: 'report' });
-  expect(await scrape()).toContain('nestlock_lost_total 0');
+  const lossCounter = /nestlock_\w+/.exec(lossAlert!.text)![0];
+  expect(await scrape()).toContain(`${lossCounter} 0`);
 
   await fetch(`${url}/health/ready`);
   await locks.run('anonymous', () => 1);
@@ -62,7 +66,7 @@ it('the metrics route reports waits, timeouts, outages, lost locks and ticks, ea
   const now = jest.spyOn(Date, 'now').mockReturnValue(Date.UTC(2027, 0, 4, 3));
   await Promise.all(jobs.map((job) => job.send()));
   now.mockRestore();
-  const series = /nestlock_job_\w+{.*?}/.exec(readPage('docs/guide/prometheus.md').blocks[1]!.text)![0];
+  const series = /nestlock_job_\w+{.*?}/.exec(jobAlert!.text)![0];
   expect((await scrape()).filter((line) => line.includes('nightly-report') && !line.includes('_wait_')).sort()).toEqual(
     [
       `${series} ${Date.UTC(2027, 0, 4, 3) / 1_000}`,

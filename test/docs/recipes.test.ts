@@ -1,16 +1,18 @@
 import { Cache, CacheModule } from '@nestjs/cache-manager';
-import { BullModule } from '@nestjs/bullmq';
+import { BullModule, getQueueToken } from '@nestjs/bullmq';
 import { Queue, QueueEvents } from 'bullmq';
 import { LockModule, type LockModuleOptions, LockService, LockTimeoutError, LockUnavailableError } from 'nestlock';
 import { redisBackend } from 'nestlock/redis';
+import { TestLockBackend } from 'nestlock/testing';
 import { boot, closeLater, contended, gate, serve } from '../nest/support';
 import { startProxy } from '../support/servers/proxy';
 import { type RedisServer, startRedis } from '../support/servers/redis';
 import { until } from '../support/servers/until';
-import { readPage } from './pages';
+import { blockWith, readPage } from './pages';
 import { expectAllToHaveRun, run } from './run';
 
-const { blocks } = readPage('docs/guide/recipes.md');
+const GUIDE = 'docs/guide/recipes.md';
+const { blocks } = readPage(GUIDE);
 
 let redis: RedisServer;
 beforeAll(async () => {
@@ -154,6 +156,36 @@ it('BullMQ: jobs of one customer do not overlap, and do not block those of other
   }
 });
 
+it('BullMQ: a job whose attempt fails in an outage of the lock store is retried', async () => {
+  const send = jest.fn();
+  const InvoiceProcessor = await recipe('InvoiceProcessor', { send });
+  const { invoiceQueue } = await run(blockWith(GUIDE, 'invoiceQueue'));
+  const backend = new TestLockBackend();
+  const connection = { host: redis.host, port: redis.port };
+  const app = await boot({
+    imports: [LockModule.forRoot({ backend }), BullModule.forRoot({ connection, prefix: 'outage' }), invoiceQueue],
+    providers: [InvoiceProcessor],
+  });
+  const queue = app.get<Queue>(getQueueToken('invoices'));
+
+  backend.goDown();
+  const { id } = await queue.add('send', { customerId: 'a' });
+  await until('a failed attempt', async () => (await queue.getJob(id!))!.attemptsMade > 0);
+  expect(send).not.toHaveBeenCalled();
+
+  backend.comeUp();
+  await until('the retry', () => send.mock.calls.length === 1, 60_000);
+});
+
+it('ticket: the request releases its lock if detach() fails', async () => {
+  const { ExportService } = await run(blockWith(GUIDE, 'class ExportService '));
+  const locks = (await boot({ imports: [locked()] })).get(LockService);
+  jest.spyOn(locks, 'detach').mockRejectedValue(new LockUnavailableError('The store is too slow'));
+
+  await expect(new ExportService(locks).start('8')).rejects.toThrow('The store is too slow');
+  expect(await locks.run('document:8', () => 'acquired')).toBe('acquired');
+});
+
 it('ticket: the lock of a request lasts until its job has ended, though a worker dies and a try fails', async () => {
   const block = blocks.find(({ text }) => text.includes('class ExportService '));
   const quickly = "@Processor('exports', { stalledInterval: 500 })";
@@ -206,7 +238,7 @@ it('ticket: the lock of a request lasts until its job has ended, though a worker
 it('webhook: an event that arrives three times ships once', async () => {
   const shipped: string[] = [];
   let isWaiting = false;
-  void contended('nestlock:payment-event:evt_1').then(() => (isWaiting = true));
+  void contended('nestlock:ship-on-payment:evt_1').then(() => (isWaiting = true));
   const ship = async ({ orderId }: { orderId: string }) => {
     shipped.push(orderId);
     await until('the other', () => isWaiting || shipped.length > 1);
@@ -222,6 +254,20 @@ it('webhook: an event that arrives three times ships once', async () => {
   expect(await Promise.all([post(0), post(1)])).toEqual([200, 200]);
   expect(await post(0)).toBe(200);
   expect(shipped).toEqual(['7']);
+});
+
+it('webhook: a second handler of the same event runs only if its key names another operation', async () => {
+  const handled: string[] = [];
+  const receive = async (name: string, replace: Record<string, string> = {}) => {
+    const PaymentWebhook = await recipe('PaymentWebhook', { ship: () => handled.push(name) }, replace);
+    const app = await boot({ imports: [locked()], controllers: [PaymentWebhook] });
+    await app.get(PaymentWebhook).receive({ id: 'evt_2', orderId: '7' });
+  };
+
+  await receive('shipping');
+  await receive('billing with the same key');
+  await receive('billing', { 'ship-on-payment': 'bill-on-payment' });
+  expect(handled).toEqual(['shipping', 'billing']);
 });
 
 expectAllToHaveRun('recipes');

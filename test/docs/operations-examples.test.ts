@@ -1,0 +1,306 @@
+// Runs the blocks that are marked `<!-- run: operations example -->`, in the guides to errors, events, shutdown, health
+// checks, leader election and one machine.
+import { subscribe, unsubscribe } from 'node:diagnostics_channel';
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { Processor, WorkerHost, getQueueToken } from '@nestjs/bullmq';
+import { type INestApplication, Injectable, type Type } from '@nestjs/common';
+import { Queue } from 'bullmq';
+import { type LockEvent, LockModule, LockService, LockTimeoutError, LockUnavailableError } from 'nestlock';
+import { redisBackend } from 'nestlock/redis';
+import { DataSource } from 'typeorm';
+import { boot, closeLater, gate, log, moduleOf, serve, settle, withBackend } from '../nest/support';
+import { nonEmpty } from '../support/non-empty';
+import { type PostgresServer, startPostgres } from '../support/servers/postgres';
+import { type RedisServer, startRedis } from '../support/servers/redis';
+import { until } from '../support/servers/until';
+import { allPages, blockWith } from './pages';
+import { run } from './run';
+
+let redis: RedisServer;
+let postgres: PostgresServer;
+const folder = mkdtempSync(join(tmpdir(), 'nestlock-operations-'));
+
+beforeAll(async () => {
+  [redis, postgres] = await Promise.all([startRedis(), startPostgres()]);
+});
+afterEach(() => jest.restoreAllMocks());
+afterAll(async () => {
+  await Promise.all([redis, postgres].map((server) => server?.stop()));
+  rmSync(folder, { recursive: true });
+});
+
+/** The locations of the blocks that the tests have run. */
+const ran = new Set<string>();
+
+/** Runs the block of a guide that contains `text`, and returns its exports. */
+function load(guide: string, text: string, replace: Record<string, string> = {}) {
+  const block = blockWith(`docs/guide/${guide}.md`, text);
+  ran.add(block.where);
+  return run(block, { replace });
+}
+
+/** Loads a class of a guide, and overrides its methods with those in `work`. */
+async function classOf(guide: string, name: string, work: object, replace?: Record<string, string>): Promise<Type> {
+  const type = (await load(guide, `class ${name} `, replace))[name] as Type;
+  Object.assign(type.prototype as object, work);
+  return type;
+}
+
+/** Creates a `LockModule` with its own backend, as if each application were a separate process. */
+const locked = () => LockModule.forRoot({ backend: redisBackend({ url: redis.url, commandTimeout: '1m' }) });
+
+/** A step of an example's work, which blocks until the test lets it finish. */
+class Step {
+  readonly notes: string[] = [];
+  readonly #finish = gate();
+
+  readonly work = async (): Promise<void> => {
+    this.notes.push('step starts');
+    await this.#finish.passed;
+    await settle();
+    this.notes.push('step ends');
+  };
+
+  readonly started = () => until('the first step', () => this.notes.length > 0);
+
+  /** Closes the application, and lets the step finish only after the shutdown has begun. */
+  async finishDuringShutdownOf(app: INestApplication): Promise<void> {
+    const resign = jest.spyOn(app.get(LockService), 'resign');
+    const closed = app.close();
+    await until('the shutdown', () => resign.mock.calls.length > 0);
+    await settle();
+
+    this.#finish.open();
+    await closed;
+  }
+}
+
+/** Boots the provider in a module that imports a database, which closes in `onModuleDestroy`. */
+function bootWithDatabase(provider: Type, { notes }: Step): Promise<INestApplication> {
+  @Injectable()
+  class Database {
+    onModuleDestroy() {
+      notes.push('database closes');
+    }
+  }
+  const feature = moduleOf({ imports: [moduleOf({ providers: [Database] })], providers: [provider] });
+  return boot({ imports: [locked(), feature] });
+}
+
+describe('errors.md', () => {
+  async function start(charge: () => unknown) {
+    const PaymentService = await classOf('errors', 'PaymentService', { charge }, { "'2s'": '0' });
+    const { backend, locks } = withBackend();
+    const app = await boot({ imports: [locks], providers: [PaymentService] });
+    return { backend, payments: app.get(PaymentService) };
+  }
+
+  it('a busy lock is reported, and an outage is rethrown', async () => {
+    const charge = jest.fn();
+    const { backend, payments } = await start(charge);
+    expect(await payments.pay('7')).toBe('paid');
+
+    await backend.holdElsewhere('order:8');
+    expect(await payments.pay('8')).toBe('busy');
+
+    backend.goDown();
+    await expect(payments.pay('9')).rejects.toThrow(LockUnavailableError);
+    backend.comeUp();
+    expect(charge.mock.calls).toEqual([['7']]);
+  });
+
+  it('the timeout of an inner lock is rethrown', async () => {
+    const { backend, payments } = await start(function (this: { locks: LockService }) {
+      return this.locks.run('account:1', () => undefined, { waitTimeout: 0 });
+    });
+    await backend.holdElsewhere('account:1');
+    await expect(payments.pay('7')).rejects.toThrow(LockTimeoutError);
+  });
+});
+
+it('events.md: an event can be logged as JSON', async () => {
+  const { toLogLine } = await load('events', 'toLogLine');
+  const locks = (await boot({ imports: [locked()] })).get(LockService);
+  const events: LockEvent[] = [];
+  const record = (event: unknown) => void events.push(event as LockEvent);
+
+  subscribe('nestlock:acquire', record);
+  const token = await locks.run('logged', (lock) => lock.fencingToken);
+  unsubscribe('nestlock:acquire', record);
+
+  const line: unknown = JSON.parse(toLogLine('acquired', events[0]));
+  expect(line).toMatchObject({ message: 'acquired', key: 'nestlock:logged', fence: String(token) });
+});
+
+describe('graceful-shutdown.md', () => {
+  it('in the documented import order, a running job keeps its locks and a critical section its DataSource', async () => {
+    const { AppModule } = await load('graceful-shutdown', 'TypeOrmModule', {
+      'process.env.DATABASE_URL': `'${postgres.url}'`,
+      "'redis://localhost:6379'": `{ url: '${redis.url}', commandTimeout: '1m' }`,
+      "host: 'localhost', port: 6379": `host: '${redis.host}', port: ${redis.port}`,
+    });
+    const jobStarted = gate();
+    const workerCloses = gate();
+    const lockModuleCloses = gate();
+    let jobResult: unknown;
+
+    @Processor('invoices')
+    class Invoices extends WorkerHost {
+      constructor(private readonly locks: LockService) {
+        super();
+      }
+
+      async process() {
+        jobStarted.open();
+        await workerCloses.passed;
+        jobResult = await this.locks.run('invoice', () => 'locked').catch(String);
+      }
+    }
+    const app = await boot({ imports: [AppModule], providers: [Invoices] });
+    const locks = app.get(LockService);
+    const { worker } = app.get(Invoices);
+    const dataSource = app.get(DataSource);
+    onCall(worker, 'close', workerCloses.open);
+    onCall(locks, 'close', lockModuleCloses.open);
+
+    await app.get<Queue>(getQueueToken('invoices')).add('send', {});
+    await jobStarted.passed;
+    const lock = await locks.acquire('checkout');
+    const section = lockModuleCloses.passed.then(() => dataSource.query('SELECT 1 AS one')).catch(String);
+    void section.then(() => lock.release());
+
+    await app.close();
+    expect([jobResult, await section]).toEqual(['locked', [{ one: 1 }]]);
+  });
+
+  /** Calls `listener` whenever the method is called. */
+  function onCall(object: { close(): Promise<void> }, method: 'close', listener: () => void): void {
+    const original = object[method].bind(object);
+    object[method] = () => {
+      listener();
+      return original();
+    };
+  }
+
+  it('background work finishes its batch before the database closes', async () => {
+    const step = new Step();
+    const SearchIndexer = await classOf('graceful-shutdown', 'SearchIndexer', { indexBatch: step.work });
+    const app = await bootWithDatabase(SearchIndexer, step);
+    await step.started();
+
+    await step.finishDuringShutdownOf(app);
+    expect(step.notes).toEqual(['step starts', 'step ends', 'database closes']);
+  });
+
+  it("shutdownTimeout has not started in the application's own beforeApplicationShutdown", async () => {
+    const notes: string[] = [];
+    const hook = { provide: 'hook', useValue: { beforeApplicationShutdown: () => notes.push('own hook') } };
+    const app = await boot({ imports: [locked()], providers: [hook] });
+    jest.spyOn(app.get(LockService), 'drain').mockImplementationOnce(() => void notes.push('timeout starts'));
+
+    await app.close();
+    expect(notes).toEqual(['own hook', 'timeout starts']);
+  });
+
+  it('a long-lived lock is released at shutdown, and its holder is notified', async () => {
+    const disconnect = jest.fn();
+    const DeviceService = await classOf('graceful-shutdown', 'DeviceService', { disconnect });
+    const app = await boot({ imports: [locked()], providers: [DeviceService] });
+    const other = (await boot({ imports: [locked()] })).get(LockService);
+    await app.get(DeviceService).reserve('7');
+    expect(await other.tryAcquire('device:7')).toBeNull();
+
+    await app.close();
+    expect(disconnect.mock.calls).toEqual([['7']]);
+    expect(await other.run('device:7', () => 'acquired')).toBe('acquired');
+  });
+});
+
+it('health.md: without Terminus, the route passes while the lock is busy, and fails in an outage', async () => {
+  const { ReadyController } = await load('health', 'ReadyController');
+  const { backend, locks } = withBackend();
+  const { url } = await serve({ imports: [locks], controllers: [ReadyController] });
+  const status = async () => (await fetch(`${url}/ready`)).status;
+  expect(await status()).toBe(200);
+
+  await backend.holdElsewhere('health');
+  expect(await status()).toBe(200);
+
+  backend.goDown();
+  expect(await status()).toBe(503);
+  backend.comeUp();
+});
+
+describe('leadership.md', () => {
+  /** Shuts the leader down during a step, and expects that it starts no further step before it releases its lock. */
+  async function expectCleanHandover(leader: INestApplication, step: Step): Promise<void> {
+    const onRelease = () => void step.notes.push('lock released');
+    subscribe('nestlock:release', onRelease);
+    await step.finishDuringShutdownOf(leader);
+    unsubscribe('nestlock:release', onRelease);
+
+    expect(step.notes).toEqual(['step starts', 'step ends', 'lock released']);
+    expect(log.warnings).toEqual([]);
+  }
+
+  it('a consumer finishes its job before it releases the lock, and the next leader continues', async () => {
+    const step = new Step();
+    const replace = { "host: 'localhost', port: 6379": `host: '${redis.host}', port: ${redis.port}` };
+    const ImportConsumer = await classOf('leadership', 'ImportConsumer', { handle: step.work }, replace);
+    const queue = closeLater(new Queue('imports', { connection: { host: redis.host, port: redis.port } }));
+    await queue.add('first', {});
+    const second = await queue.add('second', {});
+    const leader = await boot({ imports: [locked()], providers: [ImportConsumer] });
+    await step.started();
+
+    await expectCleanHandover(leader, step);
+
+    await boot({ imports: [locked()], providers: [ImportConsumer] });
+    await until('the second job', () => second.isCompleted());
+  });
+
+  it('a timer finishes its step before it releases the lock, and drops the ticks that were due', async () => {
+    const step = new Step();
+    const PricePoller = await classOf('leadership', 'PricePoller', { fetchPrices: step.work }, { '5_000': '1' });
+    const leader = await boot({ imports: [locked()], providers: [PricePoller] });
+    await step.started();
+    const startedAt = performance.now();
+    await until('further ticks to be due', () => performance.now() > startedAt + 5);
+
+    await expectCleanHandover(leader, step);
+  });
+
+  it('the leader finishes its step before the database closes', async () => {
+    const step = new Step();
+    const OutboxRelay = await classOf('leadership', 'OutboxRelay', { publishNext: step.work });
+    const app = await bootWithDatabase(OutboxRelay, step);
+    await step.started();
+
+    await step.finishDuringShutdownOf(app);
+    expect(step.notes).toEqual(['step starts', 'step ends', 'database closes']);
+  });
+});
+
+it('one-machine.md: of two applications that share the file, one runs the tick', async () => {
+  const send = jest.fn();
+  const start = async () => {
+    const { AppModule, ReportJob } = await load('one-machine', 'sqliteBackend', {
+      "'/var/lib/shop/locks.db'": JSON.stringify(join(folder, 'locks.db')),
+      'async send() {}': 'async send() { this.onSend(); }',
+    });
+    return Object.assign((await boot(AppModule)).get(ReportJob), { onSend: send });
+  };
+  const jobs = [await start(), await start()];
+
+  jest.spyOn(Date, 'now').mockReturnValue(Date.UTC(2027, 0, 4, 3, 0));
+  await Promise.all(jobs.map((job) => job.send()));
+  expect(send).toHaveBeenCalledTimes(1);
+});
+
+it('every marked block is run', () => {
+  const blocks = allPages().flatMap((page) => page.blocks);
+  const marked = blocks.filter(({ notes }) => notes.get('run') === 'operations example');
+  expect(nonEmpty(marked, 'a marked block').filter(({ where }) => !ran.has(where))).toEqual([]);
+});
