@@ -8,6 +8,7 @@ export declare class Account {
 export declare const locks: LockService;
 export declare const dataSource: DataSource;
 export declare const id: string;
+export declare const paymentId: string;
 export declare const amount: number;
 
 /** The part of Prisma's client that the examples use. */

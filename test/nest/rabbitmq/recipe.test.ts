@@ -91,7 +91,7 @@ async function expectAllSettled(app: { close(): Promise<void> }): Promise<void> 
 
 it('messages for a busy lock are requeued, and duplicates are acknowledged without running', async () => {
   const app = await consume(await recipe());
-  const holder = await app.get(LockService).acquire('order:7');
+  const holder = await app.get(LockService).acquire('ship:7');
   publish(...Array<string>(2 * PREFETCH).fill('7'));
   await until('more rejections than the prefetch count', () => requeued(/LockTimeoutError/) > PREFETCH);
   await holder.release();
@@ -127,7 +127,7 @@ it('a message whose work fails is rejected, and does not return', async () => {
 it('after a shutdown during the work, another instance settles the redelivered messages without repeating the work', async () => {
   const [started, end] = [gate(), gate()];
   const first = await consume(await recipe(() => (started.open(), end.passed)));
-  const isWaiting = contended(`${queue}:order:7`);
+  const isWaiting = contended(`${queue}:ship:7`);
   publish('7', '7');
   await Promise.all([started.passed, isWaiting]);
   const closing = first.close();

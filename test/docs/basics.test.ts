@@ -1,0 +1,178 @@
+// Runs the examples of the guides that a new user reads first.
+import { LockService, LockTimeoutError } from 'nestlock';
+import { boot, serve } from '../nest/support';
+import { nonEmpty } from '../support/non-empty';
+import { example, keysOf, load, locked, printed, provided, redis, serveText, service } from './examples';
+import { readPage } from './pages';
+import { expectAllToHaveRun, runSync } from './run';
+
+describe('set-up.md', () => {
+  it.each(["prefix: 'shop:'", 'useFactory', 'useClass', "instance: 'ledger'"])('boots with %s', async (text) => {
+    process.env['REDIS_URL'] = redis.url;
+    const { AppModule, AccountService } = await load(example('set-up', text));
+    const app = await boot({ imports: [AppModule], providers: AccountService ? [AccountService] : [] });
+    expect(await app.get(LockService).run('k', (lock) => lock.held)).toBe(true);
+    if (AccountService) expect(await keysOf(() => app.get<any>(AccountService).close('7'))).toEqual(['account:7']);
+  });
+
+  it('a method has its own ttl', async () => {
+    const printTtl = 'async importCatalogue() { console.log((await this.inspect()).holders[0].remainingTime); }';
+    const { ImportService } = await load(example('set-up', 'ImportService'), {
+      'async importCatalogue() {}': printTtl,
+    });
+    const imports = await provided(ImportService);
+    imports.inspect = () => service().inspect('catalogue');
+
+    await imports.importCatalogue();
+
+    expect(Number(printed[0])).toBeLessThanOrEqual(10_000);
+  });
+
+  it('the banner of a bundle is text', async () => {
+    // test/package/with-drivers.test.ts builds real bundles with this banner.
+    await load(example('set-up', 'const banner'));
+  });
+});
+
+describe('decorator.md', () => {
+  it('a route locks its order, and responds with 423 while the order is busy', async () => {
+    const { OrdersController } = await load(example('decorator', 'OrdersController'));
+    const { url } = await serve({ imports: [locked({ waitTimeout: 0 })], controllers: [OrdersController] });
+    const pay = (id: string) => fetch(`${url}/orders/${id}/payments`, { method: 'POST' });
+    await service().acquire('order:8', { onShutdown: 'release' });
+
+    expect(await (await pay('7')).json()).toEqual({ paid: '7' });
+    expect((await pay('8')).status).toBe(423);
+  });
+
+  it('each option has the effect that its comment describes', async () => {
+    const { OrderService } = await load(example('decorator', 'OrderService'), {
+      'async ship(id: string) {}': 'async ship(id: string) { return id; }',
+      'async reindex() {}': 'async reindex() { return true; }',
+    });
+    const orders = await provided(OrderService, { waitTimeout: 0 });
+    const other = service();
+
+    expect(await keysOf(() => orders.cancel('7'))).toEqual(['order:7']);
+    expect(await keysOf(() => orders.print('8'))).toEqual(['invoice-printer']);
+    expect([await orders.ship('7'), await orders.ship('7')]).toEqual(['7', undefined]);
+    expect(await orders.reindex()).toBe(true);
+    expect(await other.run('search-index', () => orders.reindex())).toBeUndefined();
+    expect(await orders.prices()).toEqual([1, 2, 3]);
+    expect(await other.run('price-list', () => orders.prices())).toEqual([]);
+  });
+
+  it('keys come from a template or a function', async () => {
+    const { BankService } = await load(example('decorator', 'BankService'));
+    const bank = await provided(BankService);
+
+    expect(await keysOf(() => bank.close({ id: 'a' }))).toEqual(['account:a']);
+    expect(await keysOf(() => bank.transfer({ id: 'b' }, { id: 'a' }, 5))).toEqual(['account:a', 'account:b']);
+  });
+
+  it("a reentrant method joins its caller's lock, and acquires the lock when it is called on its own", async () => {
+    const { AppModule, CartService } = await load(example('decorator', 'CartService'));
+    const carts = (await boot(AppModule)).get(CartService);
+
+    expect(await keysOf(() => carts.checkout('7'))).toEqual(['cart:7']);
+    expect(await keysOf(() => carts.recalculate('8'))).toEqual(['cart:8']);
+  });
+
+  it('a method knows its lock', async () => {
+    const { ReportService } = await load(example('decorator', 'ReportService'), {
+      'https://reports.example': await serveText('the report'),
+    });
+    const reports = await provided(ReportService);
+    expect(await reports.build('7')).toBe('the report');
+  });
+});
+
+it('keys.md: an order locks its products', async () => {
+  const { OrderService } = await load(example('keys', 'OrderService'));
+  const orders = await provided(OrderService);
+  const items = ['a', 'b'].map((productId) => ({ productId, quantity: 1 }));
+  expect(await keysOf(() => orders.reserve({ id: '7', items }))).toEqual(['product:a', 'product:b']);
+});
+
+it('keys.md: any URL can be locked by its hash', async () => {
+  const { Crawler } = await load(example('keys', 'Crawler'));
+  const crawler = await provided(Crawler);
+  const url = `/items?page=null#${'x'.repeat(2_000)}`;
+  expect(await keysOf(() => crawler.crawl(url))).toEqual([expect.stringMatching(/^crawl:[\da-f]{64}$/)]);
+});
+
+it('keys.md: with a key for each operation, an order is shipped once and billed once', async () => {
+  const { FulfilmentService } = await load(example('keys', 'FulfilmentService'), {
+    'async ship(id: string) {}': "async ship(id: string) { console.log('shipped'); }",
+    'async bill(id: string) {}': "async bill(id: string) { console.log('billed'); }",
+  });
+  const instances = [await provided(FulfilmentService), await provided(FulfilmentService)];
+
+  for (const fulfilment of instances) {
+    await fulfilment.ship('7');
+    await fulfilment.bill('7');
+  }
+
+  expect(printed).toEqual(['shipped', 'billed']);
+});
+
+it("keys.md: a refund needs the order's lock, and succeeds only once", async () => {
+  const { RefundService } = await load(example('keys', 'RefundService'), {
+    'async refund(id: string) {}': "async refund(id: string) { console.log('refunded'); }",
+  });
+  const refunds = await provided(RefundService, { waitTimeout: 0 });
+
+  await service().run('order:7', () => expect(refunds.refund('7')).rejects.toThrow(LockTimeoutError));
+  await refunds.refund('7');
+  await refunds.refund('7');
+
+  expect(printed).toEqual(['refunded']);
+});
+
+describe('service.md', () => {
+  const work = async () => 'done';
+
+  it.each(['tryRun', 'tryAcquire', 'locks.once', "mode: 'shared'", 'locks.detach'])('%s', async (text) => {
+    const locks = service();
+    await load(example('service', text), {}, { context: { locks, work } });
+    expect(printed).toEqual(text === 'tryRun' ? ['done'] : []);
+    for await (const { key } of locks.list()) throw new Error(`${key} is still held`);
+  });
+
+  it('the service can be injected', async () => {
+    const { InvoiceService } = await load(example('service', 'InvoiceService'));
+    const invoices = await provided(InvoiceService);
+
+    expect(await keysOf(() => invoices.issue('ada'))).toEqual(['invoice-number']);
+  });
+
+  it('a loop runs while its lock is held', async () => {
+    const replace = { 'https://catalogue.example': await serveText('a page') };
+    await load(example('service', 'assertHeld'), replace, { context: { locks: service() } });
+
+    expect(printed).toEqual(['a page', 'a page', 'a page']);
+  });
+
+  it('who holds a lock, and how to end it', async () => {
+    const lock = await service().acquire('report:7', { label: 'somebody' });
+    const locks = service();
+    await load(example('service', 'locks.inspect'), {}, { context: { locks } });
+    expect(printed).toEqual([
+      expect.stringMatching(/^somebody \(exclusive\) for another \d+ ms$/),
+      '0 waiting',
+      'report:7 somebody',
+    ]);
+    await locks.run('report:7', () => undefined, { waitTimeout: 0 });
+    await lock.release();
+  });
+});
+
+describe('testing.md', () => {
+  const blocks = readPage('docs/guide/testing.md').blocks.filter(({ lang }) => lang === 'ts');
+  const { TicketService } = runSync(example('testing', 'class TicketService'));
+  // Each code block of the guide is itself a test file, so running the block declares its tests.
+  for (const block of nonEmpty(blocks, 'a ts block'))
+    describe(`line ${block.line}`, () => void runSync(block, { context: { TicketService } }));
+});
+
+expectAllToHaveRun('set-up', 'decorator', 'keys', 'service', 'testing');

@@ -1,0 +1,94 @@
+import { Module } from '@nestjs/common';
+import { ClsPluginTransactional, TransactionHost } from '@nestjs-cls/transactional';
+import { TransactionalAdapterTypeOrm } from '@nestjs-cls/transactional-adapter-typeorm';
+import { getLockServiceToken, type LockService } from 'nestlock';
+import { ClsModule } from 'nestjs-cls';
+import { DataSource, EntitySchema } from 'typeorm';
+import { boot } from '../nest/support';
+import { example, keysOf, load, locked, postgres, toClose } from './examples';
+import { expectAllToHaveRun } from './run';
+
+class Account {
+  id!: string;
+  balance!: number;
+}
+const columns = { id: { type: String, primary: true }, balance: { type: Number } } as const;
+const entity = new EntitySchema({ name: 'account', target: Account, columns });
+let dataSource: DataSource;
+
+beforeEach(async () => {
+  dataSource = new DataSource({ type: 'postgres', url: postgres.url, entities: [entity], synchronize: true });
+  await dataSource.initialize();
+  toClose.push(() => dataSource.destroy());
+  await dataSource.manager.save(Account, { id: '7', balance: 100 });
+});
+const balance = async () => (await dataSource.manager.findOneByOrFail(Account, { id: '7' })).balance;
+
+/** A minimal fake of Prisma's client. test/backends/sql/orms.test.ts uses the real client. */
+const prisma = {
+  $transaction: (work: (tx: object) => Promise<unknown>) =>
+    dataSource.transaction((manager) =>
+      work({
+        $queryRawUnsafe: (sql: string, ...values: unknown[]) => manager.query(sql, values),
+        $executeRawUnsafe: async (sql: string, ...values: unknown[]) => void (await manager.query(sql, values)),
+        account: {
+          findUniqueOrThrow: ({ where }: any) => manager.findOneByOrFail(Account, where),
+          update: ({ where, data }: any) => manager.update(Account, where, data),
+        },
+      }),
+    ),
+};
+
+/** Boots the module of the guide, and returns the service of its named module. */
+async function ledgerLocks(): Promise<LockService> {
+  const { AppModule } = await load(example('transactions', 'class AppModule'));
+  const app = await boot(AppModule);
+  return app.get<LockService>(getLockServiceToken('ledger'));
+}
+
+/** Runs the example that contains `text` for the account 7. */
+function runExample(text: string, values: object): Promise<unknown> {
+  const context = { dataSource, prisma, Account, id: '7', ...values };
+  return load(example('transactions', text), {}, { context });
+}
+
+it.each([
+  ['findOneByOrFail', 92],
+  ['prisma.$transaction', 92],
+  ['{ done }', 99], // this example runs only one of the eight calls
+])('%s: no update is lost', async (text, expected) => {
+  const locks = await ledgerLocks();
+  const spend = (amount: number) => runExample(text, { locks, amount, paymentId: 'repeated' });
+  const openConnection = () => dataSource.query('SELECT pg_sleep(0.1)');
+  await Promise.all(Array.from({ length: 8 }, openConnection)); // opens the pool's connections, so that the calls below really overlap
+  await Promise.all([1, 1, 1, 1, 1, 1, 1, 1].map(spend));
+  expect(await balance()).toBe(expected);
+});
+
+it('exactly once: two different payments from one account are both debited', async () => {
+  const locks = await ledgerLocks();
+
+  await runExample('{ done }', { locks, amount: 1, paymentId: 'first' });
+  await runExample('{ done }', { locks, amount: 2, paymentId: 'second' });
+
+  expect(await balance()).toBe(97);
+});
+
+it('lock and data are one transaction', async () => {
+  const { ledgerLockModule, LedgerService } = await load(example('transactions', 'inject: [TransactionHost]'));
+  const { AccountService } = await load(example('transactions', '@Transactional()'));
+  const source = { provide: DataSource, useValue: dataSource };
+  @Module({ providers: [source], exports: [source] })
+  class Database {}
+  const adapter = new TransactionalAdapterTypeOrm({ dataSourceToken: DataSource });
+  const plugins = [new ClsPluginTransactional({ imports: [Database], adapter })];
+  const app = await boot({
+    imports: [ClsModule.forRoot({ global: true, plugins }), locked(), ledgerLockModule],
+    providers: [AccountService, LedgerService],
+  });
+  expect(await keysOf(() => app.get<any>(AccountService).withdraw('7', 5))).toEqual(['account:7']);
+  expect(await keysOf(() => app.get<any>(LedgerService).withdraw('8', 5))).toEqual(['account:8']);
+  expect(app.get(TransactionHost).isTransactionActive()).toBe(false);
+});
+
+expectAllToHaveRun('transactions');
