@@ -10,6 +10,7 @@ Options for run:
                     Default: wait indefinitely for the lock, but exit if the store is unavailable from the start.
   --skip            Skip the command and exit with 0 if the lock is held.
   --once <time>     Skip the command if a successful run started within this period.
+                    Name the operation in the key, because all commands with that key share the record.
                     With cron, use half the interval (30m for an hourly job), because start times vary.
                     Not available with --shared, --permits or ZooKeeper.
   --ttl <time>      How long the lock stays held if this machine crashes. Default: 30s.

@@ -24,7 +24,8 @@ export interface LockModuleOptions extends Omit<LockServiceOptions, 'busyStatus'
    * Whether `LockInterceptor` is registered as the first global interceptor. Default: `true`. Set `false` on every
    * `LockModule` if your `@Sse` routes or custom transports behave differently with any global interceptor. The lock of
    * a handler then does not cover global interceptors, and `{req.…}` keys work only in locked handlers and in handlers
-   * with `@UseInterceptors(LockInterceptor)`.
+   * with `@UseInterceptors(LockInterceptor)`. A route that calls a job with `period` also needs that interceptor, or
+   * the request waits through an outage.
    */
   globalInterceptor?: boolean;
 }

@@ -12,8 +12,8 @@ import { RequestContext } from '../requests/request-context';
  * makes the request available to `{req.…}` keys.
  *
  * `LockModule` adds it to locked handlers, and registers it as the first global interceptor. With
- * `globalInterceptor: false`, add it to unlocked handlers that call a method with a `{req.…}` key:
- * `@UseInterceptors(LockInterceptor)`.
+ * `globalInterceptor: false`, add it to unlocked handlers that call a method with a `{req.…}` key, or a job with
+ * `period`: `@UseInterceptors(LockInterceptor)`.
  */
 @Injectable()
 export class LockInterceptor implements NestInterceptor {

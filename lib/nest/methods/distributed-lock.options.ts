@@ -29,6 +29,9 @@ export interface DistributedLockOptions extends Omit<RunOptions, 'signal'> {
    * takes over if that one fails. Requires a single exclusive lock and a method that returns a promise. A handler
    * succeeds only if its whole request does, unless `scope` is `'method'`. `LockService.forget` resets the key.
    * Default: every call runs.
+   *
+   * Name the operation in the key, as in `'ship:{id}'` and `'bill:{id}'`. With `'order:{id}'` for both, the first
+   * success skips the other operation, even in another service with the same store and `prefix`.
    */
   once?: Duration;
   /**
