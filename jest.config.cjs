@@ -16,7 +16,10 @@ const moduleNameMapper = Object.fromEntries(
 const plainJs = { ...swc, jsc: { target: 'es2022', parser: { syntax: 'ecmascript' } } };
 
 /** ESM-only packages, which are compiled to CommonJS for Jest. */
-const esModules = ['@nestjs', '@tokenizer', '@borewit', 'file-type', 'strtok3', 'token-types', 'uint8array-extras'];
+const esModules = [
+  ...['@nestjs', '@tokenizer', '@borewit', 'file-type', 'strtok3', 'token-types', 'uint8array-extras'],
+  ...['github-slugger', 'markdown-it-github-alerts'], // for the demo's manual
+];
 
 /** Packed releases, which test/compat unpacks into a cache. They use `import()`, which Jest does not support. */
 const releases = ['\\.cache/nestlock', 'nestlock'];
