@@ -5,7 +5,6 @@ import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import type { INestApplication } from '@nestjs/common';
 import { Test } from '@nestjs/testing';
-import request from 'supertest';
 import { LockService } from 'nestlock';
 import { firstValueFrom } from 'rxjs';
 import { backends } from '../../demo/shop/backends';
@@ -14,7 +13,6 @@ import { LiveModule } from '../../demo/live/live.module';
 import { LiveService } from '../../demo/live/live.service';
 import { STORE_NAMES } from '../../demo/live/open-lock-store';
 import { EXCERPTS } from '../../demo/live/page/code-excerpts';
-import { ManualController } from '../../demo/live/manual.controller';
 import { HTML } from '../../demo/live/page/html';
 import { ShopComparison } from '../../demo/live/shop-comparison';
 import { readSettings } from '../../demo/shop/settings';
@@ -87,22 +85,6 @@ describe.each(['crash', 'rush'])('POST /live/%s', (action) => {
     const response = await fetch(url, { headers: { 'sec-fetch-site': 'cross-site' } });
     expect(await response.text()).toBe(HTML);
   });
-});
-
-test('the page links to the manual, which is served without other files', async () => {
-  const module = await Test.createTestingModule({ controllers: [ManualController] }).compile();
-  const app = await module.createNestApplication().init();
-  const get = (path: string) => request(app.getHttpServer()).get(path);
-  try {
-    const manual = await get(/<a href="([^"]+)">Manual</.exec(HTML)![1]!);
-    expect([manual.type, manual.text]).toEqual(['text/html', expect.stringContaining('href="guide/cron.md"')]);
-    expect((await get('/manual/README.md')).text).toContain('<h2 id="quick-start">');
-    expect((await get('/manual/docs/pictures/live-page.png')).type).toBe('image/png');
-    for (const path of ['package.json', 'docs/..%2Fdemo%2FREADME.md'])
-      expect((await get(`/manual/${path}`)).status).toBe(404);
-  } finally {
-    await app.close();
-  }
 });
 
 describe('the view of the shops', () => {

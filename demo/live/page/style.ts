@@ -1,4 +1,5 @@
-export const STYLE = `
+/** The light and dark colours of the live page and the manual. */
+export const COLORS = `
 :root {
   color-scheme: light dark;
   --page: light-dark(#f6f7f9, #0e1116);
@@ -12,6 +13,9 @@ export const STYLE = `
   --bad: light-dark(#c52c23, #ff8278);
   --bad-fill: light-dark(#d3382f, #c9423a);
 }
+`;
+
+export const STYLE = `${COLORS}
 * { box-sizing: border-box; margin: 0; }
 body { background: var(--page); color: var(--text); font: 16px/1.5 system-ui, sans-serif; }
 main { max-width: 68rem; margin: auto; padding: clamp(1rem, 4vw, 3rem) 1rem 3rem; }
@@ -66,13 +70,6 @@ pre { margin-top: .4rem; border: 1px solid light-dark(#0f1720, #2a313b); padding
 pre code { font: inherit; }
 pre span { display: block; margin: 0 -1.3rem; padding: 0 1.3rem 0 calc(1.3rem + 4ch); text-indent: -4ch; }
 pre .lock { background: #1f9d6140; color: #7fe3ae; }
-
-.manual > * { margin-top: 1rem; }
-.manual h2 { margin-top: 2rem; font-size: 1.35rem; }
-.manual h3 { font-size: 1.05rem; font-weight: 650; color: inherit; }
-.manual table { display: block; overflow-x: auto; border-collapse: collapse; }
-.manual :is(th, td) { border: 1px solid var(--line); padding: .3rem .6rem; }
-.manual img { max-width: 100%; }
 
 @media (max-width: 46rem) {
   .actions { display: grid; grid-template-columns: 1fr 1fr; margin: 1rem -1rem; padding: .6rem 1rem .3rem;
