@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import { Processor, WorkerHost, getQueueToken } from '@nestjs/bullmq';
 import { type INestApplication, Injectable, type Type } from '@nestjs/common';
 import { Queue } from 'bullmq';
-import { type LockEvent, LockModule, LockService, LockTimeoutError, LockUnavailableError } from 'nestlock';
+import { type Lock, type LockEvent, LockModule, LockService, LockTimeoutError, LockUnavailableError } from 'nestlock';
 import { redisBackend } from 'nestlock/redis';
 import { DataSource } from 'typeorm';
 import { boot, closeLater, gate, log, moduleOf, serve, settle, withBackend } from '../nest/support';
@@ -135,7 +135,7 @@ it('events.md: an event can be logged as JSON', async () => {
 });
 
 describe('graceful-shutdown.md', () => {
-  it('in the documented import order, a running job keeps its locks and a critical section its DataSource', async () => {
+  it('in this import order, a running job keeps its locks and a critical section its DataSource', async () => {
     const { AppModule } = await load('graceful-shutdown', 'TypeOrmModule', {
       'process.env.DATABASE_URL': `'${postgres.url}'`,
       "'redis://localhost:6379'": `{ url: '${redis.url}', commandTimeout: '1m' }`,
@@ -162,8 +162,8 @@ describe('graceful-shutdown.md', () => {
     const locks = app.get(LockService);
     const { worker } = app.get(Invoices);
     const dataSource = app.get(DataSource);
-    onCall(worker, 'close', workerCloses.open);
-    onCall(locks, 'close', lockModuleCloses.open);
+    onClose(worker, workerCloses.open);
+    onClose(locks, lockModuleCloses.open);
 
     await app.get<Queue>(getQueueToken('invoices')).add('send', {});
     await jobStarted.passed;
@@ -175,10 +175,10 @@ describe('graceful-shutdown.md', () => {
     expect([jobResult, await section]).toEqual(['locked', [{ one: 1 }]]);
   });
 
-  /** Calls `listener` whenever the method is called. */
-  function onCall(object: { close(): Promise<void> }, method: 'close', listener: () => void): void {
-    const original = object[method].bind(object);
-    object[method] = () => {
+  /** Calls `listener` whenever the object's `close()` is called. */
+  function onClose(object: { close(): Promise<void> }, listener: () => void): void {
+    const original = object.close.bind(object);
+    object.close = () => {
       listener();
       return original();
     };
@@ -234,14 +234,18 @@ it('health.md: without Terminus, the route passes while the lock is busy, and fa
 });
 
 describe('leadership.md', () => {
-  /** Shuts the leader down during a step, and expects that it starts no further step before it releases its lock. */
-  async function expectCleanHandover(leader: INestApplication, step: Step): Promise<void> {
-    const onRelease = () => void step.notes.push('lock released');
-    subscribe('nestlock:release', onRelease);
-    await step.finishDuringShutdownOf(leader);
-    unsubscribe('nestlock:release', onRelease);
+  /** Adds a note to the step when the leader's method ends, which lets the next leader start. */
+  function noteEndOf({ prototype }: Type, method: string, step: Step): void {
+    const original = prototype[method] as (lock: Lock) => Promise<void>;
+    prototype[method] = function (this: unknown, lock: Lock) {
+      return original.call(this, lock).finally(() => step.notes.push('method ends'));
+    };
+  }
 
-    expect(step.notes).toEqual(['step starts', 'step ends', 'lock released']);
+  /** Shuts the leader down during a step, and expects that its method ends right after that step. */
+  async function expectCleanHandover(leader: INestApplication, step: Step): Promise<void> {
+    await step.finishDuringShutdownOf(leader);
+    expect(step.notes).toEqual(['step starts', 'step ends', 'method ends']);
     expect(log.warnings).toEqual([]);
   }
 
@@ -249,6 +253,7 @@ describe('leadership.md', () => {
     const step = new Step();
     const replace = { "host: 'localhost', port: 6379": `host: '${redis.host}', port: ${redis.port}` };
     const ImportConsumer = await classOf('leadership', 'ImportConsumer', { handle: step.work }, replace);
+    noteEndOf(ImportConsumer, 'consume', step);
     const queue = closeLater(new Queue('imports', { connection: { host: redis.host, port: redis.port } }));
     await queue.add('first', {});
     const second = await queue.add('second', {});
@@ -264,6 +269,7 @@ describe('leadership.md', () => {
   it('a timer finishes its step before it releases the lock, and drops the ticks that were due', async () => {
     const step = new Step();
     const PricePoller = await classOf('leadership', 'PricePoller', { fetchPrices: step.work }, { '5_000': '1' });
+    noteEndOf(PricePoller, 'poll', step);
     const leader = await boot({ imports: [locked()], providers: [PricePoller] });
     await step.started();
     const startedAt = performance.now();
