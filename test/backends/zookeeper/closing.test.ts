@@ -22,6 +22,27 @@ async function clientsOf(): Promise<number> {
   return lines.filter((line) => line.includes('sid=0x')).length;
 }
 
+it('an idle process keeps its session until it has deleted the node of a claim that timed out', async () => {
+  const { server } = zookeeper;
+  const proxy = await proxyOf(server);
+  const worker = await workerOn({ connect: proxy.connectString, sessionTimeout: 60_000, commandTimeout: '4s' });
+  const next = await serviceOn(server.connectString);
+  await until('a connection', () => worker.ask('acquire', 'k', {}));
+  await worker.ask('release', 'k');
+
+  proxy.drop('replies');
+  const rejection = expect(worker.ask('acquire', 'k', {})).rejects.toMatchObject({ name: 'LockUnavailableError' });
+  await untilQueued(server, 'k', 1);
+  proxy.drop('both'); // a request to close the session would be lost
+  await rejection;
+
+  await sleep(2_500); // an idle process would close its session within a second
+  proxy.cut();
+  await proxy.restore();
+
+  await expect(next.run('k', () => 'ran', { waitTimeout: '30s' })).resolves.toBe('ran');
+});
+
 describe('close()', () => {
   it('leaves no session, no node and no connection', async () => {
     const { server } = zookeeper;

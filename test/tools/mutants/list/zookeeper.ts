@@ -98,6 +98,14 @@ export const zookeeper: readonly Mutant[] = [
     suspects: ['backends/zookeeper/lost-messages.test.ts'],
   },
   {
+    name: 'zookeeper-idle-with-unanswered-claim',
+    breaks: 'An idle process keeps its session until it has deleted the node of a claim that timed out.',
+    file: 'backends/zookeeper/store.ts',
+    from: 'this.#attempts.add(attempt.ended)',
+    to: 'this.#attempts.add(attempt.result)',
+    suspects: ['backends/zookeeper/closing.test.ts'],
+  },
+  {
     name: 'zookeeper-deleted-node-unnoticed',
     breaks: 'A holder learns that an operator has deleted its node.',
     file: 'backends/zookeeper/grant.ts',
