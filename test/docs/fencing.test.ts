@@ -1,5 +1,9 @@
-import { LockService } from 'nestlock';
+import { once } from 'node:events';
+import { type ServerResponse, createServer } from 'node:http';
+import type { AddressInfo } from 'node:net';
+import { LockLostError, LockService } from 'nestlock';
 import { redisBackend } from 'nestlock/redis';
+import { TestLockBackend } from 'nestlock/testing';
 import { Pool } from 'pg';
 import { type PostgresServer, startPostgres } from '../support/servers/postgres';
 import { type RedisServer, startRedis } from '../support/servers/redis';
@@ -139,4 +143,27 @@ describe('fencing in SQL', () => {
     expect(outcomes[0]).toMatchObject({ reason: { name: 'LockLostError', result: 70 } }); // the write was accepted
     expect(balance).toBe(105);
   });
+});
+
+it('lock.signal cancels a request when the lock is lost', async () => {
+  const { refreshFeed } = runFile(page, 'src/refresh-feed.ts');
+  const backend = new TestLockBackend();
+  const locks = new LockService({ backend, warn: () => undefined });
+  services.push(locks);
+  const server = createServer().listen(0, '127.0.0.1');
+  await once(server, 'listening');
+  const { port } = server.address() as AddressInfo;
+
+  try {
+    const outcome = refreshFeed(locks, `http://127.0.0.1:${port}`).catch((error: unknown) => error);
+    const [, response] = (await once(server, 'request')) as [unknown, ServerResponse];
+
+    backend.lose('feed');
+
+    await until('the cancellation of the request', () => response.destroyed);
+    expect(await outcome).toBeInstanceOf(LockLostError);
+  } finally {
+    server.closeAllConnections();
+    server.close();
+  }
 });
