@@ -53,6 +53,7 @@ const RUN = {
   'optimistic concurrency': 'test/backends/mongodb/guide.test.ts',
   'fencing in mongodb': 'test/backends/mongodb/guide.test.ts',
   'fencing in sql': 'fencing.test.ts',
+  'operations example': 'operations-examples.test.ts',
 };
 
 it('every block that is marked to be run has a test that runs it', () => {
@@ -96,6 +97,8 @@ describe('ts, in a project of Nest CLI 11, and of 12', () => {
     "import { DistributedLock } from 'nestlock';\nclass A { @DistributedLock((n: number) => `${n}`) async b(s: string) {} }",
     "// src/service.ts\nimport { AppModule } from './app.module';",
     'export const log = (message) => message;',
+    "// src/twice.ts\nexport const first: number = 'one';",
+    "// src/twice.ts\nexport const second: number = 'two';",
   ];
   const page = parsePage('x.md', wrong.map((code) => `\`\`\`ts\n${code}\n\`\`\`\n`).join('\n'));
   let errors: string[];
@@ -116,6 +119,8 @@ describe('ts, in a project of Nest CLI 11, and of 12', () => {
       expect.stringMatching(/^x.md:12: Cannot find module 'nestlock\/cache'/),
       expect.stringMatching(/^x.md:16: .* no exported member named 'redisBackends'/),
       expect.stringMatching(/^x.md:21: .*the parameters of the key function do not match/),
+      expect.stringMatching(/^x.md:35: Type 'string' is not assignable/),
+      expect.stringMatching(/^x.md:40: Type 'string' is not assignable/),
       expect.stringMatching(/^x.md:26: Cannot find module '.\/app.module' .* \(Nest CLI 12\)$/),
       expect.stringMatching(/^x.md:30: Parameter 'message' implicitly .* \(Nest CLI 12\)$/),
     ]);

@@ -48,14 +48,24 @@ function generatedFiles(page: string, project: Project): [string, string][] {
   const folder = join(pageOf(page, project), 'src');
   return [
     [join(folder, 'app.module.ts'), 'export class AppModule {}'],
+    [join(folder, 'app.controller.ts'), 'export class AppController {}'],
+    [join(folder, 'app.service.ts'), 'export class AppService {}'],
     [join(folder, 'main.ts'), 'export {};'],
   ];
 }
 
-/** Returns the virtual path of a block: in its page's project, under the file name from its first line, if it has one. */
-function fileOf(block: Block, project: Project): string {
+/**
+ * Returns the virtual path of a block: in its page's project, under the file name from its first line, if it has one.
+ * If a page shows several versions of a file, all are compiled, and the other blocks import the last version.
+ */
+function fileOf(block: Block, blocks: readonly Block[], project: Project): string {
   const name = nameOf(block) ?? `src/line-${block.line}.ts`;
-  return join(pageOf(block.page, project), name);
+  const isReplaced = blocks.some(
+    (other) => other.page === block.page && other.line > block.line && nameOf(other) === name,
+  );
+
+  const path = isReplaced ? name.replace(/\.ts$/, `.line-${block.line}.ts`) : name;
+  return join(pageOf(block.page, project), path);
 }
 
 /** Returns the file name from a first line such as `// src/app.module.ts`. */
@@ -117,8 +127,7 @@ export function typeErrors(blocks: readonly Block[]): string[] {
 }
 
 function errorsIn(project: Project, blocks: readonly Block[]): string[] {
-  const files = new Map(blocks.map((block) => [fileOf(block, project), block]));
-  if (files.size < blocks.length) return ['Two blocks of a page have the same file name'];
+  const files = new Map(blocks.map((block) => [fileOf(block, blocks, project), block]));
   const options = compilerOptions(project);
   const others = [...new Set(blocks.map(contextOf))].filter((path) => path !== undefined).map(sourceFile);
   const host = virtualHost(

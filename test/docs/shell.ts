@@ -12,6 +12,22 @@ interface Manifest {
 /** Commands that are available in a project created by the Nest CLI. */
 const NEST_COMMANDS = ['npx nest generate', 'npm run start:prod'];
 
+/** Programs and shell built-ins whose arguments are not checked. */
+const SHELL_COMMANDS = ['cat', 'curl', 'echo', 'export', 'node', 'seq', 'wait'];
+
+/** The packages that the guides install, besides nestlock's peer dependencies and Nest's own packages. */
+const OTHER_PACKAGES = [
+  '@opentelemetry/api',
+  '@opentelemetry/context-async-hooks',
+  '@opentelemetry/sdk-node',
+  '@types/pg',
+  'bullmq',
+  'cache-manager',
+  'keyv',
+  'prom-client',
+  'typeorm',
+];
+
 /** Returns an error for each invalid command of a shell block: unknown programs, npm scripts and options, and unexpected packages. */
 export function shellErrors({ text, where }: Block, manifest: Manifest): string[] {
   return text
@@ -25,17 +41,12 @@ export function shellErrors({ text, where }: Block, manifest: Manifest): string[
 
 function commandError(line: string, manifest: Manifest): string | undefined {
   const [command, verb, ...rest] = line.replace(/^([A-Z_]+=\S+\s+)+/, '').split(/\s+/);
-  if (['seq', 'curl', 'node', 'export'].includes(command!)) return undefined;
+  if (SHELL_COMMANDS.includes(command!)) return undefined;
   if (NEST_COMMANDS.includes([command, verb, rest[0]].join(' '))) return undefined;
   if (command === 'npx' && verb === manifest.name) return cliArgumentError(rest);
   if (command !== 'npm') return `What is ${command}?`;
   if (verb === 'pack') return rest.join() === `../${manifest.name}` ? undefined : `${line}?`;
-  if (verb === 'install') {
-    const known = [`./${manifest.name}-${manifest.version}.tgz`, ...Object.keys(manifest.peerDependencies)];
-    return rest
-      .filter((name) => !known.includes(name) && !name.startsWith('@nestjs/'))
-      .map((name) => `npm install ${name}?`)[0];
-  }
+  if (verb === 'install') return installError(rest, manifest);
   const script = verb === 'run' ? rest[0]! : verb!;
   if (!Object.hasOwn(manifest.scripts, script)) return `There is no script "${script}"`;
   if (script !== 'demo' || rest.length < 2) return undefined;
@@ -45,6 +56,15 @@ function commandError(line: string, manifest: Manifest): string | undefined {
   } catch (error) {
     return `${line}: ${(error as Error).message}`;
   }
+}
+
+function installError(args: readonly string[], manifest: Manifest): string | undefined {
+  const tarball = `./${manifest.name}-${manifest.version}.tgz`;
+  const known = [tarball, ...Object.keys(manifest.peerDependencies), ...OTHER_PACKAGES];
+
+  const names = args.filter((arg) => arg !== '--save-dev').map((arg) => arg.replace(/@\d+$/, ''));
+  const unknown = names.find((name) => !known.includes(name) && !name.startsWith('@nestjs/'));
+  return unknown === undefined ? undefined : `npm install ${unknown}?`;
 }
 
 function cliArgumentError(args: readonly string[]): string | undefined {
