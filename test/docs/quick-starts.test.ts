@@ -11,9 +11,11 @@ import { type MongoServer, startMongo } from '../support/servers/mongodb';
 import { HAS_MONGO } from '../support/servers/mongodb-program';
 import { type PostgresServer, startPostgres } from '../support/servers/postgres';
 import { type RedisServer, startRedis } from '../support/servers/redis';
+import { until } from '../support/servers/until';
 import { type ZooKeeperServer, startZooKeeper } from '../support/servers/zookeeper';
-import { type Block, allPages, readPage } from './pages';
-import { run, runFile } from './run';
+import { GENERATED_FILES } from './generated-files';
+import { type Block, allPages, blockWith, readPage } from './pages';
+import { run } from './run';
 
 let redis: RedisServer;
 let zookeeper: ZooKeeperServer;
@@ -57,30 +59,26 @@ const withLongTimeout = (target: object): string => JSON.stringify({ ...target, 
 const ONLY_WHEN_CALLED = { 'sleep(1_000)': 'sleep(20)', "'*/10 * * * * *'": "'0 0 29 2 *'" };
 
 describe('README', () => {
-  const readme = readPage('README.md');
-  const here = { "'locks.db'": withLongTimeout({ file: join(folder, 'readme.db') }) };
+  const inSqlite = { "'locks.db'": withLongTimeout({ file: join(folder, 'readme.db') }) };
 
-  /** Starts `count` instances of the application, optionally with additional providers. */
-  async function start(count: number, replace: Record<string, string>, providers: Type[] = []) {
-    const instances = Array.from({ length: count }, () => {
-      const files = runFile(readme, 'src/report.module.ts', { ...ONLY_WHEN_CALLED, ...replace });
-      @Module({ imports: [files['ReportModule'] as Type], providers })
-      class Instance {}
-      return NestFactory.createApplicationContext(Instance, { logger: false }).then((app) => {
-        apps.push(app);
-        return { app, job: app.get<{ send(): Promise<void> }>(files['ReportJob'] as Type) };
-      });
-    });
-    return Promise.all(instances);
+  /** Starts an instance of the quick start's application, and returns its job. */
+  async function startJob(replace: Record<string, string>): Promise<{ send(): Promise<void> }> {
+    const { ReportJob } = await run(blockToRun('README.md', 'readme'), { replace: ONLY_WHEN_CALLED });
+    const modules = { ...GENERATED_FILES, './report.job.js': { ReportJob } };
+    const { AppModule } = await run(blockWith('README.md', '// src/app.module.ts'), { replace, modules });
+
+    const app = await NestFactory.createApplicationContext(AppModule as Type, { logger: false });
+    apps.push(app);
+    return app.get(ReportJob as Type);
   }
 
   it.each([
-    ['two instances share one run of the job', 2, () => here],
-    ['it also works in memory', 1, () => ({ "{ backend: sqliteBackend('locks.db') }": '' })],
+    ['two instances share one run of the job', 2, inSqlite],
+    ['it also works in memory', 1, { "{ backend: sqliteBackend('locks.db') }": '' }],
   ])('%s', async (_, count, replace) => {
     const print = jest.spyOn(console, 'log').mockReturnValue(undefined);
     try {
-      const jobs = (await start(count, replace())).map(({ job }) => job);
+      const jobs = await Promise.all(Array.from({ length: count }, () => startJob(replace)));
       await Promise.all([...jobs, ...jobs].map((job) => job.send()));
       const sent = print.mock.calls.filter(([text]) => String(text).startsWith('The report was sent by process'));
       expect(sent).toHaveLength(1);
@@ -89,22 +87,48 @@ describe('README', () => {
     }
   });
 
-  it('the first example locks each order, and runs its job on one instance', async () => {
-    const { ShopService } = runFile(readme, 'src/shop.service.ts', {
-      'string) {}': 'string) { return id; }',
-      'async sendInvoices() {}': 'async sendInvoices() { return true; }',
-      "'0 3 * * *'": "'0 3 29 2 *', { timeZone: 'UTC' }",
+  /** Starts an instance of the first example's application, on Redis. */
+  async function startShop() {
+    const { AppModule, InvoiceJob } = await run(blockWith('README.md', 'redisBackend('), {
+      replace: {
+        "'redis://localhost:6379')": `${withLongTimeout({ url: redis.url })}), waitTimeout: '2m'`,
+        'string) {}': 'string) { return id; }',
+        'async send() {}': 'async send() { return true; }',
+        "'0 3 * * *'": "'0 3 29 2 *', { timeZone: 'UTC' }",
+      },
     });
-    const instances = await start(2, here, [ShopService as Type]);
-    const [a, b] = instances.map(({ app }) => app.get<any>(ShopService));
-    const lock = await instances[0]!.app.get(LockService).acquire('order:7');
-    const paying = b.pay('7') as Promise<string>;
-    expect(await Promise.race([paying, b.pay('8')])).toBe('8');
+
+    const app = await NestFactory.create(AppModule as Type, { logger: false });
+    apps.push(app);
+    await app.listen(0, '127.0.0.1');
+    const url = await app.getUrl();
+
+    return {
+      locks: app.get(LockService),
+      job: app.get<{ send(): Promise<unknown> }>(InvoiceJob as Type),
+      pay: (id: string) => fetch(`${url}/orders/${id}/payment`, { method: 'POST' }).then((response) => response.text()),
+    };
+  }
+
+  it('the first example locks each order across instances', async () => {
+    const [one, other] = [await startShop(), await startShop()];
+    const lock = await one.locks.acquire('order:7');
+
+    const paying = other.pay('7');
+    await until('a waiting request', async () => (await one.locks.inspect('order:7')).waiters === 1);
+    expect(await other.pay('8')).toBe('8');
+
     await lock.release();
     expect(await paying).toBe('7');
+  });
+
+  it('the first example runs its job on one instance', async () => {
+    const [one, other] = [await startShop(), await startShop()];
+
     const now = jest.spyOn(Date, 'now').mockReturnValue(Date.UTC(2024, 1, 29, 3));
-    const runs = [await a.sendInvoices(), await b.sendInvoices()];
+    const runs = [await one.job.send(), await other.job.send()];
     now.mockRestore();
+
     expect(runs).toEqual([true, undefined]);
   });
 });

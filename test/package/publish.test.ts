@@ -124,6 +124,12 @@ it('uploads the package without a stored token or a warning, with its repository
   expect(readme).toContain('```sh\nnpm install nestlock\n```');
   expect(readme).toContain('## Quick start');
   expect(readme).not.toMatch(/not on npm|\.tgz/);
+
+  // The workflow changes only the README, so the tutorial must link to its installation steps instead of repeating them.
+  const { stdout: tutorial } = await runScript('tar -xzOf ../upload.tgz package/docs/getting-started.md');
+  expect(readme).toContain('## Installation');
+  expect(tutorial).toContain('(../README.md#installation)');
+  expect(tutorial).not.toMatch(/not on npm|\.tgz/);
 });
 
 it('stops if the README does not mark its installation steps', async () => {
