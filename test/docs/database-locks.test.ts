@@ -1,7 +1,8 @@
+import type { Type } from '@nestjs/common';
 import { LockConflictError, LockService } from 'nestlock';
-import { postgresBackend } from 'nestlock/postgres';
 import { Pool } from 'pg';
 import { DataSource, EntitySchema } from 'typeorm';
+import { boot } from '../nest/support';
 import { type PostgresServer, startPostgres } from '../support/servers/postgres';
 import { until } from '../support/servers/until';
 import { blockWith } from './pages';
@@ -26,7 +27,7 @@ afterAll(async () => {
 
 const balance = async (): Promise<number> => (await pool.query('SELECT balance FROM account')).rows[0].balance;
 
-/** Withdraws all `AMOUNTS`. Keeps the row locked until every call is blocked, so that the calls overlap on any machine. */
+/** Withdraws all `AMOUNTS`. Keeps the row locked until every call is blocked, so that the calls always overlap. */
 async function withdrawAtOnce(withdraw: (amount: number) => Promise<unknown>): Promise<void> {
   const blocker = await pool.connect();
   await blocker.query('BEGIN; SELECT FROM account FOR UPDATE');
@@ -76,16 +77,32 @@ it('a withdrawal whose version is always outdated rejects, and writes nothing', 
   expect(await balance()).toBe(100);
 });
 
-it("the strategy 'optimistic' lets each withdrawal commit once", async () => {
-  const { withdraw } = await run(example('transactionOf'));
-  const backend = postgresBackend({ url: server.url, strategy: 'optimistic', attempts: 99, commandTimeout: '10s' });
-  const locks = new LockService({ backend });
-  try {
-    await Promise.all(AMOUNTS.map((amount) => withdraw(locks, '7', amount)));
-    expect(await balance()).toBe(85);
-  } finally {
-    await locks.close();
+describe("the strategy 'optimistic' in a named module", () => {
+  async function startInstance() {
+    const service = await run(example('transactionOf'));
+    const { AppModule } = await run(example('src/app.module.ts'), {
+      modules: { './account.service.js': service },
+      replace: {
+        'postgres://user:password@db/app': server.url,
+        '{ url, strategy': "{ url, attempts: 99, commandTimeout: '1m', strategy",
+        '{ url }': "{ url, commandTimeout: '1m' }",
+      },
+    });
+    const app = await boot(AppModule as Type);
+    return { accounts: app.get<any>(service['AccountService']), leases: app.get(LockService) };
   }
+
+  it('lets each withdrawal commit once', async () => {
+    const { accounts } = await startInstance();
+    await Promise.all(AMOUNTS.map((amount) => accounts.withdraw('7', amount)));
+    expect(await balance()).toBe(85);
+  });
+
+  it("does not wait for the default module's lease on the same key", async () => {
+    const { accounts, leases } = await startInstance();
+    await leases.run('account:7', () => accounts.withdraw('7', 1), { ttl: '3m' });
+    expect(await balance()).toBe(99);
+  });
 });
 
 expectAllToHaveRun('database-locks');

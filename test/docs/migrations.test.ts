@@ -1,22 +1,24 @@
 import { Migration, Migrator } from '@mikro-orm/migrations';
 import { MikroORM } from '@mikro-orm/core';
 import { PostgreSqlDriver } from '@mikro-orm/postgresql';
+import type { Type } from '@nestjs/common';
 import { NestFactory } from '@nestjs/core';
 import { drizzle } from 'drizzle-orm/node-postgres';
 import knexOf, { type Knex } from 'knex';
-import { LockModule } from 'nestlock';
+import { LockConfigError, LockModule, LockService } from 'nestlock';
 import { postgresBackend } from 'nestlock/postgres';
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Pool } from 'pg';
 import { DataSource, type QueryRunner } from 'typeorm';
-import { moduleOf } from '../nest/support';
+import { closeLater, errorOf, moduleOf } from '../nest/support';
 import { type PostgresServer, startPostgres } from '../support/servers/postgres';
-import { readPage } from './pages';
+import { until } from '../support/servers/until';
+import { type Block, blockWith, readPage } from './pages';
 import { expectAllToHaveRun, run } from './run';
 
-/** Returns the SQL of a migration that fails if it runs twice. It sleeps, so that the other instances start while it runs. */
+/** Returns the SQL of a migration that fails if it runs twice. It sleeps, so that the instances overlap. */
 const create = (table: string): string[] => [`CREATE TABLE by_${table} (id int)`, 'SELECT pg_sleep(0.2)'];
 const TOOLS = ['typeorm', 'knex', 'mikroorm', 'drizzle'];
 
@@ -62,26 +64,53 @@ afterAll(async () => {
 });
 
 const page = readPage('docs/guide/migrations.md');
-const [block] = page.blocks.filter(({ lang }) => lang === 'ts');
-
-/** The replacement that the page recommends for applications without `TypeOrmModule`. */
-const withoutTypeOrmModule = {
-  [/const dataSource = .*/.exec(block!.text)![0]]: page.codes.find(({ code }) => /initialize/.test(code))!.code,
-};
+const example = (text: string): Block => blockWith(page.path, text);
 
 /** The method of MikroORM 6, which the example names in a comment. */
-const forMikroOrm6 = { 'migrator.getPending()': `migrator.${/version 6: (.*)/.exec(block!.text)![1]}` };
+const getPending = `migrator.${/version 6: (.*)/.exec(example('migrateWithMikroOrm').text)![1]}`;
 
-/** Makes each tool's initial status check fail, as it does if another instance has just created the same table. */
-const failingStatusChecks = Object.fromEntries(
-  ['dataSource.showMigrations()', 'knex.migrate.status()', 'migrator.getPending()'].map((look) => [
-    look,
-    `Promise.reject(new Error('${look}'))`,
-  ]),
-);
+interface Variant {
+  /** Initialises the `DataSource` in `main.ts`, as the page recommends for applications without `TypeOrmModule`. */
+  readonly withoutTypeOrmModule?: boolean;
+  /** Makes each tool's initial status check fail, as it does if another instance has just created the same table. */
+  readonly failingChecks?: boolean;
+}
 
-/** Starts one application instance, and runs the guide's migration example in it. */
-async function start(replace: Record<string, string> = {}): Promise<void> {
+/** Runs the guide's `main.ts`, and the functions for the other ORMs in place of `app.listen()`. */
+async function runMain(
+  AppModule: Type,
+  tools: object,
+  { withoutTypeOrmModule, failingChecks }: Variant,
+): Promise<void> {
+  const check = (call: string, actual = call) => ({ [call]: failingChecks ? 'Promise.reject(new Error())' : actual });
+  const initialize = page.codes.find(({ code }) => /initialize/.test(code))!.code;
+  const migrators = {
+    ...(await run(example('migrateWithKnex'), { replace: check('knex.migrate.status()') })),
+    ...(await run(example('migrateWithMikroOrm'), { replace: check('migrator.getPending()', getPending) })),
+    ...(await run(example('migrateWithDrizzle'), { replace: { "'drizzle'": `'${folder}'` } })),
+  };
+  const calls = page.codes.map(({ code }) => code).filter((code) => code.startsWith('await migrateWith'));
+  const imports = `const { knex, db, MikroORM, ${Object.keys(migrators).join(', ')} } = require('tools');`;
+  const create = async (module: Type) =>
+    closeLater(await NestFactory.create(module, { logger: false, abortOnError: false }));
+
+  await run(example('src/main.ts'), {
+    modules: {
+      '@nestjs/core': { NestFactory: { create } },
+      './app.module.js': { AppModule },
+      tools: { ...tools, ...migrators, MikroORM },
+    },
+    replace: {
+      ...check('dataSource.showMigrations()'),
+      ...(withoutTypeOrmModule && { '// initialised by TypeOrmModule': initialize }),
+      'await app.listen(process.env.PORT ?? 3000);': [imports, ...calls].join('\n'),
+      'void bootstrap()': 'await bootstrap()',
+    },
+  });
+}
+
+/** Starts one application instance, and runs the guide's migration examples in it. */
+async function start(variant: Variant = {}, options: { createTable?: boolean; table?: string } = {}): Promise<void> {
   const { url } = server;
   const dataSource = new DataSource({ type: 'postgres', url, migrations: [ByTypeOrm1700000000000], logging: false });
   const knex = knexOf({ client: 'pg', connection: url, migrations: { migrationSource: knexSource } });
@@ -97,32 +126,25 @@ async function start(replace: Record<string, string> = {}): Promise<void> {
   const pool = new Pool({ connectionString: url });
   // Ignores the errors of pool connections that are still open when the test server stops.
   pool.on('error', () => undefined);
-  const app = await NestFactory.create(
-    moduleOf({
-      imports: [LockModule.forRoot({ backend: postgresBackend({ url, commandTimeout: '1m' }) })],
-      providers: [
-        { provide: MikroORM, useValue: orm },
-        // Provides an initialised `DataSource`, as `TypeOrmModule` does.
-        ...(replace === withoutTypeOrmModule
-          ? []
-          : [{ provide: DataSource, useFactory: () => dataSource.initialize() }]),
-      ],
-    }),
-    { logger: false, abortOnError: false },
-  );
+  const AppModule = moduleOf({
+    imports: [LockModule.forRoot({ backend: postgresBackend({ url, commandTimeout: '1m', ...options }) })],
+    providers: [
+      { provide: MikroORM, useValue: orm },
+      // `TypeOrmModule` provides an initialised `DataSource`.
+      { provide: DataSource, useFactory: () => (variant.withoutTypeOrmModule ? dataSource : dataSource.initialize()) },
+    ],
+  });
   try {
-    const context = { app, knex, db: drizzle(pool), dataSource };
-    await run(block!, { context, replace: { "'drizzle'": `'${folder}'`, ...forMikroOrm6, ...replace } });
+    await runMain(AppModule, { knex, db: drizzle(pool) }, variant);
   } finally {
-    await app.close();
     await Promise.all([dataSource.isInitialized && dataSource.destroy(), knex.destroy(), orm.close(), pool.end()]);
   }
 }
 
 test('three instances that start at once all succeed, with each tool, and run each migration once', async () => {
-  await Promise.all([start(), start(), start(withoutTypeOrmModule)]);
+  await Promise.all([start(), start(), start({ withoutTypeOrmModule: true })]);
   // Simulates a later deployment of the application, which has no new migrations.
-  await Promise.all([start(), start(withoutTypeOrmModule), start(failingStatusChecks)]);
+  await Promise.all([start(), start({ withoutTypeOrmModule: true }), start({ failingChecks: true })]);
   expect(await migrated()).toEqual([...TOOLS].sort());
 });
 
@@ -131,6 +153,36 @@ test('the next release starts after an instance was killed while it migrated wit
   knexMigrations.push('knex_later');
   await Promise.all([start(), start()]);
   expect(await migrated()).toContain('knex_later');
+});
+
+test('with createTable: false, the lock fails while its table is missing', async () => {
+  await expect(start({}, { createTable: false, table: 'missing' })).rejects.toThrow(LockConfigError);
+});
+
+// The tests in together/ run the same migration under a lease.
+test("with the strategy 'transaction', CREATE INDEX CONCURRENTLY is blocked by the instance that waits", async () => {
+  const { IndexPurchases1700000001000 } = await run(example('CREATE INDEX CONCURRENTLY'));
+  await server.query('CREATE TABLE purchase ("productId" text)');
+  const startInstance = () => {
+    const backend = postgresBackend({ url: server.url, strategy: 'transaction', commandTimeout: '1m' });
+    return closeLater(new LockService({ backend, ttl: '3m', waitTimeout: Infinity }));
+  };
+  const blocked = (event: string) => async () => {
+    const sessions = await server.query('SELECT FROM pg_stat_activity WHERE wait_event = $1', [event]);
+    return sessions.length > 0;
+  };
+  const giveUp = new AbortController();
+
+  const lock = await startInstance().acquire('migrations');
+  const waiter = errorOf(startInstance().acquire('migrations', { signal: giveUp.signal }));
+  await until('the second instance waits for the lock', blocked('transactionid'));
+  const migration = new IndexPurchases1700000001000().up(server);
+  await until('the migration waits for the second instance', blocked('virtualxid'));
+
+  giveUp.abort();
+  await waiter;
+  await expect(migration).resolves.toBeUndefined();
+  await lock.release();
 });
 
 /** Returns the names of the migrations whose tables exist. */

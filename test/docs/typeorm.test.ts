@@ -1,7 +1,6 @@
 import type { INestApplication, Type } from '@nestjs/common';
-import { Test } from '@nestjs/testing';
-import { getLockBackendToken, LockService } from 'nestlock';
-import { TestLockBackend } from 'nestlock/testing';
+import { LockService, LockUnavailableError } from 'nestlock';
+import type { TestLockBackend } from 'nestlock/testing';
 import { DataSource, type EntityManager } from 'typeorm';
 import { boot, closeLater, gate, log } from '../nest/support';
 import { startMariaDb } from '../support/servers/mariadb';
@@ -17,17 +16,28 @@ const DATABASES = [
   { type: 'mysql', start: startMariaDb },
 ];
 
-const CHECKOUTS = [
-  { name: 'a lease', service: example('src/checkout.service.ts'), options: 'pool' },
-  { name: 'acquireWithin', service: example('this.locks.acquireWithin'), options: "pool, strategy: 'transaction'" },
-  { name: "the lock's transaction", service: example('managerOf'), options: "pool, strategy: 'transaction'" },
-];
+const ONE_MODULE = example('src/app.module.ts\n');
+const TWO_MODULES = example('with a second LockModule');
 
-/** Overrides the backend, as the page on testing does. */
-async function bootWith(module: Type, backend: TestLockBackend): Promise<INestApplication> {
-  const builder = Test.createTestingModule({ imports: [module] });
-  const testing = await builder.overrideProvider(getLockBackendToken()).useValue(backend).compile();
-  return closeLater(await testing.createNestApplication().init());
+const WITHIN = { name: 'acquireWithin', service: example('this.locks.acquireWithin'), module: TWO_MODULES };
+const CHECKOUTS = [
+  { name: 'a lease', service: example('src/checkout.service.ts'), module: ONE_MODULE },
+  WITHIN,
+  { name: "the lock's transaction", service: example('managerOf'), module: TWO_MODULES },
+];
+type Checkout = (typeof CHECKOUTS)[number];
+
+/** Boots the application with the guide's test backends. */
+async function bootForTest(AppModule: Type): Promise<{ app: INestApplication; ledger: TestLockBackend }> {
+  const { createTestApp } = await run(example('createTestApp'), { modules: { './app.module.js': { AppModule } } });
+  const { app, ledger } = await createTestApp();
+  return { app: closeLater(app as INestApplication), ledger };
+}
+
+/** Swaps the two `LockModule` imports, which the guide advises against. */
+function withLedgerLast(block: Block): Block {
+  const [ledger, leases] = block.text.match(/^ {4}LockModule\.forRootAsync.*?^ {4}\}\),/gms)!;
+  return { ...block, text: block.text.replace(leases!, ledger).replace(ledger, leases!) };
 }
 
 describe.each(DATABASES)('in $type', ({ type, start }) => {
@@ -48,30 +58,40 @@ describe.each(DATABASES)('in $type', ({ type, start }) => {
   const stock = () => server.query('SELECT stock FROM product');
   const purchases = () => server.query('SELECT id FROM purchase');
 
-  describe.each(CHECKOUTS)('the checkout with $name', ({ name, service, options }) => {
-    const usesManagerOf = name === "the lock's transaction";
+  /** Loads the guide's application, with long timeouts for busy machines. */
+  async function load({ service, module }: Checkout) {
+    const shop = await run(example('src/shop.ts'));
+    const sell = async (manager: EntityManager, id: string): Promise<unknown> => {
+      const purchase: unknown = await shop['sell'](manager, id);
+      await afterSale();
+      return purchase;
+    };
+    const modules = { './shop.js': { ...shop, sell } };
+    const { CheckoutService } = await run(inDatabase(service), { modules });
+    const { AppModule } = await run(inDatabase(module), {
+      modules: { ...modules, './checkout.service.js': { CheckoutService } },
+      replace: {
+        'process.env.DATABASE_URL': `'${server.url}'`,
+        '({ backend:': "({ ttl: '3m', waitTimeout: '3m', shutdownTimeout: '3m', backend:",
+        '({ pool': "({ commandTimeout: '1m', pool",
+      },
+    });
+    return { AppModule: AppModule as Type, CheckoutService: CheckoutService as Type };
+  }
 
-    /** Boots the guide's application, with long timeouts for busy machines. */
-    async function startInstance(testBackend?: TestLockBackend) {
-      const shop = await run(example('src/shop.ts'));
-      const sell = async (manager: EntityManager, id: string): Promise<unknown> => {
-        const purchase: unknown = await shop['sell'](manager, id);
-        await afterSale();
-        return purchase;
-      };
-      const modules = { './shop.js': { ...shop, sell } };
-      const { CheckoutService } = await run(inDatabase(service), { modules });
-      const { AppModule } = await run(inDatabase(example('src/app.module.ts')), {
-        modules: { ...modules, './checkout.service.js': { CheckoutService } },
-        replace: {
-          'process.env.DATABASE_URL': `'${server.url}'`,
-          '{ pool })': `{ ${options}, commandTimeout: '1m' }), ttl: '3m', waitTimeout: '3m', shutdownTimeout: '3m'`,
-        },
-      });
-      const app = await (testBackend ? bootWith(AppModule as Type, testBackend) : boot(AppModule as Type));
-      await app.get(DataSource).manager.save('Product', { id: 'tea', stock: 3 });
-      return { app, checkout: (): Promise<unknown> => app.get<any>(CheckoutService).checkout('tea') };
-    }
+  /** Boots the guide's application with three items in stock. */
+  async function startWith(variant: Checkout, bootApp: (module: Type) => Promise<INestApplication> = boot) {
+    const { AppModule, CheckoutService } = await load(variant);
+    const app = await bootApp(AppModule);
+    await app.get(DataSource).manager.save('Product', { id: 'tea', stock: 3 });
+    const service = app.get(CheckoutService);
+    return { app, checkout: (): Promise<unknown> => service.checkout('tea') };
+  }
+
+  describe.each(CHECKOUTS)('the checkout with $name', (variant) => {
+    const { name } = variant;
+    const usesManagerOf = name === "the lock's transaction";
+    const startInstance = () => startWith(variant);
 
     it('sells three items to three of twelve buyers on two instances', async () => {
       const instances = [await startInstance(), await startInstance()];
@@ -113,7 +133,7 @@ describe.each(DATABASES)('in $type', ({ type, start }) => {
     });
 
     it(`${usesManagerOf ? 'fails' : 'works'} with TestLockBackend`, async () => {
-      const { checkout } = await startInstance(new TestLockBackend());
+      const { checkout } = await startWith(variant, async (module) => (await bootForTest(module)).app);
       const outcome = await checkout().then(
         () => 'sold',
         ({ name }: Error) => name,
@@ -143,6 +163,54 @@ describe.each(DATABASES)('in $type', ({ type, start }) => {
         survivesShutdown ? ['fulfilled', [{ stock: 2 }]] : ['rejected', [{ stock: 3 }]],
       );
       expect(log.errors).toEqual([]);
+    });
+  });
+
+  describe('the two modules', () => {
+    it('share one table, and start without a warning', async () => {
+      await startWith(WITHIN);
+      const tables = await server.query(
+        "SELECT table_name AS name FROM information_schema.tables WHERE table_name LIKE 'nestlock%'",
+      );
+      expect(tables).toEqual([{ name: 'nestlock' }]);
+      expect(log.warnings).toEqual([]);
+    });
+
+    it('do not exclude each other', async () => {
+      const { app, checkout } = await startWith(WITHIN);
+      await app.get(LockService).run('product:tea', checkout);
+      expect(await stock()).toEqual([{ stock: 2 }]);
+    });
+
+    it("reject a checkout while the test backend of 'ledger' is down", async () => {
+      const { AppModule, CheckoutService } = await load(WITHIN);
+      const { app, ledger } = await bootForTest(AppModule);
+      ledger.goDown();
+      await expect(app.get(CheckoutService).checkout('tea')).rejects.toThrow(LockUnavailableError);
+    });
+
+    it.each([
+      { order: 'first', module: TWO_MODULES, expected: 'sold' },
+      { order: 'last', module: withLedgerLast(TWO_MODULES), expected: 'LockShutdownError' },
+    ])("with 'ledger' $order, end a job's checkout at shutdown with: $expected", async ({ module, expected }) => {
+      const { app, checkout } = await startWith({ ...WITHIN, module });
+      const leases = app.get(LockService);
+      const close = jest.spyOn(leases, 'close');
+      const running = gate();
+      const job = leases.run('job', async () => {
+        running.open();
+        await until('the shutdown of the leases', () => close.mock.calls.length > 0);
+        await checkout();
+      });
+      const outcome = job.then(
+        () => 'sold',
+        (error: Error) => error.constructor.name,
+      );
+
+      await running.passed;
+      await app.close();
+
+      expect(await outcome).toBe(expected);
     });
   });
 });
