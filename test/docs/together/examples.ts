@@ -1,0 +1,73 @@
+// Loads the parts of the shop from the code blocks of the guides. Each call returns new classes, as in a new process.
+import type { Type } from '@nestjs/common';
+import type { EntityManager } from 'typeorm';
+import { type Block, blockWith } from '../pages';
+import { run } from '../run';
+
+export const example = (guide: string, text: string): Block => blockWith(`docs/guide/${guide}.md`, text);
+
+/** The test's code inside the methods that the guides leave empty. */
+export interface Work {
+  /** Runs at the end of each sale, before the commit. */
+  afterSale(): unknown;
+  runJob(key: string): unknown;
+  fulfil(operation: 'ship' | 'bill', orderId: string): unknown;
+}
+
+/** Runs a block whose replacements call `work`. */
+function runWith(work: Work, block: Block, replace: Record<string, string>) {
+  const text = `import { work } from 'work';\n${block.text}`;
+  return run({ ...block, text }, { replace, modules: { work: { work } } });
+}
+
+/** Loads the files that the root module of typeorm.md imports, with the checkout that uses `acquireWithin`. */
+export async function loadCheckout(work: Work) {
+  const shop = await run(example('typeorm', 'src/shop.ts'));
+  const sell = async (manager: EntityManager, productId: string): Promise<unknown> => {
+    const purchase: unknown = await shop['sell'](manager, productId);
+    await work.afterSale();
+    return purchase;
+  };
+  const modules = { './shop.js': { ...shop, sell } };
+  const service = await run(example('typeorm', 'acquireWithin(manager'), { modules });
+  return { ...modules, './checkout.service.js': service };
+}
+
+/** Loads the first job of cron.md under another key. It fires every second, and has the checklist's `maxHold`. */
+export async function loadJob(work: Work, key: string): Promise<Type> {
+  const { ReportJob } = await runWith(work, example('cron', 'ReportJob'), {
+    '0 3 * * *': '* * * * * *',
+    "'nightly-report'": `'${key}', { maxHold: '10m' }`,
+    'async send() {}': `async send() { await work.runJob('${key}'); }`,
+  });
+  return ReportJob as Type;
+}
+
+/** Loads the dynamic job of cron.md, which has a `period`. Its timers do not fire during a test. */
+export async function loadSyncJob(): Promise<Type> {
+  const { SyncJob } = await run(example('cron', 'SyncJob'), { replace: { '0 * * * *': '0 0 29 2 *' } });
+  return SyncJob as Type;
+}
+
+export async function loadHealthController(): Promise<Type> {
+  const { HealthController } = await run(example('health', 'HealthController'));
+  return HealthController as Type;
+}
+
+/** Loads the consumer of messages.md. For billing, it replaces the verb, as a reader who copies the block would. */
+export async function loadConsumer(work: Work, operation: 'ship' | 'bill') {
+  const { OrdersConsumer, ShippingService } = await runWith(work, example('messages', 'OrdersConsumer'), {
+    'async send(id: string) {}': "async send(id: string) { await work.fulfil('ship', id); }",
+    ship: operation,
+  });
+  return { consumer: OrdersConsumer as Type, service: ShippingService as Type };
+}
+
+/** Loads the service of keys.md, which both ships and bills. */
+export async function loadFulfilment(work: Work): Promise<Type> {
+  const { FulfilmentService } = await runWith(work, example('keys', 'FulfilmentService'), {
+    'ship(id: string) {}': "ship(id: string) { await work.fulfil('ship', id); }",
+    'bill(id: string) {}': "bill(id: string) { await work.fulfil('bill', id); }",
+  });
+  return FulfilmentService as Type;
+}
