@@ -63,7 +63,7 @@ it('a dynamic job runs once for each tenant, although two instances fire', async
 
   await Promise.all(jobs.map((job) => job.fireOnTick()));
 
-  expect(printed.toSorted()).toEqual(['north', 'south']);
+  expect(printed.sort()).toEqual(['north', 'south']);
 });
 
 expectAllToHaveRun('cron');

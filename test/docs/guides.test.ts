@@ -71,7 +71,7 @@ describe('errors.md', () => {
   it('or that of a filter', async () => {
     const { BusyFilter } = await load(example('errors', 'BusyFilter'));
     const response = await busyResponse({ prepare: (app) => app.useGlobalFilters(new BusyFilter()) });
-    expect([response.status, await response.json()]).toEqual([202, { retryIn: 5, waited: expect.any(Number) }]);
+    expect([response.status, await response.json()]).toEqual([429, { retryIn: 5, waited: expect.any(Number) }]);
   });
 
   it('a catch-all filter hides the status, unless LockExceptionFilter follows it', async () => {

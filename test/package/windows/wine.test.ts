@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { transformSync } from '@swc/core';
 import { Job } from '../../cli/job';
-import { readPage } from '../../docs/pages';
+import { blockWith, readPage } from '../../docs/pages';
 import { root } from '../npm';
 import { makeProject, type Project } from '../project';
 import { SQLITE_CONFORMANCE } from '../../backends/sqlite/packed-conformance';
@@ -35,9 +35,15 @@ const node = (...args: string[]): WindowsProcess => wine.spawn(['node', ...args]
 
 it("the README's quick start sends each report from one of two instances", async () => {
   const { text } = readPage('README.md').blocks.find(({ notes }) => notes.get('run') === 'readme')!;
+  // Joins both files of the quick start, without the controller and the service that the Nest CLI generates.
+  const appModule = blockWith('README.md', '// src/app.module.ts')
+    .text.replace(/^import .* from '\.\/.*\n/gm, '')
+    .replace('[AppController]', '[]')
+    .replace('AppService, ', '');
   // Changes the job to fire every second and to hold its lock for the whole test, so that a second report always indicates a bug.
   const source = `${text.replace('*/10 *', '* *').replace('pid}.`);', 'pid}.`); await sleep(3_600_000);')}
-    await (await import('@nestjs/core')).NestFactory.createApplicationContext(ReportModule);`;
+    ${appModule}
+    await (await import('@nestjs/core')).NestFactory.createApplicationContext(AppModule);`;
   const jsc = {
     target: 'es2022',
     parser: { syntax: 'typescript', decorators: true },
