@@ -1,11 +1,14 @@
 import MarkdownIt from 'markdown-it';
 import anchor from 'markdown-it-anchor';
 import githubAlerts from 'markdown-it-github-alerts';
-import highlight from 'markdown-it-highlightjs';
 import { headingAnchors } from '../anchors';
 import { FILES, pagesIn, targetOf } from './files';
 
 export type Token = anchor.Token;
+
+// An `import` would load the types of highlight.js, which add the browser's globals to the whole repository.
+// eslint-disable-next-line @typescript-eslint/no-require-imports
+const highlight = require('markdown-it-highlightjs') as (markdown: object, options: object) => void;
 
 /** The languages of code blocks for which highlight.js has no grammar. It would log an error for each such block. */
 const PLAIN_LANGUAGES = ['conf', 'redis'];

@@ -31,10 +31,10 @@ it('an idle process keeps its session until it has deleted the node of a claim t
   await worker.ask('release', 'k');
 
   proxy.drop('replies');
-  const rejection = expect(worker.ask('acquire', 'k', {})).rejects.toMatchObject({ name: 'LockUnavailableError' });
+  const outcome = worker.ask('acquire', 'k', {}).catch((error: unknown) => error);
   await untilQueued(server, 'k', 1);
   proxy.drop('both'); // a request to close the session would be lost
-  await rejection;
+  expect(await outcome).toMatchObject({ name: 'LockUnavailableError' });
 
   await sleep(2_500); // an idle process would close its session within a second
   proxy.cut();
