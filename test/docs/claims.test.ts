@@ -3,31 +3,71 @@ import { join } from 'node:path';
 import manifest from '../../package.json';
 import { parsePage, readPage, root } from './pages';
 
-it("the README's figures are those of bench/results.md, and compare with the fastest library that starves no process", () => {
-  const { text, tables } = readPage('bench/results.md');
-  /** Returns nestlock's rate, and its ratio to the fastest such library, from the summary. */
-  function measured(heading: string): { rate: number; ratio: string } {
-    const [head, ...rows] = parsePage('x.md', text.slice(text.indexOf(`### ${heading}\n`))).tables[0]!.rows;
-    const columnOf = (pattern: RegExp): number => head!.findIndex((title) => pattern.test(title));
-    const [rate, starved] = [columnOf(/\/s$/), columnOf(/^starved$/)];
-    const others = rows.filter((cells) => !/^(nestlock|bare|floor)/.test(cells[0]!) && (cells[starved] ?? '0') === '0');
-    // Uncontended cases rank the libraries by their ratios within a round, and the others by their rates.
-    const valueOf = (cells: readonly string[]) => Number(cells[Math.max(rate, columnOf(/^ratio/))]!.replace(',', ''));
-    const fastest = others.reduce((best, cells) => (valueOf(cells) > valueOf(best) ? cells : best))[rate];
-    const [, own, , ratio] = tables[0]!.rows.find(
-      ([name, , other]) => name === heading && other!.endsWith(` ${fastest}/s`),
-    )!;
-    return { rate: parseInt(own!.replace(',', '')), ratio: ratio!.replace(' ×', '') };
-  }
+describe("the README's performance figures", () => {
+  const results = readPage('bench/results.md');
   const readme = readPage('README.md');
-  const { rows } = readme.tables.find((table) => table.rows[0]!.includes('Ratio'))!;
-  const cases = [
-    'Uncontended, sequential, 0.5 ms away',
-    'Hot key, 8 processes × 1, 1 ms critical section, 0.5 ms away',
-  ];
-  expect(rows.slice(1).map(([, ratio]) => ratio)).toEqual(cases.map((heading) => measured(heading).ratio));
-  const { rate, ratio } = measured('Uncontended, sequential');
-  expect(readme.text).toContain(`a free lock takes ${(1_000 / rate).toFixed(2)} ms, and the ratio is ${ratio}.`);
+  const FREE_KEY = 'Uncontended, sequential, 0.5 ms away';
+  const EIGHT_PROCESSES = 'Hot key, 8 processes × 1, 1 ms critical section, 0.5 ms away';
+  const MANY_CALLERS = 'Hot key, 4 processes × 25, 1 ms critical section';
+
+  const numberIn = (cell: string): number => Number(/\d[\d,.]*/.exec(cell)![0].replaceAll(',', ''));
+
+  /** Returns a row of the summary of bench/results.md that compares nestlock with another library. */
+  function summaryOf(name: string): { own: number; other: number; ratio: number } {
+    const row = results.tables[0]!.rows.find(([title, , other]) => title === name && !other!.startsWith('floor'))!;
+    const own = numberIn(row[1]!);
+    const other = numberIn(row[2]!);
+    const hasRatio = row[3]!.endsWith('×');
+    const ratio = hasRatio ? numberIn(row[3]!) : Number((own / other).toFixed(2));
+    return { own, other, ratio };
+  }
+
+  /** Returns the highest rate in a detailed table, among the other libraries that starve no process. */
+  function fastestRivalIn(heading: string): number {
+    const section = results.text.slice(results.text.indexOf(`### ${heading}\n`));
+    const [head, ...rows] = parsePage('x.md', section).tables[0]!.rows;
+    const columnOf = (pattern: RegExp): number => head!.findIndex((title) => pattern.test(title));
+    const rate = columnOf(/\/s$/);
+    const starved = columnOf(/^starved$/);
+    const rivals = rows.filter((cells) => !/^(nestlock|bare|floor)/.test(cells[0]!) && (cells[starved] ?? '0') === '0');
+
+    // Uncontended cases rank the libraries by their ratios within a round, and the others by their rates.
+    const rank = Math.max(rate, columnOf(/^ratio/));
+    const fastest = rivals.reduce((best, cells) => (numberIn(cells[rank]!) > numberIn(best[rank]!) ? cells : best));
+    return numberIn(fastest[rate]!);
+  }
+
+  it('are those of bench/results.md', () => {
+    const [, ...rows] = readme.tables.find((table) => table.rows[0]!.includes('Ratio'))!.rows;
+    const figures = rows.map(([, , own, other, ratio]) => ({
+      own: numberIn(own!),
+      other: numberIn(other!),
+      ratio: numberIn(ratio!),
+    }));
+    const cases = [
+      FREE_KEY,
+      EIGHT_PROCESSES,
+      `${EIGHT_PROCESSES}: p99 wait`,
+      `${EIGHT_PROCESSES}: commands per lock`,
+      MANY_CALLERS,
+      `${MANY_CALLERS}: p99 wait`,
+    ];
+    expect(figures).toEqual(cases.map(summaryOf));
+
+    const { own, ratio } = summaryOf('Uncontended, sequential');
+    expect(readme.text).toContain(
+      `a free lock takes ${(1_000 / own).toFixed(2)} ms, and the ratio is ${ratio.toFixed(2)}.`,
+    );
+  });
+
+  it.each([
+    [FREE_KEY, FREE_KEY],
+    [EIGHT_PROCESSES, EIGHT_PROCESSES],
+    [MANY_CALLERS, 'Hot key, 4 processes × 25: burst, 1 ms critical section'],
+    ['Uncontended, sequential', 'Uncontended, sequential'],
+  ])('compare with the fastest library that starves no process: %s', (name, heading) => {
+    expect(summaryOf(name).other).toBe(fastestRivalIn(heading));
+  });
 });
 
 it('the newest release in the changelog is the version of the package', () => {
