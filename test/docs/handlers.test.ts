@@ -1,4 +1,4 @@
-import type { CallHandler, NestInterceptor, Type } from '@nestjs/common';
+import type { CallHandler, NestInterceptor } from '@nestjs/common';
 import { LockService } from 'nestlock';
 import { catchError, lastValueFrom, of } from 'rxjs';
 import { DataSource } from 'typeorm';
@@ -35,6 +35,11 @@ it('a ts-rest handler runs under the lock of its seat', async () => {
   expect((await post('8')).status).toBe(423);
 });
 
+interface Hooks {
+  onTimeout?(): undefined;
+  afterUpdate?(): Promise<void>;
+}
+
 describe('a timeout inside the transaction interceptor', () => {
   const hideErrors: NestInterceptor = {
     intercept: (_, next: CallHandler) => next.handle().pipe(catchError(() => of({ ok: false }))),
@@ -43,52 +48,77 @@ describe('a timeout inside the transaction interceptor', () => {
     intercept: async (_, next: CallHandler) => of(await lastValueFrom(next.handle())),
   };
 
-  /** Loads the controller of the guide. Its method adds 1 to the balance, and then waits for `beforeReturn`. */
-  async function loadController(beforeReturn: () => Promise<void>): Promise<Type> {
-    const deposit = `async deposit(@Param('id') id: string, @Req() { tx }: any) {
-      await tx.query('UPDATE deposits SET balance = balance + 1');
-      await this.beforeReturn();
-    }`;
+  const INSERT = "await request.tx.query('INSERT";
+  let source: DataSource;
+
+  beforeEach(async () => {
+    source = await new DataSource({ type: 'postgres', url: postgres.url }).initialize();
+    toClose.push(() => source.destroy());
+    await source.query(`
+      DROP TABLE IF EXISTS account, deposit;
+      CREATE TABLE account AS SELECT '7' AS id, 0 AS balance;
+      CREATE TABLE deposit (account_id text)`);
+  });
+
+  /** Serves the controller of the guide, with hooks at its timeout and between its statements. Returns the route's URL. */
+  async function serveAccounts(hooks: Hooks, globals: readonly NestInterceptor[] = []): Promise<string> {
     const replace = {
-      "async deposit(@Param('id') id: string) {}": deposit,
-      'Post, RequestTimeout': 'Post, Req, RequestTimeout',
+      'const fail = () => throwError': "const fail = () => require('hooks').onTimeout?.() ?? throwError",
+      [INSERT]: `await require('hooks').afterUpdate?.(); ${INSERT}`,
     };
-    const modules = { './stock.controller.js': await load(example('handlers', 'class StockController')) };
+    const modules = { hooks, './stock.controller.js': await load(example('handlers', 'class StockController')) };
     const { AccountsController } = await load(example('handlers', 'AccountsController'), replace, { modules });
-    AccountsController.prototype.beforeReturn = beforeReturn;
-    return AccountsController;
+    const providers = [{ provide: DataSource, useValue: source }];
+    const { url } = await serve(
+      { imports: [locked()], controllers: [AccountsController], providers },
+      { prepare: (app) => app.useGlobalInterceptors(...globals) },
+    );
+    return `${url}/accounts/7/deposits`;
+  }
+
+  /** Waits until the method has released its lock, and checks that neither of its statements was committed. */
+  async function expectNothingCommitted(): Promise<void> {
+    const other = service();
+    await until('the release', async () => (await other.inspect('account:7')).holders.length === 0);
+
+    expect(await source.query('SELECT balance FROM account')).toEqual([{ balance: 0 }]);
+    expect(await source.query('SELECT * FROM deposit')).toEqual([]);
   }
 
   it.each([
     ['no global interceptor', [], 408],
     ['global interceptors that hide errors and await lastValueFrom', [hideErrors, awaitResult], 201],
   ])('rolls back before the lock is released, with %s', async (_, globals, status) => {
-    const source = await new DataSource({ type: 'postgres', url: postgres.url }).initialize();
-    toClose.push(() => source.destroy());
-    await source.query('DROP TABLE IF EXISTS deposits; CREATE TABLE deposits AS SELECT 0 AS balance');
     const slowMethod = gate();
     toClose.push(slowMethod.open);
-    const { url } = await serve(
-      {
-        imports: [locked()],
-        controllers: [await loadController(() => slowMethod.passed)],
-        providers: [{ provide: DataSource, useValue: source }],
-      },
-      { prepare: (app) => app.useGlobalInterceptors(...globals) },
-    );
-    const other = service();
+    const url = await serveAccounts({ afterUpdate: () => slowMethod.passed }, globals);
 
-    const response = await fetch(`${url}/accounts/7/deposits`, { method: 'POST' });
+    const response = await fetch(url, { method: 'POST' });
     expect(response.status).toBe(status);
 
     // The method is still running, but its transaction has ended.
     const openTransactions = "SELECT pid FROM pg_stat_activity WHERE state = 'idle in transaction'";
     expect(await source.query(openTransactions)).toEqual([]);
-    expect(await other.tryAcquire('account:7')).toBeNull();
+    expect(await service().tryAcquire('account:7')).toBeNull();
 
     slowMethod.open();
-    await until('the release', async () => (await other.inspect('account:7')).holders.length === 0);
-    expect(await source.query('SELECT balance FROM deposits')).toEqual([{ balance: 0 }]);
+    await expectNothingCommitted();
+  });
+
+  it('commits no statement that follows a slow one', async () => {
+    const timedOut = gate();
+    const url = await serveAccounts({ onTimeout: () => void timedOut.open() });
+
+    // Blocks the method's UPDATE until the timeout has fired. The driver then queues ROLLBACK before the next statement.
+    let response!: Promise<Response>;
+    await source.transaction(async (blocker) => {
+      await blocker.query('LOCK TABLE account');
+      response = fetch(url, { method: 'POST' });
+      await timedOut.passed;
+    });
+
+    expect((await response).status).toBe(408);
+    await expectNothingCommitted();
   });
 });
 

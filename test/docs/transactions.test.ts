@@ -76,7 +76,7 @@ it('exactly once: two different payments from one account are both debited', asy
 
 it('lock and data are one transaction', async () => {
   const { ledgerLockModule, LedgerService } = await load(example('transactions', 'inject: [TransactionHost]'));
-  const { AccountService } = await load(example('transactions', '@Transactional()'));
+  const { OrderService } = await load(example('transactions', '@Transactional()'));
   const source = { provide: DataSource, useValue: dataSource };
   @Module({ providers: [source], exports: [source] })
   class Database {}
@@ -84,9 +84,9 @@ it('lock and data are one transaction', async () => {
   const plugins = [new ClsPluginTransactional({ imports: [Database], adapter })];
   const app = await boot({
     imports: [ClsModule.forRoot({ global: true, plugins }), locked(), ledgerLockModule],
-    providers: [AccountService, LedgerService],
+    providers: [OrderService, LedgerService],
   });
-  expect(await keysOf(() => app.get<any>(AccountService).withdraw('7', 5))).toEqual(['account:7']);
+  expect(await keysOf(() => app.get<any>(OrderService).cancel('7'))).toEqual(['order:7']);
   expect(await keysOf(() => app.get<any>(LedgerService).withdraw('8', 5))).toEqual(['account:8']);
   expect(app.get(TransactionHost).isTransactionActive()).toBe(false);
 });
