@@ -28,13 +28,16 @@ it('npm pack builds the package first, on this version of Node.js', async () => 
   expect(stdout.split('\n')).toContain('package/dist/index.js');
 });
 
-it('the demo needs no more than the packages of the sample app', async () => {
+it('the demo installs only the packages of the sample app and the manual', async () => {
   // Makes npm install the demo's packages from its cache, because downloading them again can hang on a busy machine.
   const options = { cwd: repository, env: { ...process.env, npm_config_prefer_offline: 'true' } };
   const { stdout } = await exec('npm', ['run', 'demo', '--', '--buyers', '30', '--seats', '10'], options);
   expect(stdout).toContain('ok      no seat was sold twice: 10 sold of 10');
   const installed = await readFile(join(repository, 'test/node_modules/.package-lock.json'), 'utf8');
-  expect(Object.keys((JSON.parse(installed) as { packages: object }).packages).length).toBeLessThan(200);
+  const { packages } = JSON.parse(installed) as { packages: Record<string, { dev?: boolean }> };
+  const paths = Object.keys(packages);
+  expect(paths.filter((path) => packages[path]!.dev)).toEqual([]);
+  expect(paths.length).toBeLessThan(205);
 });
 
 /** Runs one unit test as a developer does, and checks that an editor finds Jest's types. */
