@@ -38,6 +38,8 @@ export interface Loan {
  */
 export class RetainedLocks {
   #slots: readonly Slot[] = [];
+  /** The locks whose call has failed because of `shutdownTimeout`. No call reuses them. */
+  readonly #aborted: Hold[] = [];
   readonly #onReturn: (() => void)[] = [];
   hasEnded = false;
   /**
@@ -130,6 +132,8 @@ export class RetainedLocks {
    */
   release(result?: unknown): Promise<void> {
     this.hasEnded = true;
+    for (const hold of this.#aborted.splice(0)) void hold.end({ error: hold.lostError() });
+
     const idle = idleOf(this.#slots);
     return this.#release(this.#slots).then(() => {
       const lost = idle.find(({ hold }) => hold!.isLost);
@@ -145,16 +149,21 @@ export class RetainedLocks {
 
   /**
    * Implements `Loan.end`. The request does not keep a lost lock, so that the call reports the loss and a retry
-   * acquires a new lock.
+   * acquires a new lock. After `shutdownTimeout`, the lease is still valid, and protects the interceptors' rollback.
    */
   #takeBack(lent: readonly Slot[], holds: readonly Hold[], outcome: Outcome): readonly Hold[] {
     const retained: Hold[] = [];
     for (const slot of lent) {
       const hold = holds.find(({ key }) => key === slot.key);
-      if (hold?.held && this.#slots.includes(slot)) {
+      const isWanted = hold !== undefined && this.#slots.includes(slot);
+      if (isWanted && hold.held) {
         slot.hold = hold;
         slot.outcome = outcome;
         slot.isInUse = false;
+        retained.push(hold);
+      } else if (isWanted && hold.outlastsShutdown) {
+        this.#remove([slot]);
+        this.#aborted.push(hold);
         retained.push(hold);
       } else {
         this.#remove([slot]);

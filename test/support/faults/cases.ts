@@ -1,3 +1,4 @@
+import { setTimeout as sleep } from 'node:timers/promises';
 import type { Lock } from '../../../lib/core/lock';
 import { systemClock } from '../../../lib/core/runtime/clock';
 import { checkExclusion } from '../processes/check-exclusion';
@@ -42,6 +43,25 @@ export const CALLER_FAULTS: readonly Case[] = [
       await holder.close();
       expect(lock.held).toBe(false);
       await (await waiting).release();
+    },
+  },
+  {
+    name: 'work outlasts shutdownTimeout and its ttl: its lock stays held until the release',
+    needsLease: true,
+    async play(scenario) {
+      const { key } = scenario;
+      const ttl = 2 * SHORT; // leaves time for a late renewal on a busy machine
+      const holder = await scenario.service({ ttl, shutdownTimeout: 0, warn: () => undefined });
+      const next = await scenario.service();
+      const lock = await holder.acquire(key);
+
+      holder.drain();
+      await sleep(ttl + CYCLE);
+      expect(lock.signal.reason).toMatchObject({ reason: 'shutdown' });
+      expect(await next.tryAcquire(key)).toBeNull();
+
+      await lock.release();
+      await (await next.acquire(key)).release();
     },
   },
   {

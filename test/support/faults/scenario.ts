@@ -25,6 +25,8 @@ interface CallerOptions {
   readonly at?: Partial<Target>;
 }
 
+type ServiceOptions = CallerOptions & Pick<LockServiceInit, 'warn' | 'shutdownTimeout'>;
+
 /** The context of one test case: its own lock key, and the callers that compete for that key. Cases share the server or file. */
 export class Scenario {
   readonly key: string;
@@ -58,9 +60,14 @@ export class Scenario {
   }
 
   /** Opens a `LockService` in this process. */
-  async service({ warn, ...terms }: CallerOptions & Pick<LockServiceInit, 'warn'> = {}): Promise<LockService> {
+  async service({ warn, shutdownTimeout, ...terms }: ServiceOptions = {}): Promise<LockService> {
     const { choice, options } = this.optionsFor(terms);
-    const service = new LockService({ backend: makeBackend(choice), ...options, ...(warn && { warn }) });
+    const service = new LockService({
+      backend: makeBackend(choice),
+      ...options,
+      shutdownTimeout,
+      ...(warn && { warn }),
+    });
     this.closers.push(() => service.close());
     // Close a proxy first: the ZooKeeper client blocks this process, and thus the proxy, while it waits for the reply to its close request.
     const { at } = terms;
