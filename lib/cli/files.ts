@@ -38,7 +38,7 @@ function openFiles(): readonly number[] {
 
 function isSocket(fd: number): boolean {
   try {
-    return fstatSync(fd).isSocket();
+    return fstatSync(fd, { bigint: true }).isSocket();
   } catch {
     return false; // the descriptor that listed /dev/fd is already closed
   }

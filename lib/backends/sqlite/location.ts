@@ -31,7 +31,7 @@ export function realPathOf(path: string): string {
     if (!isMissing || dirname(path) === path) return path; // opening the file reports the error
 
     const folder = realPathOf(dirname(path));
-    const isLink = lstatSync(path, { throwIfNoEntry: false })?.isSymbolicLink();
+    const isLink = lstatSync(path, { bigint: true, throwIfNoEntry: false })?.isSymbolicLink();
     return isLink ? realPathOf(resolve(folder, readlinkSync(path))) : join(folder, basename(path));
   }
 }
@@ -46,7 +46,7 @@ export function checkLocation(file: string): void {
     throw new LockConfigError(`There is no folder ${dirname(file)} for the file of the locks.`);
   }
 
-  const stat = statSync(file, { throwIfNoEntry: false });
+  const stat = statSync(file, { bigint: true, throwIfNoEntry: false });
   if (stat?.isDirectory()) {
     throw new LockConfigError(`${file} is a folder. Name a file in it, such as ${join(file, 'locks.db')}.`);
   }
@@ -60,7 +60,7 @@ export function checkLocation(file: string): void {
   }
 
   const isMountedAlone = fileSystemOf(file) !== fileSystemOf(dirname(file));
-  const hasHardLinks = (stat?.nlink ?? 1) > 1;
+  const hasHardLinks = (stat?.nlink ?? 1n) > 1n;
   if (isMountedAlone || hasHardLinks) {
     throw new LockConfigError(
       `The file ${file} cannot keep locks under two names, since SQLite finds its "-wal" and "-shm" files by name. ` +
@@ -109,7 +109,7 @@ function isInCurrentRelease(path: string, file: string): boolean {
   const current = /^.*[\\/]current(?=[\\/])/.exec(path)?.[0];
   if (!current) return false;
 
-  const isLink = lstatSync(current, { throwIfNoEntry: false })?.isSymbolicLink();
+  const isLink = lstatSync(current, { bigint: true, throwIfNoEntry: false })?.isSymbolicLink();
   if (!isLink) return false;
 
   const release = realPathOf(resolve(current));

@@ -316,5 +316,5 @@ function isBusy(error: unknown): boolean {
 
 /** Returns the inode numbers of the file and of its shared-memory file, which change when either file is replaced. */
 function idOf(file: string): string {
-  return [file, `${file}-shm`].map((part) => statSync(part, { throwIfNoEntry: false })?.ino).join();
+  return [file, `${file}-shm`].map((part) => statSync(part, { bigint: true, throwIfNoEntry: false })?.ino).join();
 }
