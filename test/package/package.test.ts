@@ -61,11 +61,11 @@ describe('the packed package', () => {
     expect(targets.filter((target) => !existsSync(join(folder, target)))).toEqual([]);
   });
 
-  it('depends on ms and, for the command, cross-spawn, and installs no driver', async () => {
+  it('depends on js-tokens, ms and, for the command, cross-spawn, and installs no driver', async () => {
     const installed = JSON.parse(
       await readFile(join(project.dir, 'node_modules/nestlock/package.json'), 'utf8'),
     ) as typeof manifest;
-    expect(Object.keys(installed.dependencies)).toEqual(['cross-spawn', 'ms']);
+    expect(Object.keys(installed.dependencies)).toEqual(['cross-spawn', 'js-tokens', 'ms']);
     const packages = await readdir(join(project.dir, 'node_modules'));
     expect(packages.filter((name) => name in DRIVERS)).toEqual([]);
   });
@@ -77,7 +77,7 @@ describe('the packed package', () => {
       await npm(['install', '--engine-strict', await pack()], folder);
       const packages = await readdir(join(folder, 'node_modules'));
       expect(packages.filter((name) => !name.startsWith('.')).sort()).toEqual(
-        ['ms', 'nestlock', ...CLI_DEPENDENCIES].sort(),
+        ['js-tokens', 'ms', 'nestlock', ...CLI_DEPENDENCIES].sort(),
       );
       const command = (...args: string[]) => spawnSync(join(folder, 'node_modules/.bin/nestlock'), args);
       expect(command('--version').stdout.toString()).toBe(`${manifest.version}\n`);

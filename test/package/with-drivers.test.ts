@@ -48,6 +48,7 @@ describeTypes(
 describeDrivers(() => project, ['ioredis', 'pg', 'mysql2', 'mongodb']);
 
 const EXPECTED_OUTPUT = {
+  keys: ['customer:7'],
   redis: 'LockTimeoutError',
   clients: ['LockTimeoutError', 'LockTimeoutError'],
   postgres: 'LockTimeoutError',
