@@ -148,7 +148,7 @@ function commandOf(words: readonly string[], script: string | undefined, name: C
 
   const first = script ?? words[0];
   if (!hasScript && first?.startsWith('--')) {
-    throw new LockConfigError(`Expected options before "--", got ${first.replace(/=.*/s, '')} after it.`);
+    throw new LockConfigError(`Expected options before "--", got ${first.replace(/[=\s].*/s, '')} after it.`);
   }
   if (first?.trim() === '') throw new LockConfigError('Expected a command, got an empty string. Is a variable unset?');
 

@@ -23,9 +23,8 @@ export function rejectUnknownArguments(args: readonly string[], afterDashes: rea
   const words = tokens.filter((token) => token.kind === 'positional');
   const dash = words.find(({ value }) => /^[–—]/.test(value));
   if (dash) {
-    throw new LockConfigError(
-      `Expected two hyphens, as in "--wait", got "${dash.value}" with a dash. Type them again.`,
-    );
+    const [typed] = /^[–—]+[\w-]*/.exec(dash.value)!; // omit the rest, which can contain a password
+    throw new LockConfigError(`Expected two hyphens, as in "--wait", got "${typed}" with a dash. Type them again.`);
   }
 
   const options = tokens.filter((token) => token.kind === 'option');
@@ -60,9 +59,14 @@ function extraWordError(before: Token, key: string, word: string, hasCommand: bo
   return new LockConfigError(
     hasCommand
       ? `Expected one key before "--", got ${show(key)} and ${show(word)}. A key with spaces needs quotes.`
-      : `Expected "--" before the command: nestlock run ${key} -- ${show(word).slice(1, -1)} …. ` +
+      : `Expected "--" before the command: nestlock run ${unquoted(key)} -- ${unquoted(word)} …. ` +
           'npm exec and Yarn 1 remove the first "--": write it twice, or use npx.',
   );
+}
+
+/** Formats a word for a suggested command line, without any password. */
+function unquoted(word: string): string {
+  return show(word).slice(1, -1);
 }
 
 /** @throws LockConfigError if a flag has a value, or if an option lacks its value */

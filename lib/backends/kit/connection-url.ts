@@ -1,6 +1,7 @@
-import { butGot, type Check, expected, unwrapped } from '../../core/input/checks';
+import { type Check, expected, unwrapped } from '../../core/input/checks';
 import { LockConfigError } from '../../core/errors';
 import { type Advice, adviceText } from './advice';
+import { hidingPassword, MUST_BE_ENCODED, unencodedUrl, withoutPassword } from './url-passwords';
 
 /** The format of a store's connection URLs. */
 export interface UrlFormat {
@@ -29,20 +30,17 @@ const UNSET = /(?<=^|[/:@])(?:undefined|null|NaN)(?=[/:@]|$)|\[object \w+\]|\$\{
 const PLACEHOLDER = /\$\{?\w+\}?|\{.*\}|<.*>/s;
 
 /**
- * Redacts an invalid URL for error messages.
- * Keeps only the scheme or a prefix such as `URL=`, since the rest may contain a password.
+ * Matches the placeholders that an error may quote. Any other may be the start of a password, in a URL that an env file
+ * has cut off at "#".
  */
-export function withoutPassword(value: unknown): unknown {
-  if (typeof value !== 'string' || butGot(value).endsWith('?') || /^[\w.-]+:\d+$/.test(value)) return value;
-  return value.replace(/^\s*((?:jdbc:)?[a-z][\w+.-]*\s*:\s*\/\/?|\w+[ =](?=["']?\w+:\/\/))?.*$/is, '$1…');
-}
+const VARIABLE_NAME = /host|port|addr|server|url|^\$\{\w+\}$/i;
 
 /**
  * Returns a check that normalises a user-supplied URL for the driver.
  * The check throws a LockConfigError that names the cause, and omits every part of the URL that could be a password.
  */
 export function connectionUrl(format: UrlFormat): Check<string> {
-  return (name, value) => {
+  return hidingPassword((name, value) => {
     const severalHosts = format.severalHosts && adviceText(format.severalHosts);
     const text = typeof value === 'string' || value instanceof URL ? String(value) : '';
     const { scheme, authority, rest } = partsOf(text);
@@ -69,9 +67,9 @@ export function connectionUrl(format: UrlFormat): Check<string> {
     }
 
     const withHost = format.hasSockets ? url.replace(/@(?=[/?]|$)/, '@localhost') : url;
-    if (!URL.canParse(withHost)) throw invalidUrl(name, `has no valid host and port. Expected ${format.what}.`);
-    return url;
-  };
+    if (URL.canParse(withHost)) return url;
+    throw invalidUrl(name, `has no valid host and port. Expected ${format.what}. A password ${MUST_BE_ENCODED}`);
+  });
 }
 
 /** Checks the parts of a URL for missing values and unencoded delimiters. @throws LockConfigError */
@@ -80,17 +78,20 @@ function checkParts(name: string, { credentials, host, rest }: Record<'credentia
     throw invalidUrl(name, 'has a user or password without a value. Is an environment variable unset?');
   }
 
+  const placeholder = PLACEHOLDER.exec(host);
+  if (placeholder && !VARIABLE_NAME.test(placeholder[0])) {
+    throw invalidUrl(
+      name,
+      `has a placeholder in its host or port. Is an environment variable unset? A password ${MUST_BE_ENCODED}`,
+    );
+  }
+
   const path = rest.replace(/[?#].*/s, '');
-  const unset = PLACEHOLDER.exec(host) ?? UNSET.exec(host + path);
+  const unset = placeholder ?? UNSET.exec(host + path);
   if (unset) throw invalidUrl(name, `contains "${unset[0]}". Is an environment variable unset?`);
   if (credentials + host + rest === '') throw invalidUrl(name, 'has no host. Is an environment variable unset?');
 
-  if (hasUnencodedDelimiter(rest)) {
-    throw invalidUrl(
-      name,
-      'has a user, password or database that must be encoded: # as %23, / as %2F, ? as %3F, @ as %40 and % as %25.',
-    );
-  }
+  if (hasUnencodedDelimiter(rest)) throw unencodedUrl(name);
 }
 
 function invalidUrl(name: string, why: string): LockConfigError {

@@ -3,9 +3,8 @@
 import * as os from 'node:os';
 import type { Db, MongoClient, MongoClientOptions, ReadConcern } from 'mongodb';
 import { expected } from '../../core/input/checks';
-import { LockConfigError } from '../../core/errors';
 import { driverClassOf, loadDriver } from '../kit/driver';
-import { messageOf, reasonOf } from '../kit/unavailable';
+import { rejectedSettings } from './rejected-settings';
 
 export interface MongoSettings {
   /** A URL, a connection of Mongoose or MikroORM, a `MongoClient` or a `Db`. */
@@ -90,8 +89,7 @@ export function createClient(settings: MongoSettings, { slowness = 1, logsInAtDb
     });
     return linkTo(client, url, dbName, settings);
   } catch (error) {
-    const reason = reasonOf(messageOf(error).replaceAll(url, '…'));
-    throw new LockConfigError(`The MongoDB driver rejected the URL or the options: ${reason}.`);
+    throw rejectedSettings(error, url);
   }
 }
 

@@ -43,16 +43,24 @@ export interface SqliteBackendOptions {
 export const fileOf: Check<string> = (name, value) => {
   const text = typeof value === 'string' || value instanceof URL ? unwrapped(String(value)) : '';
   const isLocalFileUrl = /^file:\/(?:\/\/)?(?!\/)/i.test(text);
-  if (isLocalFileUrl) return fileURLToPath(text);
+  if (isLocalFileUrl) return pathOfFileUrl(name, text);
 
   const withoutScheme = text.replace(/^(?:jdbc:)?(?:sqlite3?|file):(?:\/\/)?/i, '');
   const plain = withoutScheme.replace(/^~(?=\/)/, homedir); // shells do not expand ~ in a URL
-  const namesNoFile = /^$|^(undefined|null)$|^:memory:|^\w+:\/\/|[?&]mode=/i.test(plain);
+  const namesNoFile = /^$|^(undefined|null)$|^:memory:|^[\w+:]+:\/\/|[?&]mode=/i.test(plain);
   if (!namesNoFile) return plain;
 
   const orMemory = plain.startsWith(':memory') ? ', or use memoryBackend()' : '';
   throw expected(name, `the path of a file such as "locks.db"${orMemory}`, value);
 };
+
+function pathOfFileUrl(name: string, url: string): string {
+  try {
+    return fileURLToPath(url);
+  } catch {
+    throw expected(name, 'a path, or a valid file URL with % encoded as %25', url);
+  }
+}
 
 const OPTIONS = {
   file: { check: fileOf, otherwise: undefined, refusesUndefined: true },

@@ -11,9 +11,11 @@ import {
   warnIfWrapped,
 } from '../../core/input/checks';
 import { duration } from '../../core/input/duration';
+import { suggestName } from '../../core/input/option-names';
 import { LockConfigError } from '../../core/errors';
 import type { Duration, OrUndefined } from '../../core/options';
-import { takeParameters, withoutPassword } from '../kit/connection-url';
+import { takeParameters } from '../kit/connection-url';
+import { mayHaveSplitPassword, MUST_BE_ENCODED, namesAfterPassword, withoutPassword } from '../kit/url-passwords';
 import { type Recipe, RECIPES } from './contenders';
 import { faultOf } from './paths';
 
@@ -63,12 +65,12 @@ function parseAddress(address: string): Ensemble['servers'][number] | undefined 
   return { host: host.replace(/^\[(.*)\]$/, '$1'), port: Number(port) };
 }
 
+function invalidAddresses(name: string, given: unknown): LockConfigError {
+  return expected(name, 'addresses such as "zk1:2181,zk2:2181" or "zk1:2181,zk2:2181/app"', withoutPassword(given));
+}
+
 const ensemble: Check<Ensemble & { readonly connect: string }> = (name, given) => {
-  const wrong = expected(
-    name,
-    'addresses such as "zk1:2181,zk2:2181" or "zk1:2181,zk2:2181/app"',
-    withoutPassword(given),
-  );
+  const wrong = invalidAddresses(name, given);
   if (typeof given !== 'string') throw wrong;
 
   const connect = given.trim().replace(/^(?:zookeeper|zk):\/\//i, '');
@@ -143,12 +145,7 @@ export function resolveZooKeeperOptions(target: string | OrUndefined<ZooKeeperBa
     );
   }
 
-  const { url, taken } = takeParameters(typeof target.connect === 'string' ? target.connect : '');
-  // Validate the addresses first: if a password contains a question mark, the error about unknown parameters would show
-  // the rest of it.
-  if (url !== '') ensemble('connect', url);
-  checkNames('the URL of ZooKeeper', taken, IN_URL);
-
+  const { url, taken } = splitConnectString(typeof target.connect === 'string' ? target.connect : '');
   const given = { ...taken, ...target };
   if (url !== '') given.connect = url;
   const { connect, curator, sessionTimeout, ...others } = resolveOptions('zookeeperBackend', given, OPTIONS);
@@ -159,4 +156,27 @@ export function resolveZooKeeperOptions(target: string | OrUndefined<ZooKeeperBa
     sessionTimeout: Math.ceil(sessionTimeout),
     recipe: RECIPES[curator],
   };
+}
+
+/** Separates the addresses from the parameters. @throws LockConfigError, which quotes no part of a password */
+function splitConnectString(connect: string): ReturnType<typeof takeParameters> {
+  const { url, taken } = takeParameters(connect);
+
+  const isLikeOption = (name: string): boolean =>
+    Object.hasOwn(IN_URL, name) || (taken[name] !== '' && suggestName(name, Object.keys(IN_URL)) !== undefined);
+  const mayBePassword = (name: string): boolean => Object.hasOwn(taken, name) && !isLikeOption(name);
+  if (namesAfterPassword(connect).some(mayBePassword)) {
+    throw new LockConfigError(
+      `The URL of ZooKeeper has an unknown parameter after its password. A password ${MUST_BE_ENCODED} ` +
+        `Known: ${Object.keys(IN_URL).join(', ')}.`,
+    );
+  }
+
+  try {
+    if (url !== '') ensemble('connect', url);
+    checkNames('the URL of ZooKeeper', taken, IN_URL);
+    return { url, taken };
+  } catch (error) {
+    throw mayHaveSplitPassword(connect) ? invalidAddresses('connect', connect) : error;
+  }
 }

@@ -295,6 +295,6 @@ function withoutSecrets(text: string): string {
   const [, word, rest] = /^["'\s]*([a-z][\w+.-]*)([^@]*?):\/\//is.exec(text) ?? [];
   if (word !== undefined) return rest === '' ? `${word}://…` : `${word}…`;
 
-  const mayHavePassword = /^[^@\s]*:[^@\s]+@[\w[]|(passw\w*|pwd)\s*=|\s-\w/i.test(text);
+  const mayHavePassword = /:\S+@[\w[]|(passw\w*|pwd|[?&]auth)\s*=|\s-\w/i.test(text);
   return mayHavePassword ? '…' : text;
 }

@@ -37,7 +37,8 @@ function invalidDuration(
   facts: { min: number; longestFinite: number; allowsInfinity: boolean; isTooLong: boolean },
 ): LockConfigError {
   const { min, longestFinite, allowsInfinity, isTooLong } = facts;
-  const unit = /^\s*\d+\s*$/.test(String(value)) ? 'with a unit, ' : '';
+  const isBareNumber = typeof value !== 'object' && /^\s*\d+\s*$/.test(String(value));
+  const unit = isBareNumber ? 'with a unit, ' : '';
   const days = Math.floor(longestFinite / DAY);
   const orInfinity = allowsInfinity ? ' or Infinity' : '';
   const limit = isTooLong ? `at most ${days} days${orInfinity}` : `at least ${min} ms, ${unit}such as "30s" or "5m"`;

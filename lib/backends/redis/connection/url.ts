@@ -2,6 +2,7 @@ import { type Check, nonEmptyString, option, resolveOptions, show, unwrapped } f
 import { duration } from '../../../core/input/duration';
 import { LockConfigError } from '../../../core/errors';
 import { connectionUrl, takeParameters } from '../../kit/connection-url';
+import { hidingPassword } from '../../kit/url-passwords';
 import { takeTls } from '../../kit/url-tls';
 
 /** The settings parsed from a Redis URL. */
@@ -30,7 +31,7 @@ const networkUrl = connectionUrl({
 const SOCKET_SCHEME = /^(?:\w+[+-])?(?:unix|socket):\/\/(?=\/)/i;
 
 /** Validates a single-host URL or a socket path, and converts it to the form that ioredis expects. */
-export const plainUrl: Check<string> = (name, value) => {
+export const plainUrl: Check<string> = hidingPassword((name, value) => {
   const path = typeof value === 'string' ? unwrapped(value).replace(SOCKET_SCHEME, '') : '';
   if (path.startsWith('/')) return path;
 
@@ -46,7 +47,7 @@ export const plainUrl: Check<string> = (name, value) => {
   if (/^\/?\d*$/.test(pathname)) return clean;
   // ioredis would use database 0 instead.
   throw new LockConfigError(`The URL in "${name}" must end with the number of a database, got ${show(pathname)}.`);
-};
+});
 
 /** The query parameters that nestlock reads. ioredis reads all others, such as `keyPrefix` and `sentinelPassword`. */
 const PARAMETERS = { sentinel: option(nonEmptyString), grace: option(duration(1_000)) };
@@ -60,7 +61,7 @@ const OWN_PARAMETER = /^(?:sentinel(?![A-Z])|master|grace)/;
 const DEFAULT_SENTINEL_PORT = 26_379;
 
 /** Parses a URL that may list several sentinels: `redis://s1,s2:26380/0?sentinel=mymaster&grace=30s`. */
-export const redisUrl: Check<RedisUrl> = (name, value) => {
+export const redisUrl: Check<RedisUrl> = hidingPassword((name, value) => {
   if (typeof value !== 'string' && !(value instanceof URL)) return { url: plainUrl(name, value) };
 
   const { url, taken } = takeParameters(unwrapped(String(value)), (parameter) => OWN_PARAMETER.test(parameter));
@@ -74,4 +75,4 @@ export const redisUrl: Check<RedisUrl> = (name, value) => {
     return { host: hostname.replace(/^\[(.*)\]$/, '$1'), port: Number(port) || DEFAULT_SENTINEL_PORT };
   });
   return { url: urls[0]!, sentinels, name: sentinel, grace };
-};
+});

@@ -1,6 +1,7 @@
 import { show } from '../../../core/input/checks';
 import { LockConfigError } from '../../../core/errors';
 import { adviceText } from '../../kit/advice';
+import { mayHaveSplitPassword, unencodedUrl } from '../../kit/url-passwords';
 import { takeTls } from '../../kit/url-tls';
 
 /** The value of mysql2's `ssl` option for each TLS mode. */
@@ -16,6 +17,7 @@ export function resolveTls(text: string): { readonly uri: string; readonly ssl?:
   const { url, mode } = takeTls(text);
   for (const [name, value] of new URL(url).searchParams) {
     if (!/ssl|tls/i.test(name) || name === 'ssl') continue; // mysql2 parses "ssl" itself, as JSON or a profile name
+    if (mayHaveSplitPassword(text)) throw unencodedUrl('url');
 
     const parameter = show(`${name}=${value}`);
     const advice = adviceText({
