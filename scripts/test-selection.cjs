@@ -3,7 +3,7 @@
 
 /** Matches the tests that `npm test` runs. They need no build, and only the packages of `test/support/packages/main`. */
 const MAIN_TESTS = [
-  'test/(unit(?!/memory-leaks)|nest(?!/rabbitmq|/types\\.test)|backends/[a-z]+/unit)(/|$)',
+  'test/(unit(?!/memory-leaks)|nest(?!/rabbitmq|/types\\.test)|parsers|backends/[a-z]+/unit)(/|$)',
   'test/backends/.*/(conformance|faults)(-lease)?\\.test',
   'test/backends/all/coverage\\.test',
   'test/simulation/simulation\\.test',

@@ -1,5 +1,5 @@
-import fc from 'fast-check';
 import { keysOf } from '../../../../lib/backends/redis/keys';
+import { fc } from '../../../support/properties';
 
 /** Returns the part of a key that a Cluster hashes: the text between the first "{" and the next "}", if any, or else the whole key. */
 function hashTag(key: string): string {

@@ -1,5 +1,5 @@
-import fc from 'fast-check';
 import { faultOf, heartbeatPath, join, nodeNameOf, parentOf } from '../../../../lib/backends/zookeeper/paths';
+import { fc } from '../../../support/properties';
 
 /** Generates arbitrary keys, and keys made of characters that are special in paths or in the encoding. */
 const keys = fc.oneof(

@@ -545,4 +545,20 @@ export const nest: readonly Mutant[] = [
     to: '',
     suspects: ['nest/commit.test.ts'],
   },
+  {
+    name: 'shutdown-releases-before-rollback',
+    breaks: "After shutdownTimeout, a handler's lock still covers its interceptors.",
+    file: 'core/sections/retained-locks.ts',
+    from: 'isWanted && hold.outlastsShutdown',
+    to: 'false',
+    suspects: ['nest/shutdown-renewal.test.ts'],
+  },
+  {
+    name: 'static-method-selects-argument',
+    breaks: 'A static method of the same name does not change the key.',
+    file: 'nest/keys/parameter-names.ts',
+    from: "keyword !== 'static' && ",
+    to: '',
+    suspects: ['parsers/parameter-names.test.ts'],
+  },
 ];

@@ -201,4 +201,12 @@ export const zookeeper: readonly Mutant[] = [
     to: 'if (fd) continue;',
     suspects: ['backends/zookeeper/inherited-sockets.test.ts'],
   },
+  {
+    name: 'descriptor-scan-breaks-imports',
+    breaks: 'Packages behind symbolic links still load after a connection.',
+    file: 'backends/zookeeper/stale-descriptors.ts',
+    from: 'fstatSync(fd, { bigint: true })',
+    to: 'fstatSync(fd)',
+    suspects: ['backends/zookeeper/linked-packages.test.ts'],
+  },
 ];
