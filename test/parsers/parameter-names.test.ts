@@ -5,8 +5,12 @@ import { textOf } from './support';
 const punctuation = textOf('\'"`/\\(){}[]*,$a ');
 const escaped = punctuation.map((text) => text.replace(/[/\\(){}[\]*`$]/g, '\\$&'));
 
+const keywords = fc.constantFrom('new', 'default', 'delete', 'return', 'yield', 'case', 'for', 'with', 'if', 'in');
+const afterProperty = fc.constantFrom('', '++', '(1)', ' /* a comment */');
+
 /** Expressions whose text looks like the start or end of other syntax. */
 const expressions = fc.oneof(
+  fc.tuple(keywords, afterProperty).map(([keyword, after]) => `round(counts.${keyword}${after} / total)`),
   punctuation.map((text) => JSON.stringify(text)),
   escaped.map((text) => `/${text}/`),
   escaped.map((text) => `/[/${text}]/g`),
@@ -34,7 +38,7 @@ const member = withExpression(
   'field = (wrong) => VALUE;',
   'field = async function pay(wrong) { VALUE; };',
   'field = class { pay(wrong) { VALUE; } };',
-  'static { VALUE; }',
+  'static { if (false) VALUE; }',
   'static pay(wrong) { VALUE; }',
   'static async *pay(wrong) { VALUE; }',
   'static set pay(wrong) { VALUE; }',

@@ -14,13 +14,19 @@ const SPACE_TYPES = ['WhiteSpace', 'LineTerminatorSequence', 'SingleLineComment'
 const OPENING = ['(', '[', '{'];
 const CLOSING = [')', ']', '}'];
 
-/** Returns the outermost tokens of JavaScript source, without whitespace and comments. */
+/** Matches the dot before a property whose name may be a keyword. Does not match the dots of `...rest`. */
+const PROPERTY_DOT = /(?<!\.)\.(?=[a-z])/g;
+
+/**
+ * Returns the outermost tokens of JavaScript source, without whitespace and comments.
+ * Renames accessed properties, because js-tokens 9 reads the slash in `counts.new / total` as a regular expression.
+ */
 export function tokenTreeOf(source: string): readonly TokenNode[] {
   const outermost: TokenNode[] = [];
   const openBrackets: TokenNode[][] = [];
   let followsSpace = false;
 
-  for (const { type, value: text } of jsTokens(source)) {
+  for (const { type, value: text } of jsTokens(source.replace(PROPERTY_DOT, '._'))) {
     if (SPACE_TYPES.includes(type)) {
       followsSpace = true;
       continue;

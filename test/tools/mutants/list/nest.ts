@@ -554,6 +554,14 @@ export const nest: readonly Mutant[] = [
     suspects: ['nest/shutdown-renewal.test.ts'],
   },
   {
+    name: 'division-read-as-regexp',
+    breaks: 'A division elsewhere in the class does not break a key template.',
+    file: 'nest/keys/token-tree.ts',
+    from: ".replace(PROPERTY_DOT, '._')",
+    to: '',
+    suspects: ['parsers/parameter-names.test.ts'],
+  },
+  {
     name: 'static-method-selects-argument',
     breaks: 'A static method of the same name does not change the key.',
     file: 'nest/keys/parameter-names.ts',
