@@ -5,6 +5,7 @@ import type { LockBackend } from '../core/backend';
 import { systemClock } from '../core/runtime/clock';
 import { forgetCommand } from '../core/input/command-advice';
 import { LockError, LockLostError, LockTimeoutError, LockUnavailableError } from '../core/errors';
+import { withoutSecrets } from '../core/input/checks';
 import type { Lock } from '../core/lock';
 import type { LockService } from '../core/lock-service';
 import type { CliOptions } from './arguments';
@@ -239,12 +240,12 @@ class Run {
 
   /** Logs why the command could not be started, and returns the exit code. */
   #reportSpawnError(code: string): number {
-    const { command } = this.args;
-    const shown = JSON.stringify(command.words[0]);
+    const program = withoutSecrets(this.args.command.words[0]!); // may be a whole command line, or `URL=…`
+    const shown = JSON.stringify(program);
     const reasons: Readonly<Record<string, string>> = {
       ENOENT:
         '. There is no such program. To run a shell command line, quote it and pass it with -c, ' +
-        `as in -c '${command.words[0]} …'`,
+        `as in -c '${program} …'`,
       EACCES: '. The file is not a program, or is not executable',
     };
     const advice = reasons[code] ?? '';

@@ -178,6 +178,8 @@ describe('run', () => {
       [['run', 'k', '--url', 'redis://:s3cret@', '--', 'true'], 'URL', 2],
       [['run', 'k', '--', './no-such-program'], 'cannot run "./no-such-program"', 127],
       [['run', 'k2', '--', 'cd'], 'quote it and pass it with -c', 127],
+      [['run', 'k-url', '--', 'pg_dump postgres://app:s3cret@db/shop'], 'cannot run "pg_dump…"', 127],
+      [['run', 'k-env', '--', 'DATABASE_URL=postgres://app:s3cret@db', 'true'], "-c 'DATABASE_URL… …'", 127],
       [['run', 'k3', '--', './lib'], 'cannot run "./lib" (EACCES)', 126],
     ];
     const ended = await Promise.all(cases.map(([args]) => command(...args)));

@@ -33,7 +33,8 @@ const PLACEHOLDER = /\$\{?\w+\}?|\{.*\}|<.*>/s;
  * Matches the placeholders that an error may quote. Any other may be the start of a password, in a URL that an env file
  * has cut off at "#".
  */
-const VARIABLE_NAME = /host|port|addr|server|url|^\$\{\w+\}$/i;
+const VARIABLE_NAME =
+  /(?:\b|_|pg|db)(?:host(?:name)?|port|addr(?:ess)?|server|url|endpoint|cluster)s?(?:\b|_)|^\$\{\w+\}$/i;
 
 /**
  * Returns a check that normalises a user-supplied URL for the driver.

@@ -291,7 +291,7 @@ function shorten(text: string): string {
  * Redacts a string that may contain a password.
  * Keeps only the first word of a URL, or of a command line that contains a URL.
  */
-function withoutSecrets(text: string): string {
+export function withoutSecrets(text: string): string {
   const [, word, rest] = /^["'\s]*([a-z][\w+.-]*)([^@]*?):\/\//is.exec(text) ?? [];
   if (word !== undefined) return rest === '' ? `${word}://…` : `${word}…`;
 
