@@ -48,6 +48,19 @@ test.each<[string, (locks: LockService) => Promise<Lock>]>([
   expect(next.state).toBe('fulfilled');
 });
 
+test('a ticket stays valid if detach() rejects after shutdownTimeout', async () => {
+  const { clock, backend, locks } = twoInstances();
+  const ticket = await locks.detach(await locks.acquire('k'), { ttl: TTL });
+  const lock = await locks.resume(ticket);
+  locks.drain();
+  await clock.advance(3 * TTL);
+
+  await expect(locks.detach(lock, { ttl: TTL })).rejects.toMatchObject({ reason: 'shutdown' });
+  const retry = await new LockService({ backend }).resume(ticket);
+  await clock.advance(3 * TTL);
+  expect(retry.held).toBe(true);
+});
+
 test('maxHold stops the renewals', async () => {
   const { clock, backend, locks, waitElsewhere } = twoInstances();
   begin(locks, 'k', { maxHold: 3 * TTL });
