@@ -24,6 +24,8 @@ export interface Call {
   holds?: readonly Hold[];
   /** The `reason` or `code` of the error with which the call has failed. */
   error?: string;
+  /** Whether this call or one of its inner calls has failed after `shutdownTimeout` had aborted this call's locks. */
+  hasFailedInShutdown?: boolean;
 }
 
 /** The use of one key by a call that has acquired its lock. */
@@ -97,6 +99,8 @@ export class Calls {
     } catch (error: any) {
       const kind = (call.error = error === OWN_ERROR ? 'own' : String(error.reason ?? error.code));
       world.log?.(`${call.name} rejects: ${kind}: ${error.message}`);
+      const outer = call.parent ?? call;
+      outer.hasFailedInShutdown ||= (outer.holds ?? []).some((hold) => hold.isLost && hold.loss!.reason === 'shutdown');
       // Until `shutdownTimeout` has passed, a shutdown must serve the calls that a running critical section awaits.
       const isAwaited = call.parent?.spec.op === 'run' && call.parent.spec.awaitsInner;
       const refusedFrom = owner.closingSince + (isAwaited ? this.system.shutdownTimeout * 0.99 : 0);

@@ -126,7 +126,9 @@ export class Workload {
     await Promise.race([handling, ...(spec.keeps ? [owner.sleep(spec.keeps)] : [])]);
     const isLost = !spec.keeps && call.holds?.some((hold) => !hold.hasEnded && hold.isLost);
     const error = await retained.release().catch((reason: unknown) => reason);
-    if (isLost && !error) this.calls.fail(call, 'wrong outcome', 'has not reported its loss');
+    // A request keeps a lock after `shutdownTimeout`, even if a call has already failed. The release does not report that loss again.
+    const isReported = error !== undefined || call.hasFailedInShutdown;
+    if (isLost && !isReported) this.calls.fail(call, 'wrong outcome', 'has not reported its loss');
     await handling;
     this.calls.check();
     this.calls.keeping.delete(call);
