@@ -1,5 +1,6 @@
 // No test in this file connects to a server.
 import { resolve } from 'node:path';
+import { setImmediate } from 'node:timers/promises';
 import { pathToFileURL } from 'node:url';
 import { Redis } from 'ioredis';
 import { Client } from 'pg';
@@ -32,6 +33,15 @@ function mongoClient(url: string) {
   return createClient({ target, options: undefined, collection: 'locks', commandTimeout: 1_000 }).client;
 }
 
+/** Checks a property, and yields after each example, because a new `MongoClient` stays in memory until it has done I/O. */
+function forAll(texts: fc.Arbitrary<string>, check: (text: string) => void, examples: string[] = []): Promise<void> {
+  const property = fc.asyncProperty(texts, async (text) => {
+    check(text);
+    await setImmediate();
+  });
+  return fc.assert(property, { examples: examples.map((text): [string] => [text]) });
+}
+
 const STORES: readonly [name: string, scheme: string, address: string, parse: (url: string) => unknown][] = [
   ['Redis', 'redis', 'cache:6379/0', redisBackend],
   ['Sentinel', 'redis', 's1,s2/0?db=1&sentinel=main&grace=30s', redisBackend],
@@ -44,19 +54,18 @@ const STORES: readonly [name: string, scheme: string, address: string, parse: (u
 const urlParts = textOf([...':/?#@&=,%[]. \\', 'a', '1', '%2F', 'é', 'sentinel=a', 'ssl=true', 'root=/a', 'auth=a:b']);
 
 describe.each(STORES)('a URL of %s', (_, scheme, address, parse) => {
-  it('is accepted, or rejected with LockConfigError', () => {
-    fc.assert(fc.property(urlParts, (rest) => expectOnly(LockConfigError, () => parse(`${scheme}://${rest}`))));
+  it('is accepted, or rejected with LockConfigError', async () => {
+    await forAll(urlParts, (rest) => expectOnly(LockConfigError, () => parse(`${scheme}://${rest}`)));
   });
 
-  it('with an unencoded password is accepted, or the error says to encode the password without showing it', () => {
-    const examples: [string][] = [['k$Zq7x#9'], ['x<Zq7x>q?7'], ['1/Zq7x?a=b'], ['1?sslZq7x=b'], ['1?masterZq7x=']];
-    const property = fc.property(passwords, (password) => {
+  it('with an unencoded password is accepted, or the error says to encode the password without showing it', async () => {
+    const check = (password: string): void => {
       fc.pre(!/\$\{\w*\}/.test(password)); // reported as an unset variable
       const error = rejectionOf(() => parse(`${scheme}://app:${password}@${address}`));
       expectNoPassword(error);
       if (error) expect(error.message).toContain('must be encoded');
-    });
-    fc.assert(property, { examples });
+    };
+    await forAll(passwords, check, ['k$Zq7x#9', 'x<Zq7x>q?7', '1/Zq7x?a=b', '1?sslZq7x=b', '1?masterZq7x=']);
   });
 
   it('that an env file has cut off inside the password causes no error that shows the password', () => {
@@ -109,12 +118,10 @@ describe('an encoded password arrives unchanged', () => {
     ['mysql://app:PASSWORD@db/shop?sslmode=require', mysqlPassword],
     ['mongodb://app:PASSWORD@m1,m2/shop', (url) => mongoClient(url).options.credentials!.password],
     ['zk1?auth=app:PASSWORD&root=/shop', (url) => resolveZooKeeperOptions(url).auth!.slice('app:'.length)],
-  ])('in %s', (template, passwordOf) => {
-    fc.assert(
-      fc.property(fc.oneof(passwords, anyText), (password) => {
-        expect(passwordOf(template.replace('PASSWORD', encodeURIComponent(password)))).toBe(password);
-      }),
-    );
+  ])('in %s', async (template, passwordOf) => {
+    await forAll(fc.oneof(passwords, anyText), (password) => {
+      expect(passwordOf(template.replace('PASSWORD', encodeURIComponent(password)))).toBe(password);
+    });
   });
 });
 
@@ -125,11 +132,11 @@ it.each<[string, (url: string) => unknown]>([
   ['mongodb://m1/shop?tlsCertificateKeyFilePassword=PASSWORD', mongoClient],
   ['redis://s1?sentinel=main&sentinelPassword=PASSWORD', redisBackend],
   ['mysql://db/shop?password=PASSWORD', mysqlBackend],
-])('no error shows the unencoded password in %s', (template, parse) => {
-  const property = fc.property(passwords, (password) => {
+])('no error shows the unencoded password in %s', async (template, parse) => {
+  const check = (password: string): void => {
     expectNoPassword(rejectionOf(() => parse(template.replace('PASSWORD', () => password))));
-  });
-  fc.assert(property, { examples: [['a&Zq7x'], ['1?Zq7x']] });
+  };
+  await forAll(passwords, check, ['a&Zq7x', '1?Zq7x']);
 });
 
 describe('a list of servers keeps its hosts and ports', () => {
