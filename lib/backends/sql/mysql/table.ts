@@ -199,6 +199,7 @@ export class MysqlTables implements TableStatements {
   async #checkShape(database: Database): Promise<void> {
     const { name, schema } = this.names;
     const escapedSchema = schema!.replaceAll("'", "''");
+    // Name the table for both views. With a join condition instead, MariaDB would open every table on the server.
     const [result] = await database.query(sql`
       SELECT
         c.COLUMN_NAME AS name,
@@ -207,8 +208,9 @@ export class MysqlTables implements TableStatements {
         c.COLLATION_NAME AS collation_name,
         t.ENGINE AS engine
       FROM information_schema.COLUMNS c
-      JOIN information_schema.TABLES t ON t.TABLE_SCHEMA = c.TABLE_SCHEMA AND t.TABLE_NAME = c.TABLE_NAME
+      CROSS JOIN information_schema.TABLES t
       WHERE c.TABLE_SCHEMA = '${escapedSchema}' AND c.TABLE_NAME = ${literal(name)}
+        AND t.TABLE_SCHEMA = '${escapedSchema}' AND t.TABLE_NAME = ${literal(name)}
     `);
 
     const mismatch = findMismatch(result!.rows);

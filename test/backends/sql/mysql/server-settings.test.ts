@@ -1,7 +1,9 @@
 // Behaviour in which MySQL differs from MariaDB. `.ci/run --all` runs this file on both.
 import { type Connection, createConnection, createPool, type PoolOptions } from 'mysql2/promise';
+import { mysqlTable } from '../../../../lib/backends/sql/mysql';
 import { LockConfigError } from '../../../../lib/core/errors';
 import { IS_MYSQL, MYSQL_PRODUCT } from '../../../support/servers/mariadb';
+import { until } from '../../../support/servers/until';
 import { DATABASES } from '../databases';
 import { closeLater, STRATEGIES, useDatabase } from '../support';
 
@@ -30,6 +32,30 @@ describe(MYSQL_PRODUCT, () => {
   it('does not create the database of the table if "createTable" is false', async () => {
     await expect(on().service({ table: 'absent.nestlock', createTable: false })).rejects.toThrow(/is missing/);
     expect(await on().query("SHOW DATABASES LIKE 'absent'")).toEqual([]);
+  });
+
+  it('fails at startup if the table does not use InnoDB', async () => {
+    await on().query(mysqlTable('other_engine').replace('InnoDB', 'MyISAM'));
+    const opening = on().service({ table: 'other_engine', commandTimeout: '60s' });
+    await expect(opening).rejects.toThrow('its engine is MyISAM, not InnoDB');
+  });
+
+  it('starts while a table in another database is being created', async () => {
+    await on().query('CREATE DATABASE reports');
+    const creating = on().query('CREATE TABLE reports.slow (id int PRIMARY KEY) SELECT SLEEP(600) AS id');
+    creating.catch(() => undefined); // the statement is killed below
+    const findThreads = () => on().query("SELECT ID FROM information_schema.PROCESSLIST WHERE STATE = 'User sleep'");
+    await until('the slow statement', async () => (await findThreads()).length > 0);
+    const [thread] = await findThreads();
+
+    try {
+      const warn = jest.fn();
+      const locks = await on().service({ commandTimeout: '60s' }, { warn });
+      expect(warn).not.toHaveBeenCalled();
+      expect(await locks.run('k', () => 'locked')).toBe('locked');
+    } finally {
+      await on().query(`KILL ${Number(thread!['ID'])}`);
+    }
   });
 
   it.each([

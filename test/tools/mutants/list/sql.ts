@@ -474,6 +474,14 @@ export const sql: readonly Mutant[] = [
     suspects: ['backends/sql/mysql/sql-modes.test.ts'],
   },
   {
+    name: 'table-check-opens-all-tables',
+    breaks: "MariaDB's other tables do not delay the check of the lock table.",
+    file: 'backends/sql/mysql/table.ts',
+    from: "t.TABLE_SCHEMA = '${escapedSchema}' AND t.TABLE_NAME = ${literal(name)}",
+    to: 't.TABLE_SCHEMA = c.TABLE_SCHEMA AND t.TABLE_NAME = c.TABLE_NAME',
+    suspects: ['backends/sql/mysql/server-settings.test.ts'],
+  },
+  {
     name: 'manager-of-hides-subscribers',
     breaks: 'managerOf warns about transaction hooks that it does not call.',
     file: 'backends/sql/transaction/manager-of.ts',
