@@ -26,6 +26,7 @@ export async function lockWith(
     const answer = await locks.run('order:7', work);
     return warnings.length > 0 ? { answer, warnings: warnings.length } : answer;
   } finally {
+    for (const warning of warnings) console.error(warning);
     await locks.close();
   }
 }
