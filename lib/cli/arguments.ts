@@ -5,7 +5,7 @@ import { LockConfigError } from '../core/errors';
 import { CALL_OPTIONS, oncePeriod, SERVICE_OPTIONS } from '../core/input/options';
 import type { Command } from './command';
 import { type CliBackend, storeOf } from './store';
-import { rejectUnknownArguments } from './unknown-arguments';
+import { optionNameOf, rejectUnknownArguments } from './unknown-arguments';
 import { RUN_OPTIONS, OPTIONS } from './usage';
 
 /** Matches the start of a store's URL. */
@@ -148,7 +148,7 @@ function commandOf(words: readonly string[], script: string | undefined, name: C
 
   const first = script ?? words[0];
   if (!hasScript && first?.startsWith('--')) {
-    throw new LockConfigError(`Expected options before "--", got ${first.replace(/[=\s].*/s, '')} after it.`);
+    throw new LockConfigError(`Expected options before "--", got ${optionNameOf(first)} after it.`);
   }
   if (first?.trim() === '') throw new LockConfigError('Expected a command, got an empty string. Is a variable unset?');
 

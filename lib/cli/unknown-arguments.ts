@@ -23,7 +23,7 @@ export function rejectUnknownArguments(args: readonly string[], afterDashes: rea
   const words = tokens.filter((token) => token.kind === 'positional');
   const dash = words.find(({ value }) => /^[–—]/.test(value));
   if (dash) {
-    const [typed] = /^[–—]+[\w-]*/.exec(dash.value)!; // omit the rest, which can contain a password
+    const typed = optionNameOf(dash.value);
     throw new LockConfigError(`Expected two hyphens, as in "--wait", got "${typed}" with a dash. Type them again.`);
   }
 
@@ -39,6 +39,11 @@ export function rejectUnknownArguments(args: readonly string[], afterDashes: rea
   const beforeUnknown = unknown ? options.slice(0, options.indexOf(unknown)) : options;
   for (const option of beforeUnknown) checkValue(option);
   if (unknown) throw unknownOptionError(args[unknown.index]!);
+}
+
+/** Returns the dashes and the name at the start of an argument. Omits the rest, which can contain a password. */
+export function optionNameOf(word: string): string {
+  return /^[–—]*[\w-]*/.exec(word)![0];
 }
 
 /** Creates the error for an extra word after the key of `run`. @param before - the token that precedes the word */
@@ -89,7 +94,7 @@ function checkValue({ name, rawName, value, inlineValue }: OptionToken): void {
 
 function unknownOptionError(word: string): LockConfigError {
   const names = Object.keys(OPTIONS);
-  const [typed = ''] = /^-+[\w-]+/.exec(word) ?? []; // omit the rest, which can contain a password
+  const typed = optionNameOf(word);
   const meant = suggestName(typed.replaceAll('-', ''), names);
   const hint = meant === undefined ? '' : `Did you mean --${meant}? `;
   return new LockConfigError(`Unknown option ${typed}. ${hint}Known: --${names.join(', --')}.`);

@@ -73,6 +73,7 @@ test.each<[string[], string]>([
     'Expected --skip without a value, got "true". Write --skip, or leave it out.',
   ],
   [['run', 'k', '--', '--skip', 'true'], 'Expected options before "--", got --skip after it.'],
+  [['run', 'k', '--', '--url:redis://app:secret@db'], 'Expected options before "--", got --url after it.'],
   [['list', '--url', 'redis: //me:s3cret@db'], 'a URL such as "redis://localhost:6379", got "redis: //…".'],
   [['list', '--url', '//me:s3cret@db'], 'a URL such as "redis://localhost:6379", got "…".'],
   [['list', '--url', '$REDIS_URL'], 'got "$REDIS_URL". Is an environment variable unset?'],

@@ -73,6 +73,7 @@ it('no error shows the password of a URL, wherever the URL is written', () => {
     '',
     '--url=',
     '--url ',
+    '--url:',
     '–url=',
     '—url=',
     '--uri=',
