@@ -11,6 +11,9 @@ export interface Parameter {
 /** The tokens that can stand between `static` or `function` and a name. */
 const MODIFIERS = ['async', '*', 'get', 'set'];
 
+/** The last parsed class. The decorators of a class run one after the other, so one entry is enough. */
+let lastClass: { readonly source: string; readonly body: readonly TokenNode[] } | undefined;
+
 /**
  * Parses the parameters from a function's source.
  * Returns `undefined` for native functions, bound functions and proxies.
@@ -32,7 +35,9 @@ export function declaredParametersOf(owner: object, name: string | symbol): read
   if (typeof owner.constructor !== 'function') return undefined;
 
   const source = Function.prototype.toString.call(owner.constructor);
-  const body = tokenTreeOf(source).at(-1)!.children;
+  if (lastClass?.source !== source) lastClass = { source, body: tokenTreeOf(source).at(-1)!.children };
+
+  const { body } = lastClass;
   const at = body.findIndex(({ text }, index) => text === name && isInstanceMethod(body, index));
   return at < 0 ? undefined : parametersAt(body, at + 1);
 }
