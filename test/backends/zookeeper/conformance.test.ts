@@ -2,6 +2,12 @@ import { lockBackendCases } from '../../../lib/testing';
 import { startZooKeeper, type ZooKeeperServer } from '../../support/servers/zookeeper';
 import { expectNothingLeft, connectInspector, runCaseOn, SESSIONS, type ZooKeeperDeployment } from './harness';
 
+/**
+ * The case that sends hundreds of requests at once, and therefore runs alone. The driver reads one reply per iteration of the event
+ * loop, so concurrent cases on a busy machine would delay this case's heartbeat beyond the session timeout.
+ */
+const BURST_CASE = 'many are renewed together and answered in their order';
+
 describe('zookeeper', () => {
   let server: ZooKeeperServer;
   let place: ZooKeeperDeployment;
@@ -15,7 +21,13 @@ describe('zookeeper', () => {
     await server?.stop();
   });
 
-  for (const { name, run } of lockBackendCases(SESSIONS)) test.concurrent(name, () => runCaseOn(place, run));
+  const cases = lockBackendCases(SESSIONS);
+  const burst = cases.find(({ name }) => name === BURST_CASE)!;
+  const others = cases.filter((each) => each !== burst);
+
+  for (const { name, run } of others) test.concurrent(name, () => runCaseOn(place, run));
+
+  test(BURST_CASE, () => runCaseOn(place, burst.run));
 
   test('no session and no node is left', () => expectNothingLeft(place));
 });
