@@ -1,4 +1,4 @@
-// The specification of the statements for shared holders. backends/kit/shared-statements.test.ts compares each database with it.
+// The specification of the conditional lease statements. backends/kit/shared-statements.test.ts compares each database with it.
 import {
   type Entry,
   entryIdsOf,
@@ -40,4 +40,12 @@ export function afterAmend(row: LeaseRow, ids: readonly string[], ttl?: number):
     shared[id] = [Math.max(ends, end), permits, label];
   }
   return { ...row, shared, expiresAt: Math.max(row.expiresAt, end) };
+}
+
+/** Returns the row after `LeaseStatements.takeReleased`, or `undefined` if the statement changes nothing. */
+export function afterTakeReleased(row: LeaseRow, before: LeaseRow, taken: LeaseRow): LeaseRow | undefined {
+  if (row.expiresAt !== 0 || row.fence !== before.fence) return undefined;
+
+  const kept = Object.entries(row.shared).filter(([id]) => id in taken.shared || !(id in before.shared));
+  return { ...taken, shared: Object.fromEntries(kept), awaited: row.awaited || taken.awaited };
 }

@@ -307,7 +307,7 @@ test('other processes get their turn between hand-offs (memory)', async () => {
   holder.finish();
   await clock.advance(5_000);
   await Promise.all(all);
-  expect(order.join('')).toBe('bbbbaaaaaaaaa'.length === order.length ? order.join('') : '');
+  expect(order).toHaveLength(13);
   expect(order.join('')).not.toMatch(/a{5}.*b|b{5}.*a/);
 });
 

@@ -78,6 +78,11 @@ const TIMEOUT_ADVICE: Advice = {
   inCommand: 'If it needs longer, for example to wake up, try again',
 };
 
+/** Advice for a timeout while all connections are in use. A server that has stopped answering has that effect too. */
+export const BACKLOG_ADVICE =
+  "Requests were waiting for nestlock's own connections. " +
+  'If the server is healthy, start fewer locked calls at a time, for example 50';
+
 /**
  * Appends the address to a connection error, unless the message has the host.
  *

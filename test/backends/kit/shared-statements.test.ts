@@ -1,12 +1,12 @@
-// Compares each database's statements for shared holders with their specification, on random rows.
+// Compares each database's conditional lease statements with their specification, on random rows.
 import { randomUUID } from 'node:crypto';
-import { type Entry, type LeaseRow, limitOf, withoutEntries } from '../../../lib/backends/kit/lease/row';
+import { acquiredBy, type Entry, type LeaseRow, limitOf, withoutEntries } from '../../../lib/backends/kit/lease/row';
 import type { LeaseRows } from '../../../lib/backends/kit/lease/rows';
 import type { Share } from '../../../lib/backends/kit/lease/statements';
 import type { RowClaim } from '../../../lib/backends/kit/row-names';
 import { LockService } from '../../../lib/core/lock-service';
 import { type Place, type Store, STORES } from '../../support/faults/stores';
-import { afterAmend, afterShare } from '../../support/lease-model';
+import { afterAmend, afterShare, afterTakeReleased } from '../../support/lease-model';
 import { rowsUsedBy } from '../../support/lease-rows';
 import { makeBackend } from '../../support/processes/backend-choice';
 import { startMariaDb } from '../../support/servers/mariadb';
@@ -111,6 +111,73 @@ describe.each(['postgres-lease', 'mysql-lease', 'mongodb'] as const)('%s', (name
       return expected;
     }),
   );
+
+  describe('takeReleased', () => {
+    const [holder, other, expired, late] = IDS as [string, string, string, string];
+    const markIn = ({ now }: LeaseRow, ends = 1): Entry => [0, -now, null, now + hours(ends)];
+
+    /** Reads a released row with marks, applies `change` in the database, and then sends the statement. */
+    async function takeAfter(change: (row: LeaseRow) => Partial<LeaseRow>) {
+      const empty = await rows.read(`lease:${randomUUID()}`);
+      const shared = { [holder]: markIn(empty), [other]: markIn(empty), [expired]: markIn(empty, -1) };
+      await rows.replace(empty, { ...empty, fence: 7, shared });
+      const before = await rows.read(empty.name);
+      await rows.replace(before, { ...before, ...change(before) });
+      const changed = await rows.read(empty.name);
+
+      const claim: RowClaim = {
+        row: empty.name,
+        holder,
+        mode: 'exclusive',
+        permits: 1,
+        ttl: HOUR,
+        fences: 3,
+        label: '$2?',
+      };
+      const taken = acquiredBy(claim, before, 0)!;
+      const isTaken = await rows.send((statements, database) => statements.takeReleased(database, before, taken));
+
+      const after = await rows.read(empty.name);
+      const expected = afterTakeReleased(changed, before, taken) ?? changed;
+      expect(after).toEqual({ ...expected, now: after.now, stamp: after.stamp, readAt: after.readAt });
+      return { isTaken, changed, after };
+    }
+
+    it('keeps a mark that was added after the read, and makes earlier reads obsolete', async () => {
+      const { isTaken, changed, after } = await takeAfter((row) => ({
+        shared: { ...row.shared, [late]: markIn(row) },
+      }));
+      expect(isTaken).toBe(true);
+      expect(Object.keys(after.shared).sort()).toEqual([other, late].sort());
+      expect(await rows.replace(changed, changed)).toBe(false);
+    });
+
+    it('leaves a row without marks that one statement can acquire again', async () => {
+      const { after } = await takeAfter((row) => ({ shared: { [holder]: markIn(row) } }));
+      await rows.release({ row: after.name, holder });
+      const claim: RowClaim = {
+        row: after.name,
+        holder: late,
+        mode: 'exclusive',
+        permits: 1,
+        ttl: HOUR,
+        fences: 1,
+        label: null,
+      };
+      expect(await rows.take(claim, true, () => undefined)).toBeGreaterThan(after.fence);
+    });
+
+    it.each<[string, (row: LeaseRow) => Partial<LeaseRow>]>([
+      ['was acquired and released after the read', ({ now }) => ({ fence: now + hours(1) })],
+      [
+        'is held again, since a failover has lost the release',
+        ({ now }) => ({ holder: late, expiresAt: now + hours(1) }),
+      ],
+    ])('refuses a row that %s', async (_, change) => {
+      const { isTaken } = await takeAfter(change);
+      expect(isTaken).toBe(false);
+    });
+  });
 
   it('3,000 readers with long labels join, renew and leave with a few statements', async () => {
     const send = jest.spyOn(rows, 'send');

@@ -1,4 +1,5 @@
 import { core } from './list/core';
+import { fleets } from './list/fleets';
 import { jobs } from './list/jobs';
 import { latency } from './list/latency';
 import { mongodb } from './list/mongodb';
@@ -19,6 +20,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...mongodb,
   ...zookeeper,
   ...latency,
+  ...fleets,
   ...sqliteAndCli,
   ...simulated,
 ];

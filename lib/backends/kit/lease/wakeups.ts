@@ -19,6 +19,8 @@ export interface Wakeups {
    * Whether a release names the next waiters. Also true before the first wait, unless notifications are known to fail.
    */
   readonly namesWaiters?: boolean;
+  /** Whether each release costs every listening process a request. Waiters far back in the line then do not listen. */
+  readonly isCostly?: boolean;
   /**
    * Calls `wake` when the lock may be free, or a notification may have been missed.
    * Returns a function that unsubscribes.
