@@ -62,6 +62,20 @@ export async function contend(lock, { key, waiters, sectionMs, increments, until
   return { started, sections, unserved, failures, starved: waiters - served.size, cpu: cpuSince(before) };
 }
 
+/** Lets each instance of a fleet acquire the lock once, which opens its first connection. Then two instances compete for `ms`. */
+export async function warmUpFleet(instances, { key, ms }) {
+  for (const lock of instances) await lock.run(key, tick);
+
+  const until = now() + ms;
+  await contendAsFleet(instances.slice(0, 2), { key, waiters: 1, sectionMs: 0, until, giveUpAt: until + 60_000 });
+}
+
+/** Runs `contend` on all instances of a fleet at the same time. */
+export async function contendAsFleet(instances, params) {
+  const results = await Promise.all(instances.map((lock) => contend(lock, params)));
+  return { results };
+}
+
 const held = [];
 
 /** Acquires locks and never releases them. */

@@ -5,20 +5,23 @@ import * as tasks from './tasks.mjs';
 const [system, library, url, ttl, strategy] = process.argv.slice(2);
 const { connect, commands } = await import(`./contenders/${system}/connection.mjs`);
 const { create } = await import(`./contenders/${system}/${library}.mjs`);
-const locks = new Map();
+const byRetryDelay = new Map();
 
-/** Returns the cached instance of the library for this retry delay. Calls `connect` for each new instance. */
-async function lockWith(retryDelay) {
+/** Returns at least `count` cached instances of the library for this retry delay. Calls `connect` for each new instance. */
+async function instancesWith(retryDelay, count = 1) {
+  const instances = byRetryDelay.get(retryDelay) ?? [];
+  byRetryDelay.set(retryDelay, instances);
+
   const options = { ttl: Number(ttl), retryDelay, strategy };
-  if (!locks.has(retryDelay)) locks.set(retryDelay, await create(await connect(url), options));
-  return locks.get(retryDelay);
+  while (instances.length < count) instances.push(await create(await connect(url), options));
+  return instances;
 }
 
 process.on('message', async ({ task, params }) => {
   try {
-    const lock = await lockWith(params.retryDelay);
+    const instances = await instancesWith(params.retryDelay, params.instances);
     const before = { ...commands };
-    const result = await tasks[task](lock, params);
+    const result = await tasks[task](params.instances ? instances : instances[0], params);
     process.send({ result: { ...result, commands: difference(commands, before) } });
   } catch (error) {
     process.send({ error: String(error?.stack ?? error) });

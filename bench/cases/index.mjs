@@ -4,11 +4,14 @@ import { openGrowth } from '../systems/growth.mjs';
 import { openMongo } from '../systems/mongodb.mjs';
 import { openRedis } from '../systems/redis.mjs';
 import { openMysql, openPostgres } from '../systems/sql.mjs';
+import { openStores } from '../systems/stores.mjs';
 import { openZooKeeper } from '../systems/zookeeper.mjs';
 import { renewal, waiting } from './background-commands.mjs';
+import { fleetCases } from './fleets.mjs';
 import { growthCases } from './growth.mjs';
 import { handOver, hotKey, nextInLine } from './hot-key.mjs';
 import { mongoCases } from './mongodb.mjs';
+import { releaseCases } from './release.mjs';
 import { route, unlockedRoute } from './route.mjs';
 import { sqlCases } from './sql.mjs';
 import { againstRivals, freeLock, uncontended } from './uncontended.mjs';
@@ -94,4 +97,6 @@ export const systems = {
   mysql: { title: 'MariaDB', open: openMysql, cases: sqlCases('mysql') },
   growth: { title: 'Growth', open: openGrowth, cases: growthCases },
   mongodb: { title: 'MongoDB', open: openMongo, cases: mongoCases },
+  fleets: { title: 'Fleets', open: openStores, cases: fleetCases },
+  release: { title: 'Comparison with a release', open: openStores, cases: releaseCases },
 };

@@ -17,7 +17,7 @@ export async function startMariaDb() {
       const setup = join(folder, 'setup.sql');
       writeFileSync(setup, SETUP);
       return [
-        ...['mariadbd', ...data, '--bind-address=127.0.0.1', `--port=${port}`, '--max-connections=300'],
+        ...['mariadbd', ...data, '--bind-address=127.0.0.1', `--port=${port}`, '--max-connections=700'],
         ...[`--socket=${join(folder, 'socket')}`, `--pid-file=${join(folder, 'pid')}`, `--init-file=${setup}`],
       ];
     },

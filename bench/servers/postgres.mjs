@@ -15,7 +15,7 @@ export async function startPostgres() {
       prepare(join(programs, 'initdb'), args);
       const lines = [
         ...["listen_addresses = '127.0.0.1'", `port = ${port}`, `unix_socket_directories = '${folder}'`],
-        'max_connections = 300',
+        'max_connections = 700',
       ];
       appendFileSync(join(data, 'postgresql.conf'), `\n${lines.join('\n')}\n`);
       return [join(programs, 'postgres'), '-D', data];
