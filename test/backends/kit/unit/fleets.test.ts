@@ -1,4 +1,5 @@
 // Runs fleets of services whose workers all use one key, in virtual time.
+import { LeaseStrategy } from '../../../../lib/backends/kit/lease/lease.strategy';
 import { memoryBackend } from '../../../../lib/backends/memory/memory.backend';
 import type { LockBackend } from '../../../../lib/core/backend';
 import { LockService, type LockServiceInit } from '../../../../lib/core/lock-service';
@@ -14,6 +15,8 @@ interface Fleet {
   /** The options of each instance. */
   readonly instances: readonly Partial<LockServiceInit>[];
   readonly sectionMs: number;
+  /** The duration of the first instance's critical sections, if it differs. */
+  readonly firstSectionMs?: number;
   readonly workers?: number;
   /** The round trip to a polled database, in ms. Without it, the fleet uses the FIFO queue of the memory backend. */
   readonly roundTrip?: number | undefined;
@@ -29,12 +32,13 @@ function polledBackend(store: Store, roundTrip: number): LockBackend {
     name: 'polled',
     clock: store.clock,
     acquire: (claim) => strategy.acquire(claim),
+    inspect: (key) => strategy.inspect(key),
     renew: (grants) => strategy.renew(grants),
   };
 }
 
 /** Lets each worker call `run` in a loop. `callsPerGrant` refers to the second half, when the queue has formed. */
-async function run({ instances, sectionMs, workers = 2, roundTrip }: Fleet) {
+async function run({ instances, sectionMs, firstSectionMs = sectionMs, workers = 2, roundTrip }: Fleet) {
   const store = new Store();
   const { clock } = store;
   const memory = memoryBackend({ clock });
@@ -44,7 +48,7 @@ async function run({ instances, sectionMs, workers = 2, roundTrip }: Fleet) {
   const work = async (locks: LockService, instance: number): Promise<void> => {
     for (;;) {
       try {
-        await locks.run('k', () => sleep(clock, sectionMs));
+        await locks.run('k', () => sleep(clock, instance === 0 ? firstSectionMs : sectionMs));
         calls[instance]!++;
       } catch (error) {
         errors.push(error);
@@ -80,6 +84,28 @@ describe.each([
     expect(errors).toEqual([]);
     expect(Math.min(...calls)).toBeGreaterThanOrEqual(4);
   });
+});
+
+test.each([
+  [2, undefined],
+  [5, undefined],
+  [2, 40],
+])(
+  'of %d instances, one with slow calls does not shorten the turns of the others (round trip: %p)',
+  async (count, roundTrip) => {
+    const { calls } = await run({ instances: withDefaults(count), firstSectionMs: 3_000, sectionMs: 10, roundTrip });
+    const [slow, ...others] = calls;
+    expect(slow).toBeGreaterThanOrEqual(4);
+    expect(Math.min(...others)).toBeGreaterThan(100);
+  },
+);
+
+test('calls succeed if the store refuses to count the waiters', async () => {
+  const inspect = jest.spyOn(LeaseStrategy.prototype, 'inspect').mockRejectedValue(new Error('denied'));
+  const { errors } = await run({ instances: withDefaults(3), sectionMs: 500, roundTrip: 2 });
+  expect(inspect).toHaveBeenCalled();
+  expect(errors).toEqual([]);
+  inspect.mockRestore();
 });
 
 test('an instance with a short waitTimeout gets the same share', async () => {

@@ -13,7 +13,7 @@ export const fleets: readonly Mutant[] = [
   {
     name: 'turn-admits-no-callers',
     breaks: 'A process that has waited briefly serves many callers with one grant.',
-    file: 'core/waiting/turn.ts',
+    file: 'core/waiting/turns.ts',
     from: 'longest: 1_500',
     to: 'longest: 0',
     suspects: ['backends/kit/unit/fleets.test.ts'],
@@ -21,9 +21,17 @@ export const fleets: readonly Mutant[] = [
   {
     name: 'turn-shorter-than-round-trip',
     breaks: 'A fleet with a distant store finishes many short calls in each turn.',
-    file: 'core/waiting/turn.ts',
-    from: 'Math.max(fairTime, roundTrip)',
+    file: 'core/waiting/turns.ts',
+    from: 'Math.max(fairTime, this.#roundTrip)',
     to: 'fairTime',
+    suspects: ['backends/kit/unit/fleets.test.ts'],
+  },
+  {
+    name: 'slow-holder-shortens-turns',
+    breaks: 'An instance with short calls keeps its full turn beside an instance with long calls.',
+    file: 'core/waiting/turns.ts',
+    from: 'WAIT_PER_PROCESS = 200',
+    to: 'WAIT_PER_PROCESS = 1e6',
     suspects: ['backends/kit/unit/fleets.test.ts'],
   },
   {
