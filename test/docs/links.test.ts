@@ -9,6 +9,7 @@ const pages = [
     'CONTRIBUTING.md',
     'SECURITY.md',
     'bench/README.md',
+    'bench/results.md',
     'demo/README.md',
     'sample-app/README.md',
     'test/README.md',
