@@ -4,7 +4,8 @@ import { RELEASE } from '../release.mjs';
 import { judged, number } from '../report.mjs';
 import { ratioOf } from '../rounds.mjs';
 import { median, overlaps, percentile, sum } from '../statistics.mjs';
-import { stores } from '../systems/stores.mjs';
+import { casePerStore, stores } from '../systems/stores.mjs';
+import { problemsOf } from './hot-key.mjs';
 
 const PROCESSES = 2;
 const WORKERS = 2;
@@ -20,12 +21,7 @@ const PATIENCE = 30_000;
 const REDIS_GOAL = 0.9;
 
 /** One case per store, in which all workers of many instances use one key. */
-export const fleetCases = Object.fromEntries(
-  Object.entries(stores).map(([name, store]) => [
-    `fleet-${name}`,
-    (section) => section.use(store, (bench) => fleetsOn(bench, store)),
-  ]),
-);
+export const fleetCases = casePerStore('fleet', fleetsOn);
 
 async function fleetsOn(bench, store) {
   const isRedis = store === stores.redis;
@@ -44,7 +40,7 @@ async function fleetsOn(bench, store) {
     const figures = [nestlock, release, ...others].map(figuresOf);
     result.rows.push(...rowsOf(title, figures, isRedis && REDIS_GOAL));
     result.tables.push(tableOf(title, figures));
-    result.problems.push(...problemsOf(figures[0]));
+    result.problems.push(...problemsOf(figures));
   }
   return result;
 }
@@ -88,7 +84,8 @@ function figuresOf({ library, rounds }) {
     fewest: Math.min(...all('calls')),
     most: Math.max(...all('calls')),
     unserved: all('unserved').length,
-    failures: all('failures'),
+    failed: all('failures').length,
+    firstFailure: all('failures')[0]?.error,
     overlaps: sum(all('overlaps')),
   };
 }
@@ -122,15 +119,7 @@ function tableOf(title, figures) {
       each.library,
       number(each.rate),
       number(each.longest),
-      ...[each.timeouts, each.fewest, each.most, each.failures.length, each.overlaps].map(String),
+      ...[each.timeouts, each.fewest, each.most, each.failed, each.overlaps].map(String),
     ]),
   };
-}
-
-function problemsOf({ overlaps, unserved, failures }) {
-  const problems = [];
-  if (overlaps > 0) problems.push(`nestlock let ${overlaps} critical sections overlap`);
-  if (unserved > 0) problems.push(`nestlock left ${unserved} callers waiting`);
-  if (failures.length > 0) problems.push(`nestlock failed ${failures.length} callers: ${failures[0].error}`);
-  return problems;
 }

@@ -2,7 +2,7 @@ import { RELEASE } from '../release.mjs';
 import { judged, number } from '../report.mjs';
 import { interquartileRange, ratioOf } from '../rounds.mjs';
 import { median } from '../statistics.mjs';
-import { stores } from '../systems/stores.mjs';
+import { casePerStore, stores } from '../systems/stores.mjs';
 import { problemsOf } from './hot-key.mjs';
 import { contended, poolsOf } from './measure-contention.mjs';
 import { uncontended } from './uncontended.mjs';
@@ -16,12 +16,7 @@ const PROCESSES = { title: 'hot key, 4 processes × 25', processes: 4, waiters: 
 const HANDOVER = { title: 'hot key, 8 processes × 1', processes: 8, waiters: 1, bursts: false };
 
 /** The hot-key cases and PostgreSQL's `lease` cases, with the release as the only other contender. */
-export const releaseCases = Object.fromEntries(
-  Object.entries(stores).map(([name, store]) => [
-    `release-${name}`,
-    (section) => section.use(store, (bench) => compareOn(bench, store)),
-  ]),
-);
+export const releaseCases = casePerStore('release', compareOn);
 
 async function compareOn(bench, store) {
   const results = [];

@@ -21,6 +21,12 @@ export const stores = {
   sqlite: { title: 'SQLite', open: openSqlite },
 };
 
+/** Returns one case for each store, named `<prefix>-<store>`, which calls `run(bench, store)`. */
+export function casePerStore(prefix, run) {
+  const caseOn = (store) => (section) => section.use(store, (bench) => run(bench, store));
+  return Object.fromEntries(Object.entries(stores).map(([name, store]) => [`${prefix}-${name}`, caseOn(store)]));
+}
+
 /** Returns the context of a section that covers all stores. Each store runs only during its own case. */
 export function openStores(options) {
   const facts = new Map();
