@@ -165,7 +165,10 @@ export class TestLockBackend implements LockBackend {
     return grant;
   }
 
-  /** Acquires each lock and releases it immediately, because this backend cannot detect the end of a transaction. */
+  /**
+   * Acquires each lock and releases it immediately, because this backend cannot detect the end of a transaction.
+   * The lock therefore excludes nobody. Test concurrent transactions with your SQL backend.
+   */
   async acquireWithin(
     _transaction: unknown,
     keys: readonly string[],

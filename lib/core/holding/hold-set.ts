@@ -172,7 +172,8 @@ export function grantOf(lock: Lock, caller: string): Grant {
   const hold: unknown = lock instanceof HoldSet ? lock.last : lock;
   if (!(hold instanceof Hold)) {
     throw new LockConfigError(
-      `Expected the argument of ${caller} to be the lock that run() passes to its function, got ${show(lock)}.`,
+      `Expected the argument of ${caller} to be the lock that run() passes to its function, got ${show(lock)}. ` +
+        'For a lock of a named module, call current() on the service from @InjectLockService(name).',
     );
   }
 

@@ -39,7 +39,8 @@ export interface DistributedLockOptions extends Omit<RunOptions, 'signal'> {
    * `@Sse` handlers. Locks held by a database transaction support only `'method'`. When your own code calls the method,
    * the lock covers only the method.
    *
-   * - `'method'`: acquired after the pipes, and released when the method has settled.
+   * - `'method'`: acquired after the pipes, and released when the method has settled. If the request has a timeout,
+   *   use this scope, and begin and commit the transaction inside the method.
    * - `'handler'`: acquired after the pipes, and released when the method has settled and the interceptors
    *   have finished.
    * - `'request'`: like `'handler'`, but acquired after the guards, before the interceptors and pipes.
