@@ -48,7 +48,7 @@ const RELEASE_TESTS = [
   // Cases that have already passed on the same store, repeated with another driver, topology or ORM.
   'test/backends/redis/(conformance/(grace|ioredis5|node-redis)|configuration/.+-ioredis5|iovalkey)\\.test',
   'test/backends/sql/(postgres/pgbouncer-conformance|orms|transactions/(calls-.+|decorators))\\.test',
-  'test/docs/backend-examples\\.test',
+  'test/docs/(backend-examples|timeouts/matrix)\\.test',
   // Earlier releases. Each change still runs the `earlier-releases` test of every store against the last release.
   'test/compat/(mixed-versions/(jobs|starvation)|types)\\.test',
 ];

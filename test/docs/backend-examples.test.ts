@@ -299,8 +299,8 @@ describe('PostgreSQL', () => {
     await expectSharedLocks(() => serviceOf('backends/postgres', 'pgbouncer', replace));
   });
 
-  it.each(['backends/postgres', 'sql'])('%s: transactions in a named module, beside leases', async (page) => {
-    const { AppModule } = await example(page, "instance: 'ledger', backend: ", here);
+  it('transactions in a named module, beside leases', async () => {
+    const { AppModule } = await example('sql', 'class AppModule', here);
 
     await expectBothStrategies(AppModule, transactionOf);
   });
@@ -412,8 +412,8 @@ describe('MySQL', () => {
   });
 
   it('transactions in a named module, beside leases', async () => {
-    const replace = { 'mysql://user:password@db/app?allowPublicKeyRetrieval=true': server.url };
-    const { AppModule } = await example('backends/mysql', "'ledger'", replace);
+    const replace = { 'postgres://user:password@db/app': server.url, postgres: 'mysql' };
+    const { AppModule } = await example('sql', 'class AppModule', replace);
 
     await expectBothStrategies(AppModule, mysqlTransactionOf);
   });

@@ -7,7 +7,7 @@ import { readPage } from './pages';
 import { expectAllToHaveRun, runSync } from './run';
 
 describe('set-up.md', () => {
-  it.each(["prefix: 'shop:'", 'useFactory', 'useClass', "instance: 'ledger'"])('boots with %s', async (text) => {
+  it.each(["prefix: 'shop:'", 'useFactory', 'useClass', "instance: 'billing'"])('boots with %s', async (text) => {
     process.env['REDIS_URL'] = redis.url;
     const { AppModule, AccountService } = await load(example('set-up', text));
     const app = await boot({ imports: [AppModule], providers: AccountService ? [AccountService] : [] });
@@ -41,7 +41,7 @@ describe('decorator.md', () => {
     const pay = (id: string) => fetch(`${url}/orders/${id}/payments`, { method: 'POST' });
     await service().acquire('order:8', { onShutdown: 'release' });
 
-    expect(await (await pay('7')).json()).toEqual({ paid: '7' });
+    expect(await (await pay('7')).json()).toEqual({ paid: 7 });
     expect((await pay('8')).status).toBe(423);
   });
 

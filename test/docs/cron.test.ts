@@ -1,4 +1,4 @@
-import { ScheduleModule, SchedulerRegistry } from '@nestjs/schedule';
+import { ScheduleModule } from '@nestjs/schedule';
 import { boot } from '../nest/support';
 import { until } from '../support/servers/until';
 import { example, load, locked, printed, provided } from './examples';
@@ -49,21 +49,6 @@ it('with takeover, another instance repeats a failed run', async () => {
   await healthy.backUp();
 
   expect(healthy.work).toHaveBeenCalledTimes(1);
-});
-
-it('a dynamic job runs once for each tenant, although two instances fire', async () => {
-  const { SyncJob } = await load(example('cron', 'SyncJob'), {
-    "'0 * * * *'": "'0 0 29 2 *', waitForCompletion: true", // fires only when the test says so
-    'async sync(tenant: string) {}': 'async sync(tenant: string) { console.log(tenant); }',
-  });
-  const start = () => boot({ imports: [ScheduleModule.forRoot(), locked()], providers: [SyncJob] });
-  const instances = [await start(), await start()];
-  const jobs = instances.flatMap((app) => [...app.get(SchedulerRegistry).getCronJobs().values()]);
-  expect(jobs.map((job) => job.isActive)).toEqual([true, true, true, true]);
-
-  await Promise.all(jobs.map((job) => job.fireOnTick()));
-
-  expect(printed.sort()).toEqual(['north', 'south']);
 });
 
 expectAllToHaveRun('cron');

@@ -109,7 +109,7 @@ describe('errors.md', () => {
     const answer = (event: string) => new Promise((resolve) => socket.once(event, resolve));
     const reserved = answer('reserved');
     socket.emit('reserve', { id: '7' });
-    expect(await reserved).toBe('7');
+    expect(await reserved).toBe(7);
     await app.get(TestLockBackend).holdElsewhere('event:7');
     const refused = answer('exception');
     socket.emit('reserve', { id: '7' });

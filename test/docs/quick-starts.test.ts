@@ -92,7 +92,7 @@ describe('README', () => {
     const { AppModule, InvoiceJob } = await run(blockWith('README.md', 'redisBackend('), {
       replace: {
         "'redis://localhost:6379')": `${withLongTimeout({ url: redis.url })}), waitTimeout: '2m'`,
-        'string) {}': 'string) { return id; }',
+        'number) {}': 'number) { return id; }',
         'async send() {}': 'async send() { return true; }',
         "'0 3 * * *'": "'0 3 29 2 *', { timeZone: 'UTC' }",
       },

@@ -1,6 +1,10 @@
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { readArguments } from '../../lib/cli/arguments';
 import { parseFlags } from '../../demo/cli/parse-flags';
-import type { Block } from './pages';
+import { type Block, root } from './pages';
+
+const scheduler = JSON.parse(readFileSync(join(root, 'node_modules/@nestjs/schedule/package.json'), 'utf8'));
 
 interface Manifest {
   readonly name: string;
@@ -23,6 +27,8 @@ const OTHER_PACKAGES = [
   '@types/pg',
   'bullmq',
   'cache-manager',
+  `cron@${scheduler.dependencies.cron}`,
+  'cron-parser',
   'keyv',
   'prom-client',
   'typeorm',
@@ -62,7 +68,9 @@ function installError(args: readonly string[], manifest: Manifest): string | und
   const tarball = `./${manifest.name}-${manifest.version}.tgz`;
   const known = [tarball, ...Object.keys(manifest.peerDependencies), ...OTHER_PACKAGES];
 
-  const names = args.filter((arg) => arg !== '--save-dev').map((arg) => arg.replace(/@\d+$/, ''));
+  const names = args
+    .filter((arg) => !['--save-dev', '--save-exact'].includes(arg))
+    .map((arg) => arg.replace(/@\d+$/, ''));
   const unknown = names.find((name) => !known.includes(name) && !name.startsWith('@nestjs/'));
   return unknown === undefined ? undefined : `npm install ${unknown}?`;
 }

@@ -6,6 +6,7 @@ import { ClsModule } from 'nestjs-cls';
 import { DataSource, EntitySchema } from 'typeorm';
 import { boot } from '../nest/support';
 import { example, keysOf, load, locked, postgres, toClose } from './examples';
+import { blockWith } from './pages';
 import { expectAllToHaveRun } from './run';
 
 class Account {
@@ -39,9 +40,9 @@ const prisma = {
     ),
 };
 
-/** Boots the module of the guide, and returns the service of its named module. */
+/** Boots the module that the guide links to, and returns the service of its named module. */
 async function ledgerLocks(): Promise<LockService> {
-  const { AppModule } = await load(example('transactions', 'class AppModule'));
+  const { AppModule } = await load(blockWith('docs/sql.md', 'class AppModule'));
   const app = await boot(AppModule);
   return app.get<LockService>(getLockServiceToken('ledger'));
 }

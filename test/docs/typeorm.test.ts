@@ -1,5 +1,5 @@
 import type { INestApplication, Type } from '@nestjs/common';
-import { LockService, LockUnavailableError } from 'nestlock';
+import { getLockServiceToken, LockService, LockUnavailableError } from 'nestlock';
 import type { TestLockBackend } from 'nestlock/testing';
 import { DataSource, type EntityManager } from 'typeorm';
 import { boot, closeLater, gate, log } from '../nest/support';
@@ -76,7 +76,7 @@ describe.each(DATABASES)('in $type', ({ type, start }) => {
         '({ pool': "({ commandTimeout: '1m', pool",
       },
     });
-    return { AppModule: AppModule as Type, CheckoutService: CheckoutService as Type };
+    return { AppModule: AppModule as Type, CheckoutService: CheckoutService as Type, shop };
   }
 
   /** Boots the guide's application with three items in stock. */
@@ -85,8 +85,30 @@ describe.each(DATABASES)('in $type', ({ type, start }) => {
     const app = await bootApp(AppModule);
     await app.get(DataSource).manager.save('Product', { id: 'tea', stock: 3 });
     const service = app.get(CheckoutService);
-    return { app, checkout: (): Promise<unknown> => service.checkout('tea') };
+    return { app, checkout: (id = 'tea'): Promise<unknown> => service.checkout(id) };
   }
+
+  /** Runs the body of the guide's test. */
+  async function runConcurrencyTest(variant: Checkout): Promise<void> {
+    const { AppModule, CheckoutService, shop } = await load(variant);
+    const { test } = await run(example('twenty buyers'), {
+      modules: { './app.module.js': { AppModule }, './checkout.service.js': { CheckoutService }, './shop.js': shop },
+      replace: { "it('sells three items to three of twenty buyers', ": 'export const test = (' },
+    });
+    await test();
+  }
+
+  it('acquireWithin excludes nobody with TestLockBackend', async () => {
+    const { app } = await startWith(WITHIN, async (module) => (await bootForTest(module)).app);
+    const ledger = app.get<LockService>(getLockServiceToken('ledger'));
+    const source = app.get(DataSource);
+    const lock = (tx: EntityManager) => ledger.acquireWithin(tx, 'product:tea', { waitTimeout: 0 });
+
+    await source.transaction(async (first) => {
+      await lock(first);
+      await expect(source.transaction(lock)).resolves.toHaveProperty('fencingToken');
+    });
+  });
 
   describe.each(CHECKOUTS)('the checkout with $name', (variant) => {
     const { name } = variant;
@@ -100,6 +122,16 @@ describe.each(DATABASES)('in $type', ({ type, start }) => {
       expect(errors).toEqual(Array(9).fill('Sold out'));
       expect(await stock()).toEqual([{ stock: 0 }]);
       expect(await purchases()).toHaveLength(3);
+    });
+
+    it('sells nothing under another spelling of the id', async () => {
+      const { checkout } = await startInstance();
+      await expect(checkout('TEA')).rejects.toThrow(/Not Found|Could not find/);
+      expect(await stock()).toEqual([{ stock: 3 }]);
+    });
+
+    it("passes the guide's concurrency test", async () => {
+      await expect(runConcurrencyTest(variant)).resolves.toBeUndefined();
     });
 
     it('writes nothing if the method throws', async () => {
@@ -176,9 +208,15 @@ describe.each(DATABASES)('in $type', ({ type, start }) => {
       expect(log.warnings).toEqual([]);
     });
 
+    it('are recommended by the error of acquireWithin on leases', async () => {
+      const { app } = await startWith(WITHIN);
+      const locking = app.get(DataSource).transaction((tx) => app.get(LockService).acquireWithin(tx, 'product:tea'));
+      await expect(locking).rejects.toThrow(/in a named module.* before the default module.*@InjectLockService/);
+    });
+
     it('do not exclude each other', async () => {
       const { app, checkout } = await startWith(WITHIN);
-      await app.get(LockService).run('product:tea', checkout);
+      await app.get(LockService).run('product:tea', () => checkout());
       expect(await stock()).toEqual([{ stock: 2 }]);
     });
 

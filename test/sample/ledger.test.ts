@@ -165,6 +165,7 @@ describe.each(['postgres', 'mysql'] as const)('the ticket shop with its data in 
     it('refuse invalid amounts and unknown accounts', async () => {
       await open(undefined);
       for (const amount of [0, 0.5, '1', undefined]) expect((await withdraw(amount)).status).toBe(400);
+      expect((await post('/accounts/ADA/deposits', { amount: 1 })).status).toBe(400); // the row of "ada" in MySQL
       expect((await shop.send('GET', '/accounts/%20')).status).toBe(400);
       expect((await shop.send('GET', '/accounts/ada')).status).toBe(404);
       expect((await withdraw(1)).status).toBe(404);

@@ -43,9 +43,9 @@ export async function loadJob(work: Work, key: string): Promise<Type> {
   return ReportJob as Type;
 }
 
-/** Loads the dynamic job of cron.md, which has a `period`. Its timers do not fire during a test. */
+/** Loads the job of dynamic-jobs.md, which has a `period`. Its timers do not fire during a test. */
 export async function loadSyncJob(): Promise<Type> {
-  const { SyncJob } = await run(example('cron', 'SyncJob'), { replace: { '0 * * * *': '0 0 29 2 *' } });
+  const { SyncJob } = await run(example('dynamic-jobs', 'SyncJob'), { replace: { '0 * * * *': '0 0 29 2 *' } });
   return SyncJob as Type;
 }
 

@@ -1,0 +1,82 @@
+// Runs the release with both locks from "Change the strategy of a key" beside the releases before and after it.
+import { setTimeout as sleep } from 'node:timers/promises';
+import { DataSource } from 'typeorm';
+import { boot, closeLater } from '../nest/support';
+import { startMariaDb } from '../support/servers/mariadb';
+import { startPostgres } from '../support/servers/postgres';
+import { blockWith } from './pages';
+import { run } from './run';
+
+const LEASE = 'this.leases.run(`account:${id}`, () => this.depositInTransaction(id))';
+const WITHIN = 'await this.ledger.acquireWithin(tx, `account:${id}`);';
+
+const ONE_LOCK = {
+  'only the lease': { [WITHIN]: '' },
+  'only the transaction lock': { [LEASE]: 'this.depositInTransaction(id)' },
+};
+
+describe.each([
+  { type: 'postgres', start: startPostgres },
+  { type: 'mysql', start: startMariaDb },
+] as const)('in $type', ({ type, start }) => {
+  const BOTH_LOCKS = {
+    "the page's code": {},
+    'two decorators': {
+      [LEASE]: 'this.depositInTransaction(id)',
+      [WITHIN]: '',
+      'import { InjectLockService,': `import { managerOf } from 'nestlock/${type}'; import { DistributedLock, InjectLockService,`,
+      'async deposit(':
+        "@DistributedLock('account:{id}') @DistributedLock('account:{id}', { instance: 'ledger' }) async deposit(",
+      'this.dataSource.transaction': 'managerOf(this.ledger.current(), this.dataSource).transaction',
+    },
+  };
+  let server: { url: string; query(sql: string): Promise<object[]>; stop(): Promise<void> };
+
+  beforeAll(async () => {
+    server = await start();
+    await server.query('CREATE TABLE account AS SELECT 7 AS id, 0 AS balance');
+  });
+  afterAll(() => server?.stop());
+
+  async function startInstance(replace: Record<string, string>): Promise<{ deposit(id: number): Promise<void> }> {
+    const { AppModule } = await run(blockWith('docs/sql.md', 'class AppModule'), {
+      replace: {
+        'nestlock/postgres': `nestlock/${type}`,
+        postgresBackend: `${type}Backend`,
+        'postgres://user:password@db/app': server.url,
+        '(url)': '({ url })',
+        '{ url': "{ commandTimeout: '1m', url",
+        'backend:': "ttl: '3m', waitTimeout: '3m', backend:",
+      },
+    });
+    const placeholders = type === 'mysql' ? { $1: '?', $2: '?' } : {};
+    const block = blockWith('docs/sql.md', 'DepositService');
+    const { DepositService } = await run(block, { replace: { ...replace, ...placeholders } });
+
+    const source = await new DataSource({ type, url: server.url }).initialize();
+    // A slow commit exposes a lock that ends too early.
+    source.subscribers.push({ beforeQuery: ({ query }) => (query === 'COMMIT' ? sleep(20) : undefined) });
+    const providers = [DepositService, { provide: DataSource, useValue: source }];
+    const app = await boot({ imports: [AppModule], providers });
+    closeLater({ close: () => source.destroy() });
+    return app.get(DepositService);
+  }
+
+  describe.each(Object.entries(BOTH_LOCKS))('%s', (_, bothLocks) => {
+    it.each(Object.entries(ONE_LOCK))('keeps 60 of 60 deposits beside an instance with %s', async (_name, oneLock) => {
+      await server.query('UPDATE account SET balance = 0');
+      const instances = [await startInstance(bothLocks), await startInstance(oneLock)];
+
+      await Promise.all(
+        instances.map(async (accounts) => {
+          for (let i = 0; i < 30; i++) {
+            await accounts.deposit(7);
+            await sleep(5); // lets the other instance acquire the lock
+          }
+        }),
+      );
+
+      expect(await server.query('SELECT balance FROM account')).toEqual([{ balance: 60 }]);
+    });
+  });
+});
