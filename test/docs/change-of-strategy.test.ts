@@ -1,7 +1,7 @@
 // Runs the release with both locks from "Change the strategy of a key" beside the releases before and after it.
 import { setTimeout as sleep } from 'node:timers/promises';
 import { DataSource } from 'typeorm';
-import { boot, closeLater } from '../nest/support';
+import { boot, closeLater, gate } from '../nest/support';
 import { startMariaDb } from '../support/servers/mariadb';
 import { startPostgres } from '../support/servers/postgres';
 import { blockWith } from './pages';
@@ -14,6 +14,19 @@ const ONE_LOCK = {
   'only the lease': { [WITHIN]: '' },
   'only the transaction lock': { [LEASE]: 'this.depositInTransaction(id)' },
 };
+
+/** Delays the commits that nestlock sends, which TypeORM's subscribers do not see. */
+const SLOW_COMMIT = `
+  CREATE FUNCTION pause() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN PERFORM pg_sleep(0.2); RETURN NULL; END';
+  CREATE CONSTRAINT TRIGGER pause AFTER UPDATE ON account INITIALLY DEFERRED FOR EACH ROW EXECUTE FUNCTION pause()`;
+
+let isWriting = gate();
+
+/** Reports the write of a deposit, and delays its commit. A slow commit exposes a lock that ends too early. */
+async function beforeQuery({ query }: { query: string }): Promise<void> {
+  if (query.startsWith('UPDATE')) isWriting.open();
+  if (query === 'COMMIT') await sleep(200);
+}
 
 describe.each([
   { type: 'postgres', start: startPostgres },
@@ -35,6 +48,7 @@ describe.each([
   beforeAll(async () => {
     server = await start();
     await server.query('CREATE TABLE account AS SELECT 7 AS id, 0 AS balance');
+    if (type === 'postgres') await server.query(SLOW_COMMIT);
   });
   afterAll(() => server?.stop());
 
@@ -49,13 +63,12 @@ describe.each([
         'backend:': "ttl: '3m', waitTimeout: '3m', backend:",
       },
     });
-    const placeholders = type === 'mysql' ? { $1: '?', $2: '?' } : {};
+    const placeholders: Record<string, string> = type === 'mysql' ? { $1: '?', $2: '?' } : {};
     const block = blockWith('docs/sql.md', 'DepositService');
     const { DepositService } = await run(block, { replace: { ...replace, ...placeholders } });
 
     const source = await new DataSource({ type, url: server.url }).initialize();
-    // A slow commit exposes a lock that ends too early.
-    source.subscribers.push({ beforeQuery: ({ query }) => (query === 'COMMIT' ? sleep(20) : undefined) });
+    source.subscribers.push({ beforeQuery });
     const providers = [DepositService, { provide: DataSource, useValue: source }];
     const app = await boot({ imports: [AppModule], providers });
     closeLater({ close: () => source.destroy() });
@@ -63,20 +76,17 @@ describe.each([
   }
 
   describe.each(Object.entries(BOTH_LOCKS))('%s', (_, bothLocks) => {
-    it.each(Object.entries(ONE_LOCK))('keeps 60 of 60 deposits beside an instance with %s', async (_name, oneLock) => {
+    it.each(Object.entries(ONE_LOCK))('loses no deposit beside an instance with %s', async (_name, oneLock) => {
       await server.query('UPDATE account SET balance = 0');
       const instances = [await startInstance(bothLocks), await startInstance(oneLock)];
 
-      await Promise.all(
-        instances.map(async (accounts) => {
-          for (let i = 0; i < 30; i++) {
-            await accounts.deposit(7);
-            await sleep(5); // lets the other instance acquire the lock
-          }
-        }),
-      );
+      for (let round = 0; round < 4; round++) {
+        const [first, second] = instances.reverse();
+        isWriting = gate();
+        await Promise.all([first!.deposit(7), isWriting.passed.then(() => second!.deposit(7))]);
+      }
 
-      expect(await server.query('SELECT balance FROM account')).toEqual([{ balance: 60 }]);
+      expect(await server.query('SELECT balance FROM account')).toEqual([{ balance: 8 }]);
     });
   });
 });

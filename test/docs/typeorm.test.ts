@@ -91,9 +91,9 @@ describe.each(DATABASES)('in $type', ({ type, start }) => {
   /** Runs the body of the guide's test. */
   async function runConcurrencyTest(variant: Checkout): Promise<void> {
     const { AppModule, CheckoutService, shop } = await load(variant);
-    const { test } = await run(example('twenty buyers'), {
+    const { test } = await run(example('concurrent checkouts'), {
       modules: { './app.module.js': { AppModule }, './checkout.service.js': { CheckoutService }, './shop.js': shop },
-      replace: { "it('sells three items to three of twenty buyers', ": 'export const test = (' },
+      replace: { "it('loses no update in 50 concurrent checkouts', ": 'export const test = (' },
     });
     await test();
   }
@@ -206,6 +206,12 @@ describe.each(DATABASES)('in $type', ({ type, start }) => {
       );
       expect(tables).toEqual([{ name: 'nestlock' }]);
       expect(log.warnings).toEqual([]);
+    });
+
+    it('differ in their startup messages', async () => {
+      await startWith(WITHIN);
+      const endings = log.messages.flatMap((message) => /^Locks are kept .*"(.*)/.exec(message)?.[1] ?? []);
+      expect(endings.sort()).toEqual([", with the strategy 'transaction'.", '.']);
     });
 
     it('are recommended by the error of acquireWithin on leases', async () => {

@@ -71,7 +71,7 @@ export function scheduleOf(method: object, where: string, period?: number): Sche
     const [reason] = (cause as Error).message.split(/\.?\n|\.$/);
     throw new LockConfigError(
       `@OncePerTick cannot read the schedule of ${where}: ${reason}. ` +
-        'Set the option "period": { period: \'1m\' } for any cron expression with five fields, ' +
+        'Set the option "period": { period: \'1m\' } for a cron expression with five fields, ' +
         'or the interval of a timer.',
       { cause },
     );

@@ -214,6 +214,7 @@ describe('across a clock change, a daily row runs once a day', () => {
     ['Europe/Berlin', '30 2 * * *', '2027-03-26'],
     ['Europe/Berlin', '30 2 * * *', '2027-10-29'],
     ['Europe/Berlin', '0 3 * * *', '2027-10-29'],
+    ['Europe/Berlin', 'H H(6-20) * * *', '2027-10-29'],
     ['America/Santiago', '0 0 * * *', '2027-09-03'],
   ])('%s, %s, from %s', (timeZone, cron, from) => {
     const DELAY = 40 * 60_000; // reaches into the repeated hour

@@ -35,7 +35,7 @@ export function limitStatement({ type }: Database, seconds: number): string {
 }
 
 function loadPage(database: Database, replace: BankOptions['replace'], test: object) {
-  const placeholders = database.type === 'mariadb' ? { $1: '?', $2: '?' } : {};
+  const placeholders: Record<string, string> = database.type === 'mariadb' ? { $1: '?', $2: '?' } : {};
   return run(blockWith('docs/guide/handlers.md', 'AccountsController'), {
     modules: { test },
     replace: {
