@@ -40,7 +40,7 @@ export interface DistributedLockOptions extends Omit<RunOptions, 'signal'> {
    * the lock covers only the method.
    *
    * - `'method'`: acquired after the pipes, and released when the method has settled. If the request has a timeout,
-   *   use this scope, and begin and commit the transaction inside the method.
+   *   use this scope. Read the data, and begin and commit the transaction, inside the method.
    * - `'handler'`: acquired after the pipes, and released when the method has settled and the interceptors
    *   have finished.
    * - `'request'`: like `'handler'`, but acquired after the guards, before the interceptors and pipes.
