@@ -1,10 +1,7 @@
-import { readFileSync } from 'node:fs';
-import { join } from 'node:path';
 import { readArguments } from '../../lib/cli/arguments';
 import { parseFlags } from '../../demo/cli/parse-flags';
-import { type Block, root } from './pages';
-
-const scheduler = JSON.parse(readFileSync(join(root, 'node_modules/@nestjs/schedule/package.json'), 'utf8'));
+import { packageVersion } from '../support/servers/package-version';
+import type { Block } from './pages';
 
 interface Manifest {
   readonly name: string;
@@ -27,7 +24,7 @@ const OTHER_PACKAGES = [
   '@types/pg',
   'bullmq',
   'cache-manager',
-  `cron@${scheduler.dependencies.cron}`,
+  `cron@${packageVersion('cron')}`, // installed by @nestjs/schedule
   'cron-parser',
   'keyv',
   'prom-client',
