@@ -23,7 +23,8 @@ export interface OncePerTickOptions extends Pick<DistributedLockOptions, 'ttl' |
    * Counts calls that are less than about this time apart as one tick: ms, or a string such as `'1m'`. Set it only for
    * a job that you schedule or reschedule with `SchedulerRegistry`, or in a bundle. Use `'1m'` for a cron expression
    * with five fields, because a longer period skips ticks after an edit or a clock change. For a timer, use its
-   * interval. Retries and `takeover` end after this time. Default: the schedule of the method's `@Cron` or `@Interval`.
+   * interval. Retries and `takeover` last at most this long.
+   * Default: the schedule of the method's `@Cron` or `@Interval`.
    */
   period?: Duration;
 }
