@@ -1,4 +1,5 @@
-import type { LockBackendCapability, LockBackendCase } from './backend-harness';
+import { emitWarning } from '../core/input/checks';
+import type { LockBackendCapability, LockBackendCase, LockBackendHarness } from './backend-harness';
 import { abortCases } from './cases/abort';
 import { exclusionCases } from './cases/exclusion';
 import { expiryCases } from './cases/expiry';
@@ -9,8 +10,9 @@ import { operatorCases } from './cases/operators';
 import { optimisticCases } from './cases/optimistic';
 import { permitCases } from './cases/permits';
 import { renewalCases } from './cases/renewal';
-import { CaseContext } from './cases/case-context';
+import { CaseContext, type CaseDefinition } from './cases/case-context';
 import { sharedCases } from './cases/shared';
+import { slowReplyCases } from './cases/slow-replies';
 import { tokenCases } from './cases/tokens';
 import { unavailableCases } from './cases/unavailable';
 import { waitingCases } from './cases/waiting';
@@ -22,6 +24,7 @@ const ALL_CASES = [
   ...abortCases,
   ...tokenCases,
   ...renewalCases,
+  ...slowReplyCases,
   ...expiryCases,
   ...sharedCases,
   ...permitCases,
@@ -54,9 +57,22 @@ export function lockBackendCases(capabilities: readonly LockBackendCapability[])
     if (lacks && has.has(lacks)) return false;
     return needs.every((each) => has.has(each));
   });
-  return applicable.map(({ run, ...rest }) => ({
+  return applicable.map((definition) => ({
     needs: [],
-    ...rest,
-    run: (harness) => CaseContext.run(harness, run),
+    ...definition,
+    run: (harness) => runOrSkip(definition, harness),
   }));
+}
+
+async function runOrSkip({ name, harnessMethod, run }: CaseDefinition, harness: LockBackendHarness): Promise<void> {
+  if (harnessMethod && !harness[harnessMethod]) {
+    emitWarning(
+      'SKIPPED_CASE',
+      `Skipped the conformance case "${name}", because the harness has no method ${harnessMethod}(). ` +
+        'Add the method, or skip the cases that have a "harnessMethod".',
+    );
+    return;
+  }
+
+  await CaseContext.run(harness, run);
 }

@@ -51,6 +51,16 @@ export interface LockBackendHarness {
   /** Creates a backend like `connect()`, with a connection that the case can cut. */
   connectCuttable(): Promise<CuttableBackend>;
 
+  /**
+   * Creates a backend like `connect()`, which receives every reply of the store at least `ms` milliseconds late. Delay
+   * the replies between the store and the backend, for example in a TCP proxy: a wrapper around the backend, such as
+   * `faultyBackend()`, delays a deadline that is already computed. For a store with sessions, the session timeout must
+   * be three times `ttl`.
+   *
+   * Without this method, the case that checks deadlines after late replies is skipped with a process warning.
+   */
+  connectSlow?(ms: number): Promise<LockBackend>;
+
   /** Creates a backend whose store is unreachable: the connection is refused, or requests get no response. */
   unreachable(): Promise<LockBackend>;
 
@@ -80,6 +90,11 @@ export interface LockBackendCase {
   readonly needs: readonly LockBackendCapability[];
   /** The case applies to backends without this capability. */
   readonly lacks?: LockBackendCapability;
+  /**
+   * The optional method of the harness that the case needs. If the harness lacks the method, `run()` checks nothing,
+   * and emits the process warning `NESTLOCK_SKIPPED_CASE`. Use this property to skip the case in your test runner.
+   */
+  readonly harnessMethod?: 'connectSlow';
   /** Runs the case. Rejects with an `AssertionError` from `node:assert` if the backend fails it. */
   run(harness: LockBackendHarness): Promise<void>;
 }

@@ -12,8 +12,8 @@ beforeAll(() => Promise.all([prepareCopies(), prepareLua()]));
 function harnessOf(name: StoreName, world: World): LockBackendHarness {
   const store = Object.assign(STORES[name](world, 1e6), { commandTimeout: 2_000 });
   let count = 0;
-  const connect = (until: Partial<Process['until']> = {}) => {
-    const owner = new Process(world, count++, { seed: 1, latency: 0.2, hasOwnClock: false });
+  const connect = (until: Partial<Process['until']> = {}, latency = 0.2) => {
+    const owner = new Process(world, count++, { seed: 1, latency, hasOwnClock: false });
     Object.assign(owner.until, until);
     return {
       backend: Object.assign(store.connect(owner), { clock: owner.clock }),
@@ -25,6 +25,7 @@ function harnessOf(name: StoreName, world: World): LockBackendHarness {
     advance: (ms) => world.run(world.now + ms),
     connect: async () => connect().backend,
     connectCuttable: async () => connect(),
+    connectSlow: async (ms) => connect({}, 2 * ms).backend, // a message takes at least half of the latency
     unreachable: async () => connect({ refuse: Infinity }).backend,
     residue: async () => [...store.locks()!.keys()],
   };

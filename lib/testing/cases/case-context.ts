@@ -12,6 +12,7 @@ export interface CaseDefinition {
   readonly name: string;
   readonly needs?: readonly LockBackendCapability[];
   readonly lacks?: LockBackendCapability;
+  readonly harnessMethod?: 'connectSlow';
   readonly run: (t: CaseContext) => Promise<void>;
 }
 

@@ -22,6 +22,9 @@ export const DOWN: BackendFaults = {
   inspect: { lose: 'request' },
 };
 
+/** Returns faults that simulate a store whose grants and renewals arrive `ms` late. */
+export const lateReplies = (ms: number): BackendFaults => ({ acquire: { delayReply: ms }, renew: { delayReply: ms } });
+
 /** Wraps a working backend to create the backend under test. */
 export type Change = (store: LockBackend, clock: FakeClock) => LockBackend;
 
@@ -31,7 +34,7 @@ export function memoryHarness(change: Change = (store) => store): LockBackendHar
   const store = memoryBackend({ clock });
   return harnessOf(clock, {
     backend: change(store, clock),
-    cuttable: (faults) => change(faultyBackend(store, faults), clock),
+    faulty: (faults) => change(faultyBackend(store, faults), clock),
     unreachable: change(faultyBackend(memoryBackend({ clock }), DOWN), clock),
   });
 }
@@ -41,9 +44,9 @@ export function harnessOf(
   clock: FakeClock,
   {
     backend,
-    cuttable = (faults) => faultyBackend(backend, faults),
+    faulty = (faults) => faultyBackend(backend, faults),
     unreachable = faultyBackend(backend, DOWN),
-  }: { backend: LockBackend; cuttable?: (faults: BackendFaults) => LockBackend; unreachable?: LockBackend },
+  }: { backend: LockBackend; faulty?: (faults: BackendFaults) => LockBackend; unreachable?: LockBackend },
 ): LockBackendHarness {
   return {
     ttl: 1_000,
@@ -51,8 +54,9 @@ export function harnessOf(
     connect: async () => backend,
     async connectCuttable() {
       const faults: BackendFaults = {};
-      return { backend: cuttable(faults), cut: () => void Object.assign(faults, DOWN) };
+      return { backend: faulty(faults), cut: () => void Object.assign(faults, DOWN) };
     },
+    connectSlow: async (ms) => faulty(lateReplies(ms)),
     unreachable: async () => unreachable,
     residue: async () => (clock.pending === 0 ? [] : [`${clock.pending} timers`]),
   };

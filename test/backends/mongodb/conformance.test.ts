@@ -9,7 +9,7 @@ import { essentials, forSharedLeaseRule } from '../../support/conformance/case-s
 import { type MongoServer, startMongo, startReplicaSet } from '../../support/servers/mongodb';
 import { whereMongoRuns } from '../../support/servers/mongodb-program';
 import { HOST } from '../../support/servers/ports';
-import { startProxy } from '../../support/servers/proxy';
+import { startProxy, type TcpProxy } from '../../support/servers/proxy';
 import { PARTITION_TIMEOUT, LONG_TIMEOUT, UNREACHABLE_TIMEOUT } from '../../support/conformance/command-timeouts';
 import { variantsOf } from '../../support/tier';
 
@@ -35,6 +35,11 @@ whereMongoRuns(describe).each(variantsOf(TOPOLOGIES))('mongodb, %s', (_, start, 
 async function runOn(server: MongoServer, run: LockBackendCase['run']): Promise<void> {
   const closers: (() => unknown)[] = [];
   const rows = new Set<string>();
+  const openProxy = async (): Promise<TcpProxy> => {
+    const proxy = await startProxy(server);
+    closers.push(() => proxy.close());
+    return proxy;
+  };
   const backendAt = (port: number, commandTimeout: string): LockBackend => {
     // The URL has settings that are unsafe for locks, but that an application may have chosen for its own data.
     const url = `mongodb://${HOST}:${port}/app?directConnection=true&w=0&readPreference=secondary`;
@@ -49,9 +54,13 @@ async function runOn(server: MongoServer, run: LockBackendCase['run']): Promise<
     advance: (ms) => sleep(ms),
     connect: async () => backendAt(server.port, LONG_TIMEOUT),
     async connectCuttable() {
-      const proxy = await startProxy(server);
-      closers.push(() => proxy.close());
+      const proxy = await openProxy();
       return { backend: backendAt(proxy.port, PARTITION_TIMEOUT), cut: () => proxy.cut() };
+    },
+    async connectSlow(ms) {
+      const proxy = await openProxy();
+      proxy.delay(ms);
+      return backendAt(proxy.port, LONG_TIMEOUT);
     },
     async unreachable() {
       const sockets = new Set<Socket>();

@@ -10,7 +10,7 @@ import type { LockBackendCapability, LockBackendCase, LockBackendHarness } from 
 import { IS_MYSQL, startMariaDb } from '../../support/servers/mariadb';
 import { HOST } from '../../support/servers/ports';
 import { startPostgres } from '../../support/servers/postgres';
-import { startProxy } from '../../support/servers/proxy';
+import { startProxy, type TcpProxy } from '../../support/servers/proxy';
 import { until } from '../../support/servers/until';
 import { PARTITION_TIMEOUT, LONG_TIMEOUT, UNREACHABLE_TIMEOUT } from '../../support/conformance/command-timeouts';
 
@@ -84,6 +84,11 @@ export async function runCaseOn(
 ): Promise<void> {
   const closers: (() => unknown)[] = [];
   const rows = new Set<string>();
+  const openProxy = async (): Promise<TcpProxy> => {
+    const proxy = await startProxy(server);
+    closers.push(() => proxy.close());
+    return proxy;
+  };
   const backendAt = ({ host, port }: { host: string; port: number }, commandTimeout: string): LockBackend => {
     const url = new URL(server.url);
     Object.assign(url, { hostname: host, port: String(port) });
@@ -111,9 +116,13 @@ export async function runCaseOn(
     advance: (ms) => sleep(ms),
     connect: async () => backendAt(server, LONG_TIMEOUT),
     async connectCuttable() {
-      const proxy = await startProxy(server);
-      closers.push(() => proxy.close());
+      const proxy = await openProxy();
       return { backend: backendAt(proxy, PARTITION_TIMEOUT), cut: () => proxy.cut() };
+    },
+    async connectSlow(ms) {
+      const proxy = await openProxy();
+      proxy.delay(ms);
+      return backendAt(proxy, LONG_TIMEOUT);
     },
     async unreachable() {
       const sockets = new Set<Socket>();

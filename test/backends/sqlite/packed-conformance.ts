@@ -21,7 +21,8 @@ export const SQLITE_CONFORMANCE = `
     },
     unreachable: async () => faultyBackend(memoryBackend(), down),
   });
-  const cases = lockBackendCases(['acquire', 'shared', 'permits', 'fifo', 'handoff', 'leases', 'fair', 'reacquire']);
+  const cases = lockBackendCases(['acquire', 'shared', 'permits', 'fifo', 'handoff', 'leases', 'fair', 'reacquire'])
+    .filter(({ harnessMethod }) => !harnessMethod);
   const play = ({ name, run }, i) => run(harness(join(folder, i + '.db'))).then(() => [], (error) => [name + ': ' + error]);
   const [pending, results] = [cases.entries(), []];
   const playPending = async () => {

@@ -49,6 +49,12 @@ export async function runCaseOn(
 ): Promise<void> {
   const closers: (() => unknown)[] = [];
   const keys = new Set<string>();
+  const openProxies = async (): Promise<TcpProxy[]> => {
+    const proxies: TcpProxy[] = [];
+    for (const server of servers) proxies.push(await startProxy(server));
+    closers.push(...proxies.map((proxy) => () => proxy.close()));
+    return proxies;
+  };
   const backendAt = (addresses: readonly { host: string; port: number }[], commandTimeout: string): LockBackend => {
     const connect = addresses.map(({ host, port }) => `${host}:${port}`).join();
     const backend = zookeeperBackend({ connect, sessionTimeout: SESSION, commandTimeout, ...options });
@@ -65,10 +71,13 @@ export async function runCaseOn(
     advance: (ms) => sleep(ms),
     connect: async () => backendAt(servers, LONG_TIMEOUT),
     async connectCuttable() {
-      const proxies: TcpProxy[] = [];
-      for (const server of servers) proxies.push(await startProxy(server));
-      closers.push(...proxies.map((proxy) => () => proxy.close()));
+      const proxies = await openProxies();
       return { backend: backendAt(proxies, PARTITION_TIMEOUT), cut: () => proxies.forEach((proxy) => proxy.cut()) };
+    },
+    async connectSlow(ms) {
+      const proxies = await openProxies();
+      for (const proxy of proxies) proxy.delay(ms);
+      return backendAt(proxies, LONG_TIMEOUT);
     },
     async unreachable() {
       // Simulates an unreachable server by closing every connection. An unused port would not do, since another process could take it.

@@ -48,4 +48,8 @@ export const essentials = (cases: Cases): Cases =>
 /** Selects the cases for MySQL and MongoDB. They share the lease rule with PostgreSQL, so a plain `npm test` runs only the subset on them. */
 export const forSharedLeaseRule = (cases: Cases): Cases => (IS_MAIN_RUN ? essentials(cases) : cases);
 
+/** Selects the cases for a harness that cannot delay replies. */
+export const withoutSlowReplies = (cases: Cases): Cases =>
+  cases.filter(({ harnessMethod }) => harnessMethod !== 'connectSlow');
+
 export const every = (nth: number, cases: Cases): Cases => cases.filter((_, i) => i % nth === 0);

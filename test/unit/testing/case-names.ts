@@ -90,6 +90,8 @@ export const CASE_NAMES: readonly string[] = [
   'a block of tokens belongs to its grant alone',
   'tokens increase over a holder whose time ran out',
   'a grant is never said to be valid for longer than its ttl less the margin',
+  'a deadline counts from the request, not from its reply',
+  'the deadline of a session counts from the request, not from its reply',
   'lost, released and held locks in one renewal each get their own answer',
   'a renewal after the loss says null and does not bring the lock back',
   'a lock that is not renewed goes to the next when its time is up, not earlier',

@@ -5,7 +5,7 @@ import { memoryBackend } from '../../../lib/backends/memory/memory.backend';
 import type { BackendFaults, LockBackendCapability, LockBackendHarness } from '../../../lib/testing';
 import { FakeClock, faultyBackend } from '../../../lib/testing';
 import { deriveClaim } from '../../../lib/testing/derive-claim';
-import { DOWN, ALL_CAPABILITIES, harnessOf, memoryHarness } from '../../backends/memory/harness';
+import { DOWN, ALL_CAPABILITIES, harnessOf, lateReplies, memoryHarness } from '../../backends/memory/harness';
 import { wrap } from './wrap-backend';
 
 /** A correct backend that lacks some capabilities. */
@@ -133,6 +133,7 @@ function sessionHarness(): LockBackendHarness {
   return {
     ...plain,
     connect: async () => connect().backend,
+    connectSlow: async (ms) => faultyBackend(connect().backend, lateReplies(ms)),
     async connectCuttable() {
       const faults: BackendFaults = {};
       const { backend, end } = connect();

@@ -70,6 +70,12 @@ export async function runCaseOn(place: RedisDeployment, run: LockBackendCase['ru
   const closers: (() => unknown)[] = [];
   const keys = new Set<string>();
   const servers = [...place.nodes, ...(place.guides ?? [])];
+  const openProxies = async (): Promise<Map<Target, TcpProxy>> => {
+    const own = new Map<Target, TcpProxy>();
+    for (const server of servers) own.set(server, await startProxy(server));
+    closers.push(...[...own.values()].map((proxy) => () => proxy.close()));
+    return own;
+  };
   const backendAt = (at: At, commandTimeout: string): LockBackend => {
     const backend = redisBackend({ commandTimeout, ...place.reach(at) });
     const { acquire } = backend;
@@ -85,13 +91,16 @@ export async function runCaseOn(place: RedisDeployment, run: LockBackendCase['ru
     advance: (ms) => sleep(ms),
     connect: async () => backendAt((server) => server, LONG_TIMEOUT),
     async connectCuttable() {
-      const own = new Map<Target, TcpProxy>();
-      for (const server of servers) own.set(server, await startProxy(server));
-      closers.push(...[...own.values()].map((proxy) => () => proxy.close()));
+      const own = await openProxies();
       return {
         backend: backendAt((server) => own.get(server)!, PARTITION_TIMEOUT),
         cut: () => own.forEach((proxy) => proxy.cut()),
       };
+    },
+    async connectSlow(ms) {
+      const own = await openProxies();
+      for (const proxy of own.values()) proxy.delay(ms);
+      return backendAt((server) => own.get(server)!, LONG_TIMEOUT);
     },
     async unreachable() {
       // Simulates an unreachable server by closing every connection. An unused port would not do, since another process could take it.
