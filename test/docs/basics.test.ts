@@ -2,8 +2,8 @@
 import { LockService, LockTimeoutError } from 'nestlock';
 import { boot, serve } from '../nest/support';
 import { nonEmpty } from '../support/non-empty';
-import { example, keysOf, load, locked, printed, provided, redis, serveText, service } from './examples';
-import { readPage } from './pages';
+import { keysOf, load, locked, printed, provided, redis, serveText, service } from './examples';
+import { readPage, example } from './pages';
 import { expectAllToHaveRun, runSync } from './run';
 
 describe('set-up.md', () => {

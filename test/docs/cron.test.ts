@@ -1,7 +1,8 @@
 import { ScheduleModule } from '@nestjs/schedule';
 import { boot } from '../nest/support';
 import { until } from '../support/servers/until';
-import { example, load, locked, printed, provided } from './examples';
+import { load, locked, printed, provided } from './examples';
+import { example } from './pages';
 import { expectAllToHaveRun } from './run';
 
 it('of two instances, one runs the tick, and a manual call runs too', async () => {

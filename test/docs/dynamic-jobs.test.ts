@@ -2,7 +2,8 @@
 import { ScheduleModule, SchedulerRegistry } from '@nestjs/schedule';
 import { boot } from '../nest/support';
 import { until } from '../support/servers/until';
-import { example, load, locked, printed, provided, service } from './examples';
+import { load, locked, printed, provided, service } from './examples';
+import { example } from './pages';
 import { expectAllToHaveRun } from './run';
 
 const HOUR = 3_600_000;

@@ -9,7 +9,7 @@ import { redisBackend } from 'nestlock/redis';
 import { boot } from '../nest/support';
 import { type PostgresServer, startPostgres } from '../support/servers/postgres';
 import { type RedisServer, startRedis } from '../support/servers/redis';
-import { type Block, blockWith } from './pages';
+import type { Block } from './pages';
 import { run } from './run';
 
 export let redis: RedisServer;
@@ -33,8 +33,6 @@ afterEach(async () => {
   await redis.command('flushall');
 });
 afterAll(() => Promise.all([redis, postgres].map((server) => server?.stop())));
-
-export const example = (guide: string, text: string): Block => blockWith(`docs/guide/${guide}.md`, text);
 
 /** Returns replacements that point the example's URLs at the test servers, with a longer timeout for busy machines. */
 function stores({ text }: Block): Record<string, string> {

@@ -18,8 +18,8 @@ import { DataSource } from 'typeorm';
 import { type BootOptions, boot, serve } from '../nest/support';
 import { until } from '../support/servers/until';
 import * as nestjsLocks from './context/nestjs-locks';
-import { example, load, locked, postgres, printed, service, toClose } from './examples';
-import { blockWith, readPage } from './pages';
+import { load, locked, postgres, printed, service, toClose } from './examples';
+import { blockWith, readPage, example } from './pages';
 import { codeOf, expectAllToHaveRun } from './run';
 import { recordSubscriptions } from './subscriptions';
 

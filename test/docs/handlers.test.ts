@@ -1,7 +1,8 @@
 import { LockService } from 'nestlock';
 import { DataSource } from 'typeorm';
 import { serve } from '../nest/support';
-import { example, keysOf, load, locked, postgres, printed, service, toClose } from './examples';
+import { keysOf, load, locked, postgres, printed, service, toClose } from './examples';
+import { example } from './pages';
 import { expectAllToHaveRun } from './run';
 
 it('two instances lose no update behind the transaction interceptor', async () => {

@@ -7,36 +7,24 @@ import { join } from 'node:path';
 import { Processor, WorkerHost, getQueueToken } from '@nestjs/bullmq';
 import { type INestApplication, Injectable, type Type } from '@nestjs/common';
 import { Queue } from 'bullmq';
-import { type Lock, type LockEvent, LockModule, LockService, LockTimeoutError, LockUnavailableError } from 'nestlock';
-import { redisBackend } from 'nestlock/redis';
+import { type Lock, type LockEvent, LockService, LockTimeoutError, LockUnavailableError } from 'nestlock';
 import { DataSource } from 'typeorm';
 import { boot, closeLater, gate, log, moduleOf, serve, settle, withBackend } from '../nest/support';
 import { nonEmpty } from '../support/non-empty';
-import { type PostgresServer, startPostgres } from '../support/servers/postgres';
-import { type RedisServer, startRedis } from '../support/servers/redis';
 import { until } from '../support/servers/until';
-import { allPages, blockWith } from './pages';
+import { locked, postgres, redis } from './examples';
+import { allPages, example } from './pages';
 import { run } from './run';
 
-let redis: RedisServer;
-let postgres: PostgresServer;
 const folder = mkdtempSync(join(tmpdir(), 'nestlock-operations-'));
-
-beforeAll(async () => {
-  [redis, postgres] = await Promise.all([startRedis(), startPostgres()]);
-});
-afterEach(() => jest.restoreAllMocks());
-afterAll(async () => {
-  await Promise.all([redis, postgres].map((server) => server?.stop()));
-  rmSync(folder, { recursive: true });
-});
+afterAll(() => rmSync(folder, { recursive: true }));
 
 /** The locations of the blocks that the tests have run. */
 const ran = new Set<string>();
 
 /** Runs the block of a guide that contains `text`, and returns its exports. */
 function load(guide: string, text: string, replace: Record<string, string> = {}) {
-  const block = blockWith(`docs/guide/${guide}.md`, text);
+  const block = example(guide, text);
   ran.add(block.where);
   return run(block, { replace });
 }
@@ -47,9 +35,6 @@ async function classOf(guide: string, name: string, work: object, replace?: Reco
   Object.assign(type.prototype as object, work);
   return type;
 }
-
-/** Creates a `LockModule` with its own backend, as if each application were a separate process. */
-const locked = () => LockModule.forRoot({ backend: redisBackend({ url: redis.url, commandTimeout: '1m' }) });
 
 /** A step of an example's work, which blocks until the test lets it finish. */
 class Step {
@@ -184,16 +169,6 @@ describe('graceful-shutdown.md', () => {
     };
   }
 
-  it('background work finishes its batch before the database closes', async () => {
-    const step = new Step();
-    const SearchIndexer = await classOf('graceful-shutdown', 'SearchIndexer', { indexBatch: step.work });
-    const app = await bootWithDatabase(SearchIndexer, step);
-    await step.started();
-
-    await step.finishDuringShutdownOf(app);
-    expect(step.notes).toEqual(['step starts', 'step ends', 'database closes']);
-  });
-
   it("shutdownTimeout has not started in the application's own beforeApplicationShutdown", async () => {
     const notes: string[] = [];
     const hook = { provide: 'hook', useValue: { beforeApplicationShutdown: () => notes.push('own hook') } };
@@ -277,16 +252,19 @@ describe('leadership.md', () => {
 
     await expectCleanHandover(leader, step);
   });
+});
 
-  it('the leader finishes its step before the database closes', async () => {
-    const step = new Step();
-    const OutboxRelay = await classOf('leadership', 'OutboxRelay', { publishNext: step.work });
-    const app = await bootWithDatabase(OutboxRelay, step);
-    await step.started();
+it.each([
+  { guide: 'graceful-shutdown', name: 'SearchIndexer', method: 'indexBatch' },
+  { guide: 'leadership', name: 'OutboxRelay', method: 'publishNext' },
+])('$name finishes its step before the database closes', async ({ guide, name, method }) => {
+  const step = new Step();
+  const provider = await classOf(guide, name, { [method]: step.work });
+  const app = await bootWithDatabase(provider, step);
+  await step.started();
 
-    await step.finishDuringShutdownOf(app);
-    expect(step.notes).toEqual(['step starts', 'step ends', 'database closes']);
-  });
+  await step.finishDuringShutdownOf(app);
+  expect(step.notes).toEqual(['step starts', 'step ends', 'database closes']);
 });
 
 it('one-machine.md: of two applications that share the file, one runs the tick', async () => {

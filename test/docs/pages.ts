@@ -59,6 +59,9 @@ export function blockWith(path: string, text: string): Block {
   return found[0]!;
 }
 
+/** Returns the only TypeScript block of a guide that contains `text`. */
+export const example = (guide: string, text: string): Block => blockWith(`docs/guide/${guide}.md`, text);
+
 export function parsePage(path: string, text: string): Page {
   const blocks: Block[] = [];
   const tables: { rows: string[][]; notes: ReadonlyMap<string, string>; where: string }[] = [];

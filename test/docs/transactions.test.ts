@@ -5,8 +5,8 @@ import { getLockServiceToken, type LockService } from 'nestlock';
 import { ClsModule } from 'nestjs-cls';
 import { DataSource, EntitySchema } from 'typeorm';
 import { boot } from '../nest/support';
-import { example, keysOf, load, locked, postgres, toClose } from './examples';
-import { blockWith } from './pages';
+import { keysOf, load, locked, postgres, toClose } from './examples';
+import { blockWith, example } from './pages';
 import { expectAllToHaveRun } from './run';
 
 class Account {

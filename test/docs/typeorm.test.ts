@@ -8,6 +8,7 @@ import { startPostgres } from '../support/servers/postgres';
 import { until } from '../support/servers/until';
 import { type Block, blockWith } from './pages';
 import { expectAllToHaveRun, run } from './run';
+import { loadShop } from './shop';
 
 const example = (text: string): Block => blockWith('docs/guide/typeorm.md', text);
 
@@ -60,23 +61,17 @@ describe.each(DATABASES)('in $type', ({ type, start }) => {
 
   /** Loads the guide's application, with long timeouts for busy machines. */
   async function load({ service, module }: Checkout) {
-    const shop = await run(example('src/shop.ts'));
-    const sell = async (manager: EntityManager, id: string): Promise<unknown> => {
-      const purchase: unknown = await shop['sell'](manager, id);
-      await afterSale();
-      return purchase;
-    };
-    const modules = { './shop.js': { ...shop, sell } };
-    const { CheckoutService } = await run(inDatabase(service), { modules });
+    const modules = await loadShop(inDatabase(service), () => afterSale());
+    const { CheckoutService } = modules['./checkout.service.js'];
     const { AppModule } = await run(inDatabase(module), {
-      modules: { ...modules, './checkout.service.js': { CheckoutService } },
+      modules,
       replace: {
         'process.env.DATABASE_URL': `'${server.url}'`,
         '({ backend:': "({ ttl: '3m', waitTimeout: '3m', shutdownTimeout: '3m', backend:",
         '({ pool': "({ commandTimeout: '1m', pool",
       },
     });
-    return { AppModule: AppModule as Type, CheckoutService: CheckoutService as Type, shop };
+    return { AppModule: AppModule as Type, CheckoutService: CheckoutService as Type, shop: modules['./shop.js'] };
   }
 
   /** Boots the guide's application with three items in stock. */

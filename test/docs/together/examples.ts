@@ -1,10 +1,8 @@
 // Loads the parts of the shop from the code blocks of the guides. Each call returns new classes, as in a new process.
 import type { Type } from '@nestjs/common';
-import type { EntityManager } from 'typeorm';
-import { type Block, blockWith } from '../pages';
+import { type Block, example } from '../pages';
 import { run } from '../run';
-
-export const example = (guide: string, text: string): Block => blockWith(`docs/guide/${guide}.md`, text);
+import { loadShop } from '../shop';
 
 /** The test's code inside the methods that the guides leave empty. */
 export interface Work {
@@ -21,16 +19,8 @@ function runWith(work: Work, block: Block, replace: Record<string, string>) {
 }
 
 /** Loads the files that the root module of typeorm.md imports, with the checkout that uses `acquireWithin`. */
-export async function loadCheckout(work: Work) {
-  const shop = await run(example('typeorm', 'src/shop.ts'));
-  const sell = async (manager: EntityManager, productId: string): Promise<unknown> => {
-    const purchase: unknown = await shop['sell'](manager, productId);
-    await work.afterSale();
-    return purchase;
-  };
-  const modules = { './shop.js': { ...shop, sell } };
-  const service = await run(example('typeorm', 'acquireWithin(manager'), { modules });
-  return { ...modules, './checkout.service.js': service };
+export function loadCheckout(work: Work) {
+  return loadShop(example('typeorm', 'acquireWithin(manager'), () => work.afterSale());
 }
 
 /** Loads the first job of cron.md under another key. It fires every second, and has the checklist's `maxHold`. */

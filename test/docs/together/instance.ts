@@ -6,7 +6,7 @@ import { closeLater, log } from '../../nest/support';
 import { type PostgresServer, startPostgres } from '../../support/servers/postgres';
 import { run } from '../run';
 import { loadAppModule, type ShopOptions } from './app-module';
-import { example } from './examples';
+import { example } from '../pages';
 
 export let postgres: PostgresServer;
 

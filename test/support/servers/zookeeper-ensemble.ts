@@ -3,7 +3,7 @@ import { freePorts, HOST } from './ports';
 import { TcpProxy } from './proxy';
 import { withFreePorts } from './server';
 import { until } from './until';
-import { javaWithZooKeeper, type ZooKeeper, type ZooKeeperOptions, ZooKeeperServer } from './zookeeper';
+import { javaWithZooKeeper, type ZooKeeperOptions, ZooKeeperServer } from './zookeeper';
 
 export interface EnsembleOptions extends Omit<ZooKeeperOptions, 'myid' | 'on'> {
   /** How many ticks a follower and its leader wait for each other before they disconnect. Default: 50. */
@@ -45,7 +45,7 @@ export async function startZooKeeperEnsemble(options: EnsembleOptions = {}): Pro
   });
 }
 
-export class ZooKeeperEnsemble implements ZooKeeper {
+export class ZooKeeperEnsemble {
   readonly connectString: string;
   private readonly isolated = new Set<ZooKeeperServer>();
 

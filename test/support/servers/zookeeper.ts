@@ -21,15 +21,7 @@ export interface ZooKeeperOptions {
   readonly on?: Host | undefined;
 }
 
-/** The common interface of a ZooKeeper that the tests started and an external one. */
-export interface ZooKeeper {
-  /** Comma-separated `host:port` pairs, optionally followed by a chroot path. */
-  readonly connectString: string;
-  stop(): Promise<void>;
-}
-
-const OTHERWISE =
-  'Or use a server of your own: set ZOOKEEPER_URL for tests that need no faults, pass --url to the demo.';
+const OTHERWISE = 'Or use a server of your own: pass --url to the demo.';
 
 /** JVM options for a fast start and little memory use. Skipping disk syncs (`forceSync=no`) is safe, as tests only kill processes. */
 const JVM = [
@@ -45,12 +37,6 @@ export async function startZooKeeper(options: ZooKeeperOptions = {}): Promise<Zo
   return startOnFreePort((port) => new ZooKeeperServer(port, options, java));
 }
 
-/** Returns the ZooKeeper whose connect string is in ZOOKEEPER_URL, or starts a new one. Use it for tests that inject no faults. */
-export async function anyZooKeeper(): Promise<ZooKeeper> {
-  const connectString = process.env['ZOOKEEPER_URL'];
-  return connectString ? { connectString, stop: () => Promise.resolve() } : startZooKeeper();
-}
-
 /** Returns the start of the server's command: `java`, the JVM options and the class path. */
 export async function javaWithZooKeeper(): Promise<readonly string[]> {
   const java = await program('java', 'default-jre-headless', OTHERWISE);
@@ -60,7 +46,7 @@ export async function javaWithZooKeeper(): Promise<readonly string[]> {
   return [java, ...JVM, '-cp', `${jar}:${logger}`];
 }
 
-export class ZooKeeperServer extends Server implements ZooKeeper {
+export class ZooKeeperServer extends Server {
   readonly connectString: string;
   private readonly on: Host | undefined;
 
