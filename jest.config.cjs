@@ -58,6 +58,7 @@ module.exports = {
     `/node_modules/(?!(${[...esModules, ...releases].join('|')})/|wasmoon|.*/runtime_adapters)`,
   ],
   collectCoverageFrom: ['lib/**/*.ts'],
+  coverageReporters: ['text-summary', 'html', 'json'],
   reporters: [['default', { summaryThreshold: Infinity }]], // scripts/test.mjs lists the failures
   // Most tests spend their time waiting, so a core can serve several workers. The main tests wait less than the others.
   maxConcurrency: Math.min(20, 10 * cores),
