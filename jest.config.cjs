@@ -50,7 +50,7 @@ module.exports = {
   setupFiles: ['reflect-metadata'],
   moduleNameMapper,
   transform: {
-    '\\.ts$': ['@swc/jest', swc],
+    '\\.ts$': ['@swc/jest', { ...swc, sourceMaps: 'inline' }], // with a separate map, coverage refers to the compiled lines
     '\\.m?js$': ['@swc/jest', plainJs],
   },
   // The Lua interpreter and one file of the MongoDB driver use `import()` too.
