@@ -55,7 +55,7 @@ export interface LockBackendHarness {
    * Creates a backend like `connect()`, which receives every reply of the store at least `ms` milliseconds late. Delay
    * the replies between the store and the backend, for example in a TCP proxy: a wrapper around the backend, such as
    * `faultyBackend()`, delays a deadline that is already computed. For a store with sessions, the session timeout must
-   * be three times `ttl`.
+   * be three times `ttl`. `ms` is a tenth of `ttl`, and the backend's timeouts must allow for a delayed handshake.
    *
    * Without this method, the case that checks deadlines after late replies is skipped with a process warning.
    */

@@ -17,14 +17,33 @@ interface VitestReport {
 const BLOCKS = readPage('docs/backends/custom.md').blocks.filter(({ lang }) => lang === 'ts');
 
 const APPLICATION_TEST = `
+  import { setTimeout as sleep } from 'node:timers/promises';
   import { NestFactory } from '@nestjs/core';
   import { LockService } from 'nestlock';
   import { AppModule } from './app.module.js';
+  import { LockStore } from './lock-store.js';
 
-  test('the application locks', async () => {
+  test('the application locks, and releases a late grant before it disconnects', async () => {
     const app = await NestFactory.createApplicationContext(AppModule, { logger: false });
-    const token = await app.get(LockService).run('seat', (lock) => lock.fencingToken);
+    const locks = app.get(LockService);
+    const token = await locks.run('seat', (lock) => lock.fencingToken);
+
+    const order: string[] = [];
+    const { acquire, release, close } = LockStore.prototype;
+    LockStore.prototype.acquire = function (claim) {
+      return acquire.call(this, claim).then((fence) => sleep(200, fence));
+    };
+    LockStore.prototype.release = function (claim) {
+      return release.call(this, claim).finally(() => order.push('release'));
+    };
+    LockStore.prototype.close = function () {
+      order.push('close');
+      close.call(this);
+    };
+    locks.run('unused', () => {}).catch(() => {});
     await app.close();
+
+    expect(order).toEqual(['release', 'close']);
     expect(token).toBe(1n);
   }, 600_000);
 `;
@@ -90,7 +109,7 @@ it('the backend passes its conformance test, and locks in an application', async
 
   expect(failures).toEqual([]);
   expect(passed).toBeGreaterThan(80);
-  expect(await redis.command('get', 'locks:token')).toBe('1');
+  expect(await redis.command('get', 'locks:token')).toBe('2');
 });
 
 it('the conformance test fails if deadlines count from the reply', async () => {

@@ -15,7 +15,8 @@ export const slowReplyCases: readonly CaseDefinition[] = [
     name: 'a deadline counts from the request, not from its reply',
     needs: ['acquire', 'leases'],
     harnessMethod: 'connectSlow',
-    run: (t) => expectDeadlinesFromRequests(t, t.longTtl),
+    // With `longTtl`, a slightly greater margin for clock drift would exceed the delay, and hide the fault.
+    run: (t) => expectDeadlinesFromRequests(t, 3 * t.renewedTtl),
   },
   {
     name: 'the deadline of a session counts from the request, not from its reply',
@@ -42,12 +43,13 @@ async function expectDeadlinesFromRequests(t: CaseContext, lifetime: number): Pr
     assert.ok(
       validUntil <= latest,
       `expected the deadline of ${what} to count from its request, and to be ${latest} at most, got ${validUntil}. ` +
+        `This case assumes a ttl or session timeout of ${lifetime} ms. ` +
         'Read the clock before you send the request, and pass that time to provableUntil()',
     );
   };
 
   const sentAt = t.now(slow);
-  const claim = t.claim(slow, { wait: false });
+  const claim = t.claim(slow, { ttl: lifetime, wait: false });
   const repliedAt = await t.settle(replyTimeOf(claim), String(claim));
   const roundTrip = repliedAt - sentAt;
   assert.ok(roundTrip >= minDelay, `expected connectSlow() to delay replies by ${delay} ms, got ${roundTrip} ms`);
@@ -61,7 +63,7 @@ async function expectDeadlinesFromRequests(t: CaseContext, lifetime: number): Pr
   await t.release(grant);
 
   const rival = await t.acquire(await t.connect());
-  const waiting = await t.enqueue(slow);
+  const waiting = await t.enqueue(slow, { ttl: lifetime });
   const waitEndedAt = replyTimeOf(waiting);
   await t.release(rival);
 

@@ -46,6 +46,13 @@ describe.each([
     await expect(run(harness)).rejects.toThrow(`expected the deadline of ${reply} to count from its request`);
   });
 
+  test('detects a deadline from the reply that has twice the usual margin', async () => {
+    const change = wrap((_, clock) => ({
+      grant: (_inner, claim) => ({ validUntil: clock.now() + 0.98 * lifetimeOf(claim) }),
+    }));
+    await expect(run(memoryHarness(change))).rejects.toThrow('expected the deadline of a grant to count');
+  });
+
   test('rejects a harness whose connectSlow() delays nothing', async () => {
     const harness = memoryHarness(countingFromReply());
     harness.connectSlow = () => harness.connect();
