@@ -9,8 +9,9 @@ export class LockDatabase {
   readonly url = join(this.folder, 'locks.db');
   readonly #database: Database = openDatabase(this.url);
 
-  pause(): void {
-    this.#database.exec('PRAGMA busy_timeout = 10000; BEGIN IMMEDIATE');
+  /** @throws if another process still writes after `wait` ms. The wait blocks the event loop */
+  pause(wait = 10_000): void {
+    this.#database.exec(`PRAGMA busy_timeout = ${wait}; BEGIN IMMEDIATE`);
   }
 
   resume(): void {

@@ -1,5 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { LockDatabase } from '../../support/servers/lock-database';
+import { until } from '../../support/servers/until';
 import type { Deployment } from './deployment';
 
 /** Creates a database file. Its only fault simulates a process that is paused during a write, and so blocks the other processes. */
@@ -10,7 +11,11 @@ export async function sqliteDeployment(): Promise<Deployment> {
     commandTimeout: 1_000,
     faults: {
       'block the file': async (ms) => {
-        database.pause();
+        // A member may be paused during a write. Only this process can resume the member, so the wait must not block for long.
+        await until('a file that no member blocks', () => {
+          database.pause(100);
+          return true;
+        });
         await sleep(ms);
         database.resume();
       },
