@@ -569,4 +569,20 @@ export const nest: readonly Mutant[] = [
     to: '',
     suspects: ['parsers/parameter-names.test.ts'],
   },
+  {
+    name: 'hooks-without-hierarchy-level',
+    breaks: 'A leader starts after, and stops before, the providers of the root module.',
+    file: 'nest/lock.module.ts',
+    from: '{ hierarchyLevel: Infinity }',
+    to: '{}',
+    suspects: ['nest/leader.test.ts'],
+  },
+  {
+    name: 'hooks-on-deepest-module',
+    breaks: 'A leader starts after all modules have started.',
+    file: 'nest/lock.module.ts',
+    from: 'b.distance - a.distance',
+    to: 'a.distance - b.distance',
+    suspects: ['nest/leader.test.ts'],
+  },
 ];
