@@ -1,10 +1,11 @@
+import type { Server } from 'node:http';
 import type { ArgumentsHost, ExceptionFilter, NestInterceptor } from '@nestjs/common';
 import { Catch, Controller, Get, HttpException, Res, Sse, UseFilters } from '@nestjs/common';
 import { APP_INTERCEPTOR } from '@nestjs/core';
 import { EventEmitter2, EventEmitterModule, OnEvent } from '@nestjs/event-emitter';
 import { DistributedLock, type LockModuleOptions } from 'nestlock';
 import { map, of, tap } from 'rxjs';
-import { PLATFORMS, get, log, serve, settle, until, withBackend } from './support';
+import { PLATFORMS, gate, get, log, serve, settle, until, withBackend } from './support';
 
 const caught: unknown[] = [];
 
@@ -130,4 +131,28 @@ it('a client that disconnects does not end the waiting of event handlers that it
   end();
   await until(() => sent.length > 0);
   expect(log.errors).toEqual([]);
+});
+
+it('a request leaves the queue if its client disconnected before the store reported the lock as held', async () => {
+  const { backend, locks } = withBackend();
+  const { app, url } = await serve({ imports: [locks], controllers: [Routes] });
+  await backend.holdElsewhere('k');
+
+  const disconnected = gate();
+  const server = app.getHttpServer() as Server;
+  server.on('request', (_, response) => response.on('close', disconnected.open));
+  const acquire = backend.acquire.bind(backend);
+  const slowAcquire = jest.spyOn(backend, 'acquire').mockImplementation(async (claim) => {
+    await disconnected.passed;
+    return acquire(claim);
+  });
+
+  const client = get(`${url}/locked`);
+  await until(() => slowAcquire.mock.calls.length > 0);
+  client.cut();
+  await disconnected.passed;
+  await settle();
+
+  const [claim] = slowAcquire.mock.calls[0]!;
+  expect(claim.signal.aborted).toBe(true);
 });

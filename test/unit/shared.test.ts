@@ -108,3 +108,14 @@ test('the permit of a crashed holder is free when its lease has ended (two proce
   expect(next.isRunning).toBe(true);
   expect(crashed.lock.held).toBe(false);
 });
+
+test('a renewed permit that expires during a pause no longer makes the lock busy', async () => {
+  const { clock, locks } = withMemory();
+  await locks.acquire('k', { permits: 1 });
+  await clock.advance(2 * TTL);
+  expect(await locks.tryAcquire('k', { permits: 1 })).toBeNull();
+
+  clock.stall(2 * TTL);
+
+  expect(await locks.tryAcquire('k', { permits: 1 })).toMatchObject({ held: true });
+});

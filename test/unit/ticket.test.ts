@@ -158,6 +158,26 @@ test('minHold goes with the ticket', async () => {
   await expect(here.tryAcquire('api')).resolves.not.toBeNull();
 });
 
+test.each([
+  { when: 'within minHold', delayReply: 0, isReported: true },
+  { when: 'after minHold, which could also have ended the lock', delayReply: 6_000, isReported: false },
+])('a resumed lock is gone at its release, and the store says so $when', async ({ delayReply, isReported }) => {
+  const clock = new FakeClock();
+  const store = memoryBackend({ clock });
+  const faults: BackendFaults = {};
+  const locks = new LockService({ backend: faultyBackend(store, faults), warn: () => {} });
+  const ticket = await locks.detach(await locks.acquire('api', { minHold: '5s' }));
+  const resumed = await locks.resume(ticket);
+
+  jest.spyOn(store, 'resume').mockResolvedValue(null);
+  faults.acquire = { delayReply };
+  const releasing = track(resumed.release());
+  await clock.advance(delayReply);
+
+  expect(releasing.state).toBe('fulfilled');
+  expect(resumed.signal.aborted).toBe(isReported);
+});
+
 test('a job whose lock stays held for minHold after its release has used up the ticket', async () => {
   const { clock, here, there } = twoServices();
   const ticket = await here.detach(await here.acquire('api', { minHold: '1m' }), { ttl: '1h' });

@@ -41,6 +41,23 @@ describe('acquireWithin', () => {
     await expect(locks.acquireWithin({}, 'k', { signal: AbortSignal.abort('before') })).rejects.toBe('before');
   });
 
+  test('stops waiting at a shutdown, except inside a running critical section', async () => {
+    const { clock, backend, locks } = withTransactions();
+    const release = await backend.holdElsewhere('k');
+    const outside = track(locks.acquireWithin({}, 'k'));
+    const inside = track(locks.run('outer', () => locks.acquireWithin({}, 'k')));
+    await clock.advance(0);
+
+    const closing = track(locks.close());
+    await clock.advance(0);
+    expect(outside.error).toMatchObject({ code: 'LOCK_NOT_READY', key: 'k' });
+    expect([inside.state, closing.state]).toEqual(['pending', 'pending']);
+
+    await release();
+    await clock.advance(0);
+    expect([inside.state, closing.state]).toEqual(['fulfilled', 'fulfilled']);
+  });
+
   test('is refused after a shutdown', async () => {
     const { locks } = withTransactions();
     await locks.close();
