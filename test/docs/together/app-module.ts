@@ -4,9 +4,9 @@ import { ScheduleModule } from '@nestjs/schedule';
 import { TerminusModule } from '@nestjs/terminus';
 import type { LockModuleOptions } from 'nestlock';
 import type { QueryRunner } from 'typeorm';
+import { example } from '../pages';
 import { run } from '../run';
 import {
-  example,
   loadCheckout,
   loadConsumer,
   loadFulfilment,
