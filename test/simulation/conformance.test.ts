@@ -25,7 +25,10 @@ function harnessOf(name: StoreName, world: World): LockBackendHarness {
     advance: (ms) => world.run(world.now + ms),
     connect: async () => connect().backend,
     connectCuttable: async () => connect(),
-    connectSlow: async (ms) => connect({}, 2 * ms).backend, // a message takes at least half of the latency
+    async connectSlow(ms) {
+      store.commandTimeout = 20_000; // allows for several slow round trips
+      return connect({}, 2 * ms).backend; // a message takes at least half of the latency
+    },
     unreachable: async () => connect({ refuse: Infinity }).backend,
     residue: async () => [...store.locks()!.keys()],
   };
