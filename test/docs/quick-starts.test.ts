@@ -181,7 +181,8 @@ describe('the quick start of each backend', () => {
   it('has a test', () => {
     const paths = allPages().map(({ path }) => path);
     const names = paths.flatMap((path) => /^docs\/backends\/(.*)\.md$/.exec(path)?.[1] ?? []);
-    expect(quickStarts.map(({ name }) => name).sort()).toEqual(names.sort());
+    const builtIn = names.filter((name) => name !== 'custom'); // test/package/custom-backend.test.ts runs that page
+    expect(quickStarts.map(({ name }) => name).sort()).toEqual(builtIn.sort());
   });
 
   const runnable = quickStarts.filter(({ name }) => name !== 'mongodb' || HAS_MONGO);
