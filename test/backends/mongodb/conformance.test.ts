@@ -1,5 +1,3 @@
-import { once } from 'node:events';
-import { type AddressInfo, createServer, type Socket } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { rowName } from '../../../lib/backends/kit/row-names';
 import { mongoBackend } from '../../../lib/backends/mongodb';
@@ -9,7 +7,7 @@ import { essentials, forSharedLeaseRule } from '../../support/conformance/case-s
 import { type MongoServer, startMongo, startReplicaSet } from '../../support/servers/mongodb';
 import { whereMongoRuns } from '../../support/servers/mongodb-program';
 import { HOST } from '../../support/servers/ports';
-import { startProxy, type TcpProxy } from '../../support/servers/proxy';
+import { CaseListeners } from '../../support/conformance/case-listeners';
 import { PARTITION_TIMEOUT, LONG_TIMEOUT, UNREACHABLE_TIMEOUT } from '../../support/conformance/command-timeouts';
 import { variantsOf } from '../../support/tier';
 
@@ -33,13 +31,8 @@ whereMongoRuns(describe).each(variantsOf(TOPOLOGIES))('mongodb, %s', (_, start, 
 
 /** Runs a conformance case. Checks only that case's keys, so that cases can run concurrently. */
 async function runOn(server: MongoServer, run: LockBackendCase['run']): Promise<void> {
-  const closers: (() => unknown)[] = [];
+  const listeners = new CaseListeners();
   const rows = new Set<string>();
-  const openProxy = async (): Promise<TcpProxy> => {
-    const proxy = await startProxy(server);
-    closers.push(() => proxy.close());
-    return proxy;
-  };
   const backendAt = (port: number, commandTimeout: string): LockBackend => {
     // The URL has settings that are unsafe for locks, but that an application may have chosen for its own data.
     const url = `mongodb://${HOST}:${port}/app?directConnection=true&w=0&readPreference=secondary`;
@@ -54,20 +47,17 @@ async function runOn(server: MongoServer, run: LockBackendCase['run']): Promise<
     advance: (ms) => sleep(ms),
     connect: async () => backendAt(server.port, LONG_TIMEOUT),
     async connectCuttable() {
-      const proxy = await openProxy();
+      const proxy = await listeners.startProxy(server);
       return { backend: backendAt(proxy.port, PARTITION_TIMEOUT), cut: () => proxy.cut() };
     },
     async connectSlow(ms) {
-      const proxy = await openProxy();
+      const proxy = await listeners.startProxy(server);
       proxy.delay(ms);
       return backendAt(proxy.port, LONG_TIMEOUT);
     },
     async unreachable() {
-      const sockets = new Set<Socket>();
-      const silent = createServer((socket) => sockets.add(socket.on('error', () => undefined)));
-      await once(silent.listen(0, HOST), 'listening');
-      closers.push(() => [silent.close(), sockets.forEach((socket) => socket.destroy())]);
-      return backendAt((silent.address() as AddressInfo).port, UNREACHABLE_TIMEOUT);
+      const { port } = await listeners.startSilentServer();
+      return backendAt(port, UNREACHABLE_TIMEOUT);
     },
     async residue() {
       const held = { _id: { $in: [...rows] }, expiresAt: { $gt: Date.now() * 1_000 } };
@@ -75,5 +65,5 @@ async function runOn(server: MongoServer, run: LockBackendCase['run']): Promise<
       return found.map((each) => JSON.stringify(each));
     },
   });
-  await running.finally(() => Promise.all(closers.map((close) => close())));
+  await running.finally(() => listeners.close());
 }

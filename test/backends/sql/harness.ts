@@ -1,5 +1,3 @@
-import { once } from 'node:events';
-import { type AddressInfo, createServer, type Socket } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { mysqlBackend } from '../../../lib/backends/sql/mysql';
 import { rowName } from '../../../lib/backends/kit/row-names';
@@ -8,10 +6,9 @@ import { postgresBackend } from '../../../lib/backends/sql/postgres';
 import type { LockBackend } from '../../../lib/core/backend';
 import type { LockBackendCapability, LockBackendCase, LockBackendHarness } from '../../../lib/testing';
 import { IS_MYSQL, startMariaDb } from '../../support/servers/mariadb';
-import { HOST } from '../../support/servers/ports';
 import { startPostgres } from '../../support/servers/postgres';
-import { startProxy, type TcpProxy } from '../../support/servers/proxy';
 import { until } from '../../support/servers/until';
+import { CaseListeners } from '../../support/conformance/case-listeners';
 import { PARTITION_TIMEOUT, LONG_TIMEOUT, UNREACHABLE_TIMEOUT } from '../../support/conformance/command-timeouts';
 
 /** A database server for the conformance cases. */
@@ -82,13 +79,8 @@ export async function runCaseOn(
   run: LockBackendCase['run'],
   more: object = {},
 ): Promise<void> {
-  const closers: (() => unknown)[] = [];
+  const listeners = new CaseListeners();
   const rows = new Set<string>();
-  const openProxy = async (): Promise<TcpProxy> => {
-    const proxy = await startProxy(server);
-    closers.push(() => proxy.close());
-    return proxy;
-  };
   const backendAt = ({ host, port }: { host: string; port: number }, commandTimeout: string): LockBackend => {
     const url = new URL(server.url);
     Object.assign(url, { hostname: host, port: String(port) });
@@ -116,30 +108,21 @@ export async function runCaseOn(
     advance: (ms) => sleep(ms),
     connect: async () => backendAt(server, LONG_TIMEOUT),
     async connectCuttable() {
-      const proxy = await openProxy();
+      const proxy = await listeners.startProxy(server);
       return { backend: backendAt(proxy, PARTITION_TIMEOUT), cut: () => proxy.cut() };
     },
     async connectSlow(ms) {
-      const proxy = await openProxy();
+      const proxy = await listeners.startProxy(server);
       proxy.delay(ms);
       return backendAt(proxy, LONG_TIMEOUT);
     },
-    async unreachable() {
-      const sockets = new Set<Socket>();
-      const silent = createServer((socket) => sockets.add(socket.on('error', () => undefined)));
-      await once(silent.listen(0, HOST), 'listening');
-      closers.push(() => {
-        silent.close();
-        for (const socket of sockets) socket.destroy();
-      });
-      return backendAt({ host: HOST, port: (silent.address() as AddressInfo).port }, UNREACHABLE_TIMEOUT);
-    },
+    unreachable: async () => backendAt(await listeners.startSilentServer(), UNREACHABLE_TIMEOUT),
     residue: inUse,
   };
   try {
     await run(harness);
   } finally {
-    await Promise.all(closers.map((close) => close()));
+    await listeners.close();
   }
 }
 

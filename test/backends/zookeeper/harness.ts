@@ -1,14 +1,12 @@
 import { once } from 'node:events';
-import { type AddressInfo, createServer } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
 import ZooKeeper from 'zookeeper';
 import { zookeeperBackend, type ZooKeeperBackendOptions } from '../../../lib/backends/zookeeper';
 import { join, nodeNameOf } from '../../../lib/backends/zookeeper/paths';
 import type { LockBackend } from '../../../lib/core/backend';
 import type { LockBackendCapability, LockBackendCase, LockBackendHarness } from '../../../lib/testing';
-import { HOST } from '../../support/servers/ports';
-import { startProxy, type TcpProxy } from '../../support/servers/proxy';
 import { until } from '../../support/servers/until';
+import { CaseListeners } from '../../support/conformance/case-listeners';
 import { PARTITION_TIMEOUT, LONG_TIMEOUT, UNREACHABLE_TIMEOUT } from '../../support/conformance/command-timeouts';
 import type { ZooKeeperServer } from '../../support/servers/zookeeper';
 
@@ -47,14 +45,8 @@ export async function runCaseOn(
   run: LockBackendCase['run'],
   options: Partial<ZooKeeperBackendOptions> = {},
 ): Promise<void> {
-  const closers: (() => unknown)[] = [];
+  const listeners = new CaseListeners();
   const keys = new Set<string>();
-  const openProxies = async (): Promise<TcpProxy[]> => {
-    const proxies: TcpProxy[] = [];
-    for (const server of servers) proxies.push(await startProxy(server));
-    closers.push(...proxies.map((proxy) => () => proxy.close()));
-    return proxies;
-  };
   const backendAt = (addresses: readonly { host: string; port: number }[], commandTimeout: string): LockBackend => {
     const connect = addresses.map(({ host, port }) => `${host}:${port}`).join();
     const backend = zookeeperBackend({ connect, sessionTimeout: SESSION, commandTimeout, ...options });
@@ -71,28 +63,22 @@ export async function runCaseOn(
     advance: (ms) => sleep(ms),
     connect: async () => backendAt(servers, LONG_TIMEOUT),
     async connectCuttable() {
-      const proxies = await openProxies();
+      const proxies = await listeners.startProxies(servers);
       return { backend: backendAt(proxies, PARTITION_TIMEOUT), cut: () => proxies.forEach((proxy) => proxy.cut()) };
     },
     async connectSlow(ms) {
-      const proxies = await openProxies();
+      const proxies = await listeners.startProxies(servers);
       for (const proxy of proxies) proxy.delay(ms);
       return backendAt(proxies, LONG_TIMEOUT);
     },
-    async unreachable() {
-      // Simulates an unreachable server by closing every connection. An unused port would not do, since another process could take it.
-      const rejecting = createServer((socket) => socket.destroy());
-      await once(rejecting.listen(0, HOST), 'listening');
-      closers.push(() => rejecting.close());
-      return backendAt([{ host: HOST, port: (rejecting.address() as AddressInfo).port }], UNREACHABLE_TIMEOUT);
-    },
+    unreachable: async () => backendAt([await listeners.startRejectingServer()], UNREACHABLE_TIMEOUT),
     residue: async () =>
       (await Promise.all([...keys].map((key) => childrenOf(inspector, join(ROOT, nodeNameOf(key)))))).flat(),
   };
   try {
     await run(harness);
   } finally {
-    await Promise.all(closers.map((close) => close()));
+    await listeners.close();
   }
 }
 

@@ -1,17 +1,14 @@
 import assert from 'node:assert/strict';
-import { once } from 'node:events';
-import { type AddressInfo, createServer } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type RedisAddress, redisBackend, type RedisBackendOptions } from '../../../../lib/backends/redis';
 import { keysOf } from '../../../../lib/backends/redis/keys';
 import type { LockBackend } from '../../../../lib/core/backend';
 import type { LockBackendCase, LockBackendHarness } from '../../../../lib/testing';
 import type { RedisCluster } from '../../../support/servers/cluster';
-import { HOST } from '../../../support/servers/ports';
-import { startProxy, type Target, type TcpProxy } from '../../../support/servers/proxy';
 import type { RedisServer } from '../../../support/servers/redis';
 import type { SentinelGroup } from '../../../support/servers/sentinel';
 import { until } from '../../../support/servers/until';
+import { CaseListeners } from '../../../support/conformance/case-listeners';
 import { PARTITION_TIMEOUT, LONG_TIMEOUT, UNREACHABLE_TIMEOUT } from '../../../support/conformance/command-timeouts';
 
 /** Returns the address that a client uses for a server: the real address, a proxy's, or an unreachable one. */
@@ -67,15 +64,9 @@ export function natMap(servers: readonly RedisServer[], at: At): Record<string, 
 
 /** Runs a conformance case. Checks only that case's keys, so that cases can run concurrently. */
 export async function runCaseOn(place: RedisDeployment, run: LockBackendCase['run']): Promise<void> {
-  const closers: (() => unknown)[] = [];
+  const listeners = new CaseListeners();
   const keys = new Set<string>();
   const servers = [...place.nodes, ...(place.guides ?? [])];
-  const openProxies = async (): Promise<Map<Target, TcpProxy>> => {
-    const own = new Map<Target, TcpProxy>();
-    for (const server of servers) own.set(server, await startProxy(server));
-    closers.push(...[...own.values()].map((proxy) => () => proxy.close()));
-    return own;
-  };
   const backendAt = (at: At, commandTimeout: string): LockBackend => {
     const backend = redisBackend({ commandTimeout, ...place.reach(at) });
     const { acquire } = backend;
@@ -91,23 +82,19 @@ export async function runCaseOn(place: RedisDeployment, run: LockBackendCase['ru
     advance: (ms) => sleep(ms),
     connect: async () => backendAt((server) => server, LONG_TIMEOUT),
     async connectCuttable() {
-      const own = await openProxies();
+      const proxies = await listeners.startProxies(servers);
       return {
-        backend: backendAt((server) => own.get(server)!, PARTITION_TIMEOUT),
-        cut: () => own.forEach((proxy) => proxy.cut()),
+        backend: backendAt((server) => proxies[servers.indexOf(server)]!, PARTITION_TIMEOUT),
+        cut: () => proxies.forEach((proxy) => proxy.cut()),
       };
     },
     async connectSlow(ms) {
-      const own = await openProxies();
-      for (const proxy of own.values()) proxy.delay(ms);
-      return backendAt((server) => own.get(server)!, LONG_TIMEOUT);
+      const proxies = await listeners.startProxies(servers);
+      for (const proxy of proxies) proxy.delay(ms);
+      return backendAt((server) => proxies[servers.indexOf(server)]!, LONG_TIMEOUT);
     },
     async unreachable() {
-      // Simulates an unreachable server by closing every connection. An unused port would not do, since another process could take it.
-      const rejecting = createServer((socket) => socket.destroy());
-      await once(rejecting.listen(0, HOST), 'listening');
-      closers.push(() => rejecting.close());
-      const { port } = rejecting.address() as AddressInfo;
+      const { port } = await listeners.startRejectingServer();
       return backendAt(({ host }) => ({ host, port }), UNREACHABLE_TIMEOUT);
     },
     residue: async () => {
@@ -119,7 +106,7 @@ export async function runCaseOn(place: RedisDeployment, run: LockBackendCase['ru
   try {
     await run(harness);
   } finally {
-    await Promise.all(closers.map((close) => close()));
+    await listeners.close();
   }
 }
 
