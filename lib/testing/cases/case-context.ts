@@ -3,7 +3,7 @@ import { randomUUID } from 'node:crypto';
 import type { Claim, Grant, LockBackend, Outcome } from '../../core/backend';
 import { LockUnavailableError } from '../../core/errors';
 import { LockService, type LockServiceInit } from '../../core/lock-service';
-import type { LockBackendCapability, LockBackendHarness } from '../backend-harness';
+import type { LockBackendCapability, LockBackendCase, LockBackendHarness } from '../backend-harness';
 import { ObservedClaim } from './observed-claim';
 import { MAX_WAIT, TimedExpectations } from './timed-expectations';
 
@@ -12,7 +12,7 @@ export interface CaseDefinition {
   readonly name: string;
   readonly needs?: readonly LockBackendCapability[];
   readonly lacks?: LockBackendCapability;
-  readonly harnessMethod?: 'connectSlow';
+  readonly harnessMethod?: LockBackendCase['harnessMethod'];
   readonly run: (t: CaseContext) => Promise<void>;
 }
 

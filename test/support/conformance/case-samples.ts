@@ -19,6 +19,7 @@ export const ESSENTIAL: readonly string[] = [
   'an abort that races with the grant is put back',
   'tokens increase from holder to holder, process to process and start to start',
   'a lock that is renewed outlives its ttl',
+  'a deadline counts from the request, not from its reply',
   'renewals and releases of the same moment each get their own answer',
   'lost, released and held locks in one renewal each get their own answer',
   'a lock that is not renewed goes to the next when its time is up, not earlier',
