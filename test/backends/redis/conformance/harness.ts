@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { setTimeout as sleep } from 'node:timers/promises';
+import type { ClusterOptions } from 'ioredis';
 import { type RedisAddress, redisBackend, type RedisBackendOptions } from '../../../../lib/backends/redis';
 import { keysOf } from '../../../../lib/backends/redis/keys';
 import type { LockBackend } from '../../../../lib/core/backend';
@@ -44,11 +45,11 @@ export function onSentinel({ name, nodes, sentinels }: SentinelGroup): RedisDepl
   };
 }
 
-export function onCluster({ nodes }: RedisCluster): RedisDeployment {
+export function onCluster({ nodes }: RedisCluster, options: ClusterOptions = {}): RedisDeployment {
   return {
     nodes,
     lingers: 2_000,
-    reach: (at) => ({ cluster: nodes.map(addressOf(at)), options: { natMap: natMap(nodes, at) } }),
+    reach: (at) => ({ cluster: nodes.map(addressOf(at)), options: { ...options, natMap: natMap(nodes, at) } }),
   };
 }
 

@@ -1,5 +1,5 @@
 import type { LockBackendCase } from '../../../../lib/testing';
-import { startCluster } from '../../../support/servers/cluster';
+import { type RedisCluster, startCluster } from '../../../support/servers/cluster';
 import { startRedis } from '../../../support/servers/redis';
 import { type SentinelGroup, startSentinel } from '../../../support/servers/sentinel';
 import { expectSafeFailover } from './failover';
@@ -14,7 +14,12 @@ export function describeStandalone(cases: Cases, on = onOneServer): void {
   testOnNewServers(cases, startRedis, on);
 }
 
-export function describeCluster(cases: Cases, on = onCluster): void {
+/** By default, ioredis has 1 s to connect and read the slots. With the delay of `connectSlow`, that takes 1.2 s. */
+function onClusterWithLongTimeout(cluster: RedisCluster): RedisDeployment {
+  return onCluster(cluster, { slotsRefreshTimeout: 10_000 });
+}
+
+export function describeCluster(cases: Cases, on = onClusterWithLongTimeout): void {
   testOnNewServers(cases, startCluster, on);
 }
 
