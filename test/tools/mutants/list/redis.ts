@@ -50,6 +50,14 @@ export const redis: readonly Mutant[] = [
     suspects: ['backends/redis/lost-messages.test.ts'],
   },
   {
+    name: 'redis-deadline-from-notification',
+    breaks: 'The deadline of a published grant counts from the grant, not from the arrival of its notification.',
+    file: 'backends/redis/attempt.ts',
+    from: 'provableUntil(grantedAt, claim.ttl)',
+    to: 'provableUntil(systemClock.now(), claim.ttl)',
+    suspects: ['backends/redis/single-endpoint.test.ts'],
+  },
+  {
     name: 'redis-repeated-release-is-loss',
     breaks: 'A release whose first reply was lost does not report the lock as lost.',
     file: 'backends/redis/attempt.ts',
