@@ -3,6 +3,8 @@ import { type Disturbance, type Entry, sectionsOf } from './history';
 
 const PROMISES: Promises = { ttl: 1_000 };
 const MINUTE = 60_000;
+/** A store that frees a lock with its connection, and a server fault that can close a connection. */
+const DISCONNECTED = { frees: 'at once', disturbances: [{ kind: 'end a connection', from: 1, to: 2 }] } as const;
 
 interface Story {
   readonly member?: string;
@@ -11,7 +13,8 @@ interface Story {
   readonly asked: number;
   /** When the hold began and ended, and the deadline that the lock reported. */
   readonly held?: readonly [from: number, to: number, until?: number];
-  readonly token?: number;
+  /** The fencing token, or `null` for none. Default: greater than all earlier tokens. */
+  readonly token?: number | null;
   readonly lost?: string;
   /** When the call returned, or `null` if it never did. Default: at the end of the hold, or 1 ms after the call. */
   readonly answered?: number | null;
@@ -19,6 +22,8 @@ interface Story {
   /** Default: `'failed'` if there is an error, otherwise `'done'`. */
   readonly outcome?: 'unknown';
   readonly shared?: boolean;
+  /** Default: true. */
+  readonly waits?: boolean;
   readonly deadline?: number;
   /** The maximum number of simultaneous shared holders. Default: 2. */
   readonly permits?: number | undefined;
@@ -41,15 +46,13 @@ function entriesOf(story: Story): Entry[] {
     answered = held?.[1] ?? asked + 1,
   } = story;
   const id = `${member}.${++count}`;
-  const { deadline = asked + MINUTE, token = ++lastToken, maxHold } = story;
+  const { deadline = asked + MINUTE, token = ++lastToken, maxHold, waits = true } = story;
   const permits = 'permits' in story ? story.permits : 2;
-  const entries: Entry[] = [
-    { what: 'asked', id, member, at: asked, keys, shared, permits, maxHold, waits: true, deadline },
-  ];
+  const entries: Entry[] = [{ what: 'asked', id, member, at: asked, keys, shared, permits, maxHold, waits, deadline }];
   if (held) {
     const [from, to, until = to] = held;
-    for (const at of [from, to])
-      entries.push({ what: 'held', id, at, until: Math.max(at, until), tokens: keys.map(() => String(token)) });
+    const tokens = token === null ? [] : keys.map(() => String(token));
+    for (const at of [from, to]) entries.push({ what: 'held', id, at, until: Math.max(at, until), tokens });
     if (answered !== null) entries.push({ what: 'over', id, at: lost ? (answered ?? to) : to, ...(lost && { lost }) });
   }
   const { outcome = error ? 'failed' : 'done' } = story;
@@ -145,19 +148,45 @@ describe('exclusion', () => {
       verdictOn(stories, { disturbances: [{ ...failover, from: 12 }], losesDataAfter: ['failover'] }).violations,
     ).toHaveLength(1);
     const cut: Story[] = [{ asked: 0, held: [0, 10], lost: 'session' }, stories[1]!];
-    expect(verdictOn(cut, { frees: 'at once' }).violations).toEqual([]);
+    expect(verdictOn(cut, DISCONNECTED).violations).toEqual([]);
     const failed: Story[] = [{ asked: 0, held: [0, 10], error: 'BodyError' }, stories[1]!];
     const unknown: Story[] = [{ ...failed[0]!, error: 'LockTransactionError', outcome: 'unknown' }, stories[1]!];
     for (const each of [failed, unknown])
-      expect(verdictOn(each, { frees: 'at once' })).toMatchObject({ violations: [], knownOverlaps: 1 });
-    expect(verdictOn(stories, { frees: 'at once' }).violations).toHaveLength(1);
+      expect(verdictOn(each, DISCONNECTED)).toMatchObject({ violations: [], knownOverlaps: 1 });
+    expect(verdictOn(stories, DISCONNECTED).violations).toHaveLength(1);
     const long: Story[] = [{ ...failed[0]!, held: [0, 1_010] }, stories[1]!];
-    expect(verdictOn(long, { frees: 'at once' }).violations).toHaveLength(1);
+    expect(verdictOn(long, DISCONNECTED).violations).toHaveLength(1);
     const late: Story[] = [{ asked: 0, held: [0, 8, 500], lost: 'expired', answered: 900 }, stories[1]!];
     expect(verdictOn(late, { frees: 'at once' })).toMatchObject({ violations: [], knownOverlaps: 0 });
     const stop = { kind: 'stop', member: 'A', from: 8, to: 900 };
     expect(verdictOn(late, { disturbances: [stop] }).violations).toHaveLength(1);
-    expect(verdictOn(cut).violations).toHaveLength(1);
+    expect(verdictOn(cut, { disturbances: DISCONNECTED.disturbances }).violations).toHaveLength(1);
+  });
+
+  it.each<[string, Disturbance[]]>([
+    ['no fault', []],
+    ['a fault of another process', [{ kind: 'cut', member: 'B', from: 1, to: 2 }]],
+    ['a fault long before the lock', [{ kind: 'restart', from: -MINUTE, to: 1 - MINUTE }]],
+    ['a fault after the second holder has started', [{ kind: 'restart', from: 6, to: 7 }]],
+  ])('is violated although the first transaction fails, if there was %s', (_, disturbances) => {
+    const stories: Story[] = [
+      { asked: 0, held: [0, 10], error: 'BodyError' },
+      { member: 'B', asked: 0, held: [5, 20] },
+    ];
+    const { violations } = verdictOn(stories, { frees: 'at once', disturbances });
+    expect(violations).toEqual([expect.stringContaining('held it at once')]);
+  });
+
+  it('is violated, as is the order of tokens, long after a store has lost its data', () => {
+    const stories: Story[] = [
+      { asked: 0, held: [0, 10], token: 5 },
+      { member: 'B', asked: 0, held: [9, 20], token: 4 },
+    ];
+    const disturbances = [{ kind: 'failover', from: -7_000, to: -6_000 }];
+    expect(verdictOn(stories, { disturbances, losesDataAfter: ['failover'] }).violations).toEqual([
+      expect.stringContaining('held it at once'),
+      expect.stringContaining('token 4'),
+    ]);
   });
 
   it('is checked between all holders, so a known overlap hides no other', () => {
@@ -167,7 +196,7 @@ describe('exclusion', () => {
         { member: 'B', asked: 0, held: [20, 50] },
         { member: 'C', asked: 0, held: [25, 40] },
       ],
-      { frees: 'at once' },
+      DISCONNECTED,
     );
     expect(knownOverlaps).toBe(2);
     expect(violations).toEqual([expect.stringMatching(/B\.\d+ .* and C\.\d+ .* held it at once/)]);
@@ -178,9 +207,9 @@ describe('exclusion', () => {
       { asked: 0, held: [0, 100 + ms], lost: 'session' },
       { member: 'B', asked: 0, held: [100, 5_000] },
     ];
-    expect(verdictOn(overlap(900), { frees: 'at once' }).violations).toEqual([]);
-    expect(verdictOn(overlap(1_900), { frees: 'at once' }).violations).toHaveLength(1);
-    const disturbances = [{ kind: 'silence', member: 'A', from: 100, to: 1_200 }];
+    expect(verdictOn(overlap(900), DISCONNECTED).violations).toEqual([]);
+    expect(verdictOn(overlap(1_900), DISCONNECTED).violations).toHaveLength(1);
+    const disturbances = [{ kind: 'silence', member: 'A', from: 90, to: 1_200 }];
     expect(verdictOn(overlap(1_900), { frees: 'at once', disturbances }).violations).toEqual([]);
   });
 
@@ -214,6 +243,12 @@ describe('tokens', () => {
     expect(verdictOn(stories, { disturbances }).violations).toHaveLength(1);
   });
 
+  it('may be missing only with an optimistic backend', () => {
+    const story: Story = { asked: 0, held: [0, 10], token: null };
+    expect(verdictOn([story]).violations).toEqual([expect.stringContaining('no fencing token')]);
+    expect(verdictOn([story], { excludes: false }).violations).toEqual([]);
+  });
+
   it('may be the same for shared holders', () => {
     const shared: Story = { asked: 0, held: [0, 10], token: 5, shared: true };
     expect(verdictOn([shared, shared, { asked: 0, held: [20, 30], token: 6 }]).violations).toEqual([]);
@@ -222,15 +257,14 @@ describe('tokens', () => {
 
 describe('answers', () => {
   it('must not be late', () => {
-    expect(verdictOn([{ asked: 0, deadline: 100, answered: 5_000, error: 'LockTimeoutError' }]).violations).toEqual([]);
-    expect(
-      verdictOn([{ asked: 0, deadline: 100, answered: 5_200, error: 'LockTimeoutError' }]).violations,
-    ).toHaveLength(1);
+    const story: Story = { asked: 0, waits: false, deadline: 100, error: 'LockTimeoutError' };
+    expect(verdictOn([{ ...story, answered: 5_000 }]).violations).toEqual([]);
+    expect(verdictOn([{ ...story, answered: 5_200 }]).violations).toHaveLength(1);
   });
 
   it('may be late by the time for which their process was stopped', () => {
     const stop = { kind: 'stop', member: 'A', from: 50, to: 3_050 };
-    const late: Story = { asked: 0, deadline: 100, answered: 8_000, error: 'LockTimeoutError' };
+    const late: Story = { asked: 0, waits: false, deadline: 100, answered: 8_000, error: 'LockTimeoutError' };
     expect(verdictOn([late], { disturbances: [stop] }).violations).toEqual([]);
     expect(verdictOn([late], { disturbances: [{ ...stop, member: 'B' }] }).violations).toHaveLength(1);
     expect(verdictOn([late], { disturbances: [{ ...stop, kind: 'cut' }] }).violations).toHaveLength(1);
@@ -258,12 +292,28 @@ describe('answers', () => {
 
   it('must not report a loss without a fault that explains it', () => {
     const lost = (reason: string): Story => ({ asked: 0, held: [0, 10, 500], lost: reason, answered: 15 });
-    for (const reason of ['stolen', 'session', 'expired'])
+    for (const reason of ['stolen', 'session', 'expired', 'maxHold', 'shutdown', 'released'])
       expect(verdictOn([lost(reason)]).violations).toEqual([expect.stringContaining('for no reason')]);
     const disturbances = [{ kind: 'cut', member: 'A', from: 5, to: 8 }];
     expect(verdictOn([lost('expired')], { disturbances }).violations).toEqual([]);
     expect(verdictOn([{ ...lost('expired'), member: 'B' }], { disturbances }).violations).toHaveLength(1);
     expect(verdictOn([lost('session')], { frees: 'at once' }).violations).toEqual([]);
+    expect(verdictOn([{ ...lost('maxHold'), maxHold: 12 }]).violations).toEqual([]);
+  });
+
+  it.each<[string, Story]>([
+    ['after the deadline', { asked: 0, held: [0, 10], lost: 'session', answered: 15 }],
+    ['at the release', { asked: 0, held: [0, 10], error: 'LockLostError' }],
+  ])('may report a loss %s only after a fault', (_, story) => {
+    expect(verdictOn([story]).violations).toEqual([expect.stringContaining('for no reason')]);
+    const disturbances = [{ kind: 'cut', member: 'A', from: 5, to: 8 }];
+    expect(verdictOn([story], { disturbances }).violations).toEqual([]);
+  });
+
+  it('must not report the abort of a call without a signal', () => {
+    const aborted: Story = { asked: 0, error: 'AbortError' };
+    expect(verdictOn([aborted]).violations).toEqual([expect.stringContaining('AbortError')]);
+    expect(verdictOn([{ ...aborted, waits: false }]).violations).toEqual([]);
   });
 
   it('must not all be errors while there is no fault', () => {
@@ -294,6 +344,11 @@ describe('a free lock', () => {
     const { violations, longestIdle } = verdictOn(stories);
     expect(violations).toEqual([expect.stringContaining('was free')]);
     expect(longestIdle).toBe(6_990);
+  });
+
+  it('must not be kept from a waiter even if nobody ever gets it', () => {
+    const { violations } = verdictOn([{ asked: 0, answered: 7_000, error: 'LockTimeoutError' }]);
+    expect(violations).toEqual([expect.stringContaining('was free')]);
   });
 
   it('may stay free while nobody waits, or while the waiters are cut off', () => {

@@ -1,7 +1,7 @@
 import { claimsOf, type Frees } from './claims';
 import { type Overlap, overlapsAmong, regressionsAmong } from './exclusion';
 import type { Disturbance, Section } from './history';
-import { length, overlaps } from './intervals';
+import { type Interval, length, overlaps } from './intervals';
 import { median, pausesOf } from './pauses';
 import { STALL } from './stalls';
 import {
@@ -87,13 +87,18 @@ export function check(sections: readonly Section[], disturbances: readonly Distu
   const claims = claimsOf(sections, disturbances, frees);
   const violations: string[] = [];
 
+  const extended = withAftereffects(disturbances, ttl, GRACE);
+
   const found = excludes ? [...claims.values()].flatMap(overlapsAmong) : [];
-  const known = found.filter((overlap) => mayOverlap(overlap, disturbances, promises));
+  const known = found.filter((overlap) => mayOverlap(overlap, disturbances, extended, promises));
   const broken = found.filter((overlap) => !known.includes(overlap));
   violations.push(...broken.map(textOf));
 
   let knownRegressions = 0;
   for (const [key, list] of claims) {
+    const tokenless = list.find(({ token }) => token === undefined);
+    if (excludes && tokenless) violations.push(`${key}: ${tokenless.section.asked.id} got no fencing token`);
+
     for (const claim of excludes ? regressionsAmong(list) : []) {
       // After data loss, a token that is out of order is no violation: two servers may grant locks, and their replies may arrive in any
       // order.
@@ -103,7 +108,6 @@ export function check(sections: readonly Section[], disturbances: readonly Distu
     }
   }
 
-  const extended = withAftereffects(disturbances, ttl, GRACE);
   let latest = 0;
   for (const section of sections) {
     const late = lateness(section, disturbances);
@@ -113,8 +117,10 @@ export function check(sections: readonly Section[], disturbances: readonly Distu
     if (end > ttl + SLACK) violations.push(`${section.asked.id} did not come to its end ${end} ms after its stay`);
     const tooLong = heldFor(section) - (section.asked.maxHold ?? Infinity);
     if (tooLong > 0) violations.push(`${section.asked.id} said held ${tooLong} ms after its maxHold`);
-    if (isUnexplainedLoss(section, disturbances, extended, promises))
-      violations.push(`${section.asked.id} was told that it has lost its lock (${section.over!.lost}), for no reason`);
+    if (isUnexplainedLoss(section, disturbances, extended, promises)) {
+      const how = section.over!.lost ?? 'at its release';
+      violations.push(`${section.asked.id} was told that it has lost its lock (${how}), for no reason`);
+    }
   }
   for (const member of starvedMembers(sections, extended, STARVATION_CALLS))
     violations.push(`${member} never got a lock though nothing was wrong`);
@@ -124,7 +130,9 @@ export function check(sections: readonly Section[], disturbances: readonly Distu
     const { error, message } = answered ?? {};
     if (error === undefined) continue;
     errors[error] = (errors[error] ?? 0) + 1;
-    if (!EXPECTED_ERRORS.includes(error)) violations.push(`${asked.id} was told: ${error}: ${message}`);
+    const isAbortWithoutSignal = error === 'AbortError' && asked.waits;
+    if (!EXPECTED_ERRORS.includes(error) || isAbortWithoutSignal)
+      violations.push(`${asked.id} was told: ${error}: ${message}`);
   }
 
   const idle = excludes ? longestIdle(sections, claims, extended) : 0;
@@ -152,19 +160,32 @@ export function check(sections: readonly Section[], disturbances: readonly Distu
 }
 
 /**
- * Returns whether a known limitation explains the overlap. Either the store may have lost the first lock, or the store frees a lock when
- * its connection closes, and the holder notices that shortly after the next holder has started.
+ * Returns whether a known limitation explains the overlap. Either the store may have lost the first lock, or a fault
+ * has closed the connection that held the lock, and the holder notices that shortly after the next holder has started.
  */
-function mayOverlap({ first, second }: Overlap, disturbances: readonly Disturbance[], promises: Promises): boolean {
+function mayOverlap(
+  { first, second }: Overlap,
+  disturbances: readonly Disturbance[],
+  extended: readonly Disturbance[],
+  promises: Promises,
+): boolean {
   const { asked, over, answered } = first.section;
   // Treat a failed critical section as having lost its lock: a statement or the COMMIT may fail just before the lock reports the loss.
   const isDone = over?.lost === undefined && (answered === undefined || answered.outcome === 'done');
   if (promises.frees === 'at once' && !isDone) {
     const { member } = asked;
+    // Require a fault, because the second holder may itself have made the first holder fail.
+    if (!wasDisturbed(member, extended, { from: first.from, to: second.from })) return false;
+
     const own = disturbances.filter((each) => each.member === member && overlaps(each, first));
     return first.to - second.from <= DETECTION_DELAY + length(own);
   }
   return mayHaveLostData(first.from, second.from, disturbances, promises);
+}
+
+/** Returns whether a disturbance of the member or of the servers overlaps the interval. */
+function wasDisturbed(member: string, disturbances: readonly Disturbance[], interval: Interval): boolean {
+  return affecting(member, disturbances).some((each) => overlaps(each, interval));
 }
 
 /** Returns whether the store may have lost data between the two times. */
@@ -187,19 +208,33 @@ function heldFor({ held }: Section): number {
  * if a fault prevented its renewal.
  */
 function isUnexplainedLoss(
-  { asked, held, over }: Section,
+  { asked, held, over, answered }: Section,
   disturbances: readonly Disturbance[],
   extended: readonly Disturbance[],
   promises: Promises,
 ): boolean {
   const first = held[0];
   if (!first || !over || promises.frees === 'at once') return false;
-  if (over.lost === 'expired') {
-    return !affecting(asked.member, extended).some((each) => overlaps(each, { from: first.at, to: over.at }));
+
+  const isUndisturbedUntil = (to: number): boolean => !wasDisturbed(asked.member, extended, { from: first.at, to });
+  const hasKeptData = !mayHaveLostData(first.at, over.at, disturbances, promises);
+  const isEarly = over.at < held.at(-1)!.until;
+
+  switch (over.lost) {
+    case undefined:
+      // The release may still report a loss, and `maxHold` may elapse just before the release.
+      return answered?.error === 'LockLostError' && asked.maxHold === undefined && isUndisturbedUntil(answered.at);
+    case 'expired':
+      return isUndisturbedUntil(over.at);
+    case 'session':
+      return isEarly ? hasKeptData : isUndisturbedUntil(over.at);
+    case 'stolen':
+      return hasKeptData;
+    case 'maxHold':
+      return asked.maxHold === undefined;
+    default:
+      return true;
   }
-  const isEarly = over.lost === 'session' && over.at < held.at(-1)!.until;
-  if (over.lost !== 'stolen' && !isEarly) return false;
-  return !mayHaveLostData(first.at, over.at, disturbances, promises);
 }
 
 function textOf({ first, second, lasted }: Overlap): string {

@@ -5,8 +5,10 @@ import { spawnScript } from '../../support/processes/spawn';
 import type { Order, Plan } from './plan';
 import type { Access, Registers } from './registers';
 
-/** Expected stderr output: Node.js warnings, which the member reports over IPC, and errors of ioredis's own Sentinel connections. */
-const EXPECTED = /Warning: |--trace-warnings|^\[ioredis\] Unhandled error event|^ {4}at /;
+/** Expected stderr output: Node.js warnings, which the member reports over IPC, and stack frames. */
+const EXPECTED = /Warning: |--trace-warnings|^ {4}at /;
+/** The start of the line that ioredis prints for an error without a listener, as on its own Sentinel connections. */
+const UNHANDLED_ERROR = '[ioredis] Unhandled error event';
 /** How long a member may take to exit, in ms. Its callers first finish waiting for their locks. */
 const END_TIMEOUT = 60_000;
 
@@ -26,7 +28,7 @@ export class Member {
     this.child = spawnScript(join(__dirname, 'member.fixture.ts'), [JSON.stringify(plan)], env, [], commandPrefix);
     this.ended = once(this.child, 'close'); // unlike 'exit', waits until all output has been read
     this.ready = Promise.race([once(this.child, 'message'), this.ended]);
-    this.child.stderr!.on('data', (data: Buffer) => this.checkStderr(data.toString()));
+    this.child.stderr!.on('data', (data: Buffer) => this.complaints.push(...unexpectedLines(data.toString(), plan)));
     this.child.on('message', ({ nr, request, uncaught }: { nr: number; request?: Access; uncaught?: string }) => {
       if (uncaught !== undefined) this.complaints.push(uncaught);
       if (request) this.send({ nr, value: registers.access(request) });
@@ -68,9 +70,12 @@ export class Member {
     // Ignore send errors, because the member may be killed at any moment.
     if (this.child.connected) this.child.send(message, () => undefined);
   }
+}
 
-  private checkStderr(output: string): void {
-    const unexpected = output.split('\n').filter((line) => line.trim() !== '' && !EXPECTED.test(line));
-    if (unexpected.length > 0) this.complaints.push(unexpected.join('\n'));
-  }
+/** Returns the lines of a member's stderr that are violations. */
+export function unexpectedLines(output: string, { backend }: Pick<Plan, 'backend'>): string[] {
+  const usesSentinel = 'sentinels' in backend[1];
+  const isExpected = (line: string): boolean =>
+    line.trim() === '' || EXPECTED.test(line) || (usesSentinel && line.startsWith(UNHANDLED_ERROR));
+  return output.split('\n').filter((line) => !isExpected(line));
 }

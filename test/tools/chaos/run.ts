@@ -5,7 +5,7 @@ import { check, type Verdict } from './checker';
 import { wrongWrites } from './committed';
 import { type Disturbance, type Entry, now, sectionsOf } from './history';
 import type { Interval } from './intervals';
-import { counted, leftoversOf } from './outcome';
+import { counted, leftoversOf, missingWork } from './outcome';
 import type { Deployment } from './deployment';
 import { Registers } from './registers';
 import { SHIFTED_CLOCK_MEMBER, schedule } from './schedule';
@@ -76,6 +76,7 @@ export async function run({ deployment, seed, duration, members = 4, membersOnly
     const lostFenced = registers.lost('fenced');
     const violations = [
       ...verdict.violations,
+      ...missingWork(sections),
       ...supervisors.flatMap(({ complaints }) => complaints),
       ...left,
       ...(deployment.table ? wrongWrites(await deployment.table.values(), await deployment.table.log(), sections) : []),

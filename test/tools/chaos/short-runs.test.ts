@@ -43,7 +43,7 @@ test.concurrent('"nestlock run" keeps its promises under random faults', async (
   const args = ['--command', '--backend', 'redis', '--minutes', '0.3', '--seed', '47'];
   const { code, output } = await machine.run('machine', () => chaos(...args), { permits: PERMITS });
   if (code !== 0) throw new Error(output);
-  expect(output).toMatch(/^\d+ runs, overlaps: 0,.* broken promises: 0, faults:(.*,){5}/m);
+  expect(output).toMatch(/^[1-9]\d* runs, overlaps: 0,.* broken promises: 0, faults:(.*,){5}/m);
 });
 
 test.concurrent.each([

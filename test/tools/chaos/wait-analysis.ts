@@ -81,7 +81,9 @@ export function longestIdle(
   const several = sections.flatMap(({ asked: { keys, at }, held, answered }) =>
     keys.length > 1 ? [{ keys, from: at, to: held[0]?.at ?? answered?.at ?? Infinity }] : [],
   );
-  const idle = [...claims].map(([key, taken]) => {
+  const askedKeys = new Set(sections.flatMap(({ asked }) => asked.keys));
+  const idle = [...askedKeys].map((key) => {
+    const taken = claims.get(key) ?? [];
     const waits = sections.flatMap((section) => {
       const wait = section.asked.keys[0] === key ? waitOf(section) : undefined;
       return wait ? without([wait], affecting(section.asked.member, known)) : [];

@@ -1,4 +1,5 @@
-import { check, type Verdict } from './check';
+import { spawnSync } from 'node:child_process';
+import { check, crashesIn, type Verdict } from './check';
 import type { Line, RunDisturbance } from './history';
 
 const TTL = 3_000;
@@ -37,6 +38,23 @@ test('a command may go on for ten seconds after its lock was freed, and no longe
   const next = work('B1', 2_000, 20_000);
   expect(verdictOn([...work('A1', 0, 11_000), ...next], 'free', 1_500)).toMatchObject({ overlaps: 0, allowed: 1 });
   expect(verdictOn([...work('A1', 0, 15_000), ...next], 'free', 1_500)).toMatchObject({ overlaps: 1, allowed: 0 });
+});
+
+test('a force-release excuses no overlap before it, and none under another key', () => {
+  const lines = [...work('A1', 0, 3_000), ...work('B1', 2_000, 4_000)];
+  expect(verdictOn(lines, 'free', 2_500)).toMatchObject({ overlaps: 1, allowed: 0 });
+  const others = lines.map((line) => ({ ...line, key: 'other' }));
+  expect(verdictOn(others, 'free', 1_500)).toMatchObject({ overlaps: 1, allowed: 0 });
+});
+
+test('a test in which no program has worked fails', () => {
+  expect(verdictOn([]).violations).toEqual(['No program has worked']);
+});
+
+test('an uncaught error in the output is a violation', () => {
+  const { stderr } = spawnSync(process.execPath, ['--eval', 'throw new TypeError("planted")'], { encoding: 'utf8' });
+  expect(crashesIn('A', stderr)).toEqual([expect.stringContaining('TypeError: planted')]);
+  expect(crashesIn('A', 'nestlock: has the lock "a"\n')).toEqual([]);
 });
 
 test.each(['kill', 'stop', 'Ctrl+Z', 'cut', 'silence'])('a program must end within a ttl after %s', (kind) => {

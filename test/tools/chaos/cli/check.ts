@@ -29,6 +29,8 @@ const BREAK = 300;
 const LATE = 2_000;
 /** How long a command may continue after an operator has force-released its lock, in ms. */
 const AFTER_FREE = 10_000 + LATE;
+/** How many characters of the output before a crash are shown. */
+const CRASH_REPORT_LENGTH = 1_500;
 /** The faults that make the lock expire if they last longer than the ttl. */
 const OUTAGES = ['kill', 'stop', 'Ctrl+Z', 'cut', 'silence'];
 /** The signal that a program must receive after each fault. */
@@ -78,7 +80,21 @@ export function check(lines: readonly Line[], disturbances: readonly RunDisturba
     return [`${member} worked until ${time(last)}, and did not hear ${signal} (${tell(disturbance)})`];
   });
   const allowed = overlaps.length - wrong.length;
-  return { runs: runs.size, overlaps: wrong.length, allowed, violations: [...wrong, ...missedSignalOrLate] };
+  const violations = [...wrong, ...missedSignalOrLate];
+  if (runs.size === 0) violations.push('No program has worked');
+  return { runs: runs.size, overlaps: wrong.length, allowed, violations };
+}
+
+/**
+ * Returns a violation if the output has the line that Node.js prints after an uncaught error. The exit code of a run
+ * cannot reveal a crash, because the faults cause many different exit codes.
+ */
+export function crashesIn(name: string, output: string): string[] {
+  const end = output.search(/^Node\.js v\d/m);
+  if (end < 0) return [];
+
+  const report = output.slice(0, end).slice(-CRASH_REPORT_LENGTH);
+  return [`A process of ${name} has crashed:\n${report}`];
 }
 
 function worksOf(lines: readonly Line[]): Work[] {

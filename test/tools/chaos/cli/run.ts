@@ -53,7 +53,7 @@ export async function runCommands(options: RunOptions & { readonly ttl: number }
     await Promise.all([...runners.map((runner) => runner.end()), working]);
     await until('the end of all processes', () => marked(folder).length === 0, CLEANUP_TIMEOUT).catch(() => undefined);
     const left = marked(folder).map((pid) => `left behind: ${readFileSync(`/proc/${pid}/cmdline`, 'utf8')}`);
-    const complaints = runners.flatMap((runner) => runner.complaints);
+    const complaints = runners.flatMap((runner) => [...runner.complaints, ...runner.crashes()]);
     const verdict = check(linesIn(folder), disturbances, ttl);
     const violations = [
       ...verdict.violations,

@@ -9,6 +9,7 @@ import { now } from '../history';
 import type { Wire } from '../deployment';
 import type { Random } from '../random';
 import type { Fault, Kind } from '../schedule';
+import { crashesIn } from './check';
 import { ENDING, SIGNALS, type RunDisturbance } from './history';
 
 /** How long a run may take to exit after a fatal fault or at the end of the test, in ms. Longer than any program works. */
@@ -55,7 +56,7 @@ export class Runner {
   private readonly log: number;
 
   constructor(private readonly setting: Setting) {
-    this.log = openSync(join(setting.folder, `${setting.name}.log`), 'a');
+    this.log = openSync(this.logPath, 'a');
   }
 
   /** The faults that this runner supports. */
@@ -93,6 +94,15 @@ export class Runner {
     await this.expectEnd('though nothing happened to it any more');
     this.terminal?.stdin!.end('exit\n');
     await Promise.all(this.setting.wires.map((wire) => wire.close()));
+  }
+
+  /** Returns a violation if a process has crashed. Call this method after all processes have exited. */
+  crashes(): string[] {
+    return crashesIn(this.setting.name, readFileSync(this.logPath, 'utf8'));
+  }
+
+  private get logPath(): string {
+    return join(this.setting.folder, `${this.setting.name}.log`);
   }
 
   private historyOf(id: string): string {
