@@ -6,7 +6,7 @@ const FILES = '--files=';
 /**
  * Returns the rows that the arguments name, or all rows. `--files=TEXT` keeps only the test files whose name contains the text.
  *
- * @throws Error if an argument is unknown, or if no test file remains
+ * @throws Error if an argument is unknown, or if a text matches no test file
  */
 export function selectRows(rows: readonly Row[], args: readonly string[]): Row[] {
   const texts = args.filter((arg) => arg.startsWith(FILES)).map((arg) => arg.slice(FILES.length));
@@ -22,7 +22,10 @@ export function selectRows(rows: readonly Row[], args: readonly string[]): Row[]
     .filter(({ name }) => names.length === 0 || names.includes(name))
     .map((row) => ({ ...row, suites: narrowed(row.suites) }))
     .filter(({ suites }) => suites.length > 0);
-  if (selected.length === 0) throw new Error(`Expected ${FILES} to match a test file, got "${texts.join('", "')}".`);
+
+  const selectedFiles = selected.flatMap(({ suites }) => suites.flatMap(({ files }) => files));
+  const unmatched = texts.find((text) => !selectedFiles.some((file) => file.includes(text)));
+  if (unmatched !== undefined) throw new Error(`Expected ${FILES} to match a test file, got "${unmatched}".`);
   return selected;
 }
 

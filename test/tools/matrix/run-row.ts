@@ -47,6 +47,7 @@ export async function runRow(
         runtime,
         runnable.flatMap(({ files }) => files),
       );
+      if (tests.passed === 0 && tests.failures.length === 0) failures.push('Expected a test to run, but none did.');
     } catch (error) {
       failures.push((error as Error).message);
     }

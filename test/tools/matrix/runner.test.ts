@@ -47,6 +47,7 @@ describe('the arguments', () => {
   it('are rejected if they match nothing', () => {
     expect(() => selectRows([ROW], ['exmple'])).toThrow('Expected a row (example) or --files=TEXT, got "exmple".');
     expect(() => selectRows([ROW], ['--files=oracle'])).toThrow('to match a test file, got "oracle"');
+    expect(() => selectRows([ROW], ['--files=sqlite', '--files=oracle'])).toThrow('a test file, got "oracle"');
   });
 });
 
@@ -65,6 +66,13 @@ describe('a row', () => {
     });
   });
 
+  it('fails if all its tests are skipped', async () => {
+    const project = projectWith({ MySQL: '8.4.2' });
+    project.test.mockResolvedValue({ passed: 0, skipped: 2, failures: [] });
+    const result = await runRow(ROW, installer, project);
+    expect(report([result], false)).toEqual({ text: expect.stringContaining('Expected a test to run'), exitCode: 1 });
+  });
+
   it.each([
     [{ MySQL: '8.0.19' }, 'Expected MySQL 8.4.2, got 8.0.19.'],
     [{}, 'Expected MySQL to run, but the tests would use another product.'],
@@ -80,6 +88,12 @@ describe('a row', () => {
     const result = await runRow(ROW, failing, projectWith({}));
     expect(result).toMatchObject({ passed: 1, leftOut: ['conformance/mysql-lease'] });
     expect(report([result], false)).toEqual({ text: expect.stringContaining('no such version'), exitCode: 1 });
+  });
+
+  it('fails without micromamba if one of the remaining tests fails', async () => {
+    const withoutMicromamba = new Installer('/nonexistent', '/nonexistent/micromamba');
+    const result = await runRow(ROW, withoutMicromamba, projectWith({}, ['a test']));
+    expect(report([result], false).exitCode).toBe(1);
   });
 
   it('lists what it left out without micromamba, which fails only in CI', async () => {

@@ -25,6 +25,10 @@ test.each(['0/3', '4/3', '2', '1/2/3', ''])('the shard "%s" is rejected', (shard
   expect(() => shardOf(MUTANTS, shard)).toThrow('Expected --shard to be <index>/<count>');
 });
 
+test('a shard without a mutant is rejected', () => {
+  expect(() => shardOf(MUTANTS.slice(0, 1), '2/2')).toThrow('Expected --shard to select a mutant');
+});
+
 /**
  * Returns the files that are reported to detect a mutant whose suspect is `a`.
  *
@@ -39,7 +43,7 @@ async function noticing(depth: Depth, failing: readonly string[], broken: readon
     },
     reaching: async () => ['c', 'b', 'a'],
     test: async (files: readonly string[]): Promise<Failure[]> =>
-      files.filter((file) => now.includes(file)).map((file) => ({ file, test: 'it' })),
+      files.filter((file) => now.includes(file)).map((file) => ({ file, test: 'it', message: '' })),
   };
   return (await findDetectingTests({ ...MUTANTS[0]!, suspects: ['a'] }, copy, depth)).map(({ file }) => file);
 }

@@ -29,7 +29,7 @@ export const MUTANTS: readonly Mutant[] = [
  * Returns one of several equal parts of the mutants. Neighbours go to different parts, because they take a similar time.
  *
  * @param shard - the part, such as `2/8`
- * @throws Error if `shard` is invalid
+ * @throws Error if `shard` is invalid or has no mutant
  */
 export function shardOf(mutants: readonly Mutant[], shard: string): readonly Mutant[] {
   const match = /^(\d+)\/(\d+)$/.exec(shard);
@@ -40,6 +40,8 @@ export function shardOf(mutants: readonly Mutant[], shard: string): readonly Mut
       `Expected --shard to be <index>/<count> with an index from 1 to <count>, such as 2/8, got "${shard}".`,
     );
   }
+  if (index > mutants.length) throw new Error(`Expected --shard to select a mutant, got "${shard}".`);
+
   return mutants.filter((_, position) => position % count === index - 1);
 }
 

@@ -17,11 +17,18 @@ const TIMEOUT = 130_000;
 /** Matches the test files that run the built or packed library, which does not contain the mutation. */
 const BUILT = /^package\/|\/packed\.test|^sample\/(demo|browser|copy|loading)\./;
 
+/** Matches the test files that apply mutants themselves, and so fail if a mutation has changed the text to replace. */
+const MUTATING = /^tools\/mutants\/|^simulation\/regressions\./;
+
+/** A message of reporter.cjs: a failure, or the number of tests that have passed in one file. */
+type Report = { readonly path: string; readonly test: string; readonly message: string } | { readonly passed: number };
+
 export interface Failure {
   /** The path of the test file, relative to `test/`. */
   readonly file: string;
   /** The test's full name. Empty if the whole file failed. */
   readonly test: string;
+  readonly message: string;
 }
 
 /** A copy of the working tree, with links to its packages. Only the copy is mutated, so no mutation can remain in the original. */
@@ -52,7 +59,7 @@ export class WorkingCopy {
     const which = file.startsWith('cli/') ? ['test/cli/', '/cli.test'] : ['--findRelatedTests', join('lib', file)];
     const { stdout } = await exec(process.execPath, [JEST, '--listTests', '--json', ...which], this.#options);
     const files = (JSON.parse(stdout) as string[]).map((path) => this.#nameOf(path));
-    return files.filter((each) => !BUILT.test(each) && !each.startsWith('tools/mutants/'));
+    return files.filter((each) => !BUILT.test(each) && !MUTATING.test(each));
   }
 
   /**
@@ -60,7 +67,7 @@ export class WorkingCopy {
    *
    * @param options.first - stops at the first failure
    * @param options.only - the full name of the one test to run
-   * @throws Error if Jest fails without reporting a failed test
+   * @throws Error if Jest fails without reporting a failed test, or if the test `only` does not run
    */
   async test(files: readonly string[], { first = false, only = '' } = {}): Promise<Failure[]> {
     if (files.length === 0) return [];
@@ -71,13 +78,21 @@ export class WorkingCopy {
     ];
     const jest = fork(JEST, args, { ...this.#options, execArgv: [], stdio: ['ignore', 'ignore', 'pipe', 'ipc'] });
     const failures: Failure[] = [];
+    let passed = 0;
     let stderr = '';
     jest.stderr!.on('data', (data: Buffer) => (stderr = (stderr + data.toString()).slice(-2_000)));
-    jest.on('message', ({ path, test }: { path: string; test: string }) => {
-      failures.push({ file: this.#nameOf(path), test });
+    jest.on('message', (report: Report) => {
+      if ('passed' in report) {
+        passed += report.passed;
+        return;
+      }
+
+      failures.push({ file: this.#nameOf(report.path), test: report.test, message: report.message });
       if (first) jest.kill('SIGKILL'); // Jest's workers and the test servers exit when Jest is killed
     });
     const [[code, signal]] = await Promise.all([once(jest, 'exit'), once(jest, 'disconnect')]);
+    if (code === 0 && only && passed === 0)
+      throw new Error(`Expected jest to run "${only}", but no such test has run.`);
     if (code === 0 || failures.length > 0) return failures;
     throw new Error(`Expected jest to pass or to name a test, but it has ended with ${code ?? signal}:\n${stderr}`);
   }
