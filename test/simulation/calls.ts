@@ -2,7 +2,7 @@
 import type { Hold } from '../../lib/core/holding/hold';
 import type { CallSpec } from './program';
 import type { StoredLock } from './stores/store';
-import type { Instance, System } from './system';
+import { type Instance, PROGRAMMING_ERROR, type System } from './system';
 
 /** The error that simulated application code throws from a critical section, and uses as its abort reason. */
 export const OWN_ERROR = new Error('the error of the application');
@@ -116,6 +116,8 @@ export class Calls {
           /^LOCK_(LOST|UNAVAILABLE)$/.test(error.code) &&
           !(/^(free|once|tick)$/.test(spec.op) && error.message.startsWith('The backend was closed')));
       if (!isExpected) this.fail(call, 'unexpected error', `${kind}: ${error.message}`);
+      for (let cause = error.cause; cause; cause = cause.cause)
+        if (PROGRAMMING_ERROR.test(String(cause))) this.fail(call, 'wrapped exception', String(cause.stack));
       if (kind === 'LOCK_TIMEOUT') this.#checkBusy(call);
       return undefined;
     } finally {
@@ -152,7 +154,7 @@ export class Calls {
     const { world, isCalm, slack, program } = this.system;
     const isPlain = ({ parent, spec }: Call) =>
       !parent && spec.keys.length === 1 && /^(try)?(run|acquire)$/i.test(spec.op);
-    if (!isPlain(call) || !isCalm || this.system.isUnprotected(hold.lease.claim.holder)) return;
+    if (!isPlain(call) || !isCalm || this.system.isUnprotected(hold)) return;
     const { claim } = hold.lease;
     for (const other of this.waiting) {
       const { keys, options } = other.spec;

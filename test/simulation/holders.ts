@@ -188,7 +188,7 @@ export class Holders {
   }
 
   #isUnprotected(hold: Hold): boolean {
-    return this.system.isUnprotected(hold.lease.claim.holder);
+    return this.system.isUnprotected(hold);
   }
 
   /**

@@ -46,7 +46,7 @@ export class Once {
       // With `takeover` alone, a tick that fires during a successful run must be skipped, so running it counts as repeated work.
       const hasJustEnded = takeover && !catchUp && (this.#endedAt.get(key) ?? 0) > (tick ? call.since + slack : 0);
       const isRepeated = (takeover ? this.#done : this.#started).has(time) || (isFlawless && hasJustEnded);
-      if (isRepeated && !losesData && !system.isUnprotected(hold.lease.claim.holder)) calls.fail(call, 'repeated work');
+      if (isRepeated && !losesData && !system.isUnprotected(hold)) calls.fail(call, 'repeated work');
       const ticks = [...this.#started.add(time)].filter(Boolean);
       if (period && !takeover && system.isCalm && ticks.length > (time - ticks[0]!) / period + 1.11)
         calls.fail(call, 'too many runs');

@@ -1,3 +1,4 @@
+import type { Hold } from '../../lib/core/holding/hold';
 import type { LockService } from '../../lib/core/lock-service';
 import type { RetainedLocks } from '../../lib/core/sections/retained-locks';
 import { Process } from './process';
@@ -10,6 +11,8 @@ import type { World } from './world';
 /** The time at which the program starts, in ms. The processes have connected by then. */
 export const START = 10_000;
 const MAX_PROCESSES = 7;
+/** Matches the error of a programming mistake, which no fault explains. */
+export const PROGRAMMING_ERROR = /\b(Type|Reference)Error\b|is not a function|is not defined|Cannot (read|set) propert/;
 
 /** An instance of the application. */
 export class Instance extends Process {
@@ -54,8 +57,12 @@ export class System {
   readonly injected: { readonly since: number; readonly until: number }[] = [];
   /** The time of each claim's first `acquire`, keyed by the prefix of the holder ID, which stays the same when a ticket is resumed. */
   readonly #claimedAt = new Map<string, number>();
-  /** Claims made up to this time may overlap with another holder, because of a force-release or a fault listed in docs/safety.md. */
+  /** Claims made up to this time may overlap with another holder, because of a fault listed in docs/safety.md. */
   #unsafeUntil = -Infinity;
+  /** The keys that a force-release can affect: the keys of `free`, and the keys that are locked together with them. */
+  readonly #freeableKeys: ReadonlySet<string>;
+  /** The time at which the last call of `free` has ended. */
+  freedAt = -Infinity;
   /** The number of calls of `free` in progress. */
   freeing = 0;
   /** The end of the last fault that has been scheduled. */
@@ -81,6 +88,7 @@ export class System {
     );
     this.losesData = this.has('failover', 'split', 'wipe');
     this.slack = 40 * (program.distance ?? latency) + 250;
+    this.#freeableKeys = freeableKeysOf(calls);
     this.#pendingFaults = new Set(faults);
     for (const fault of faults) if (!fault.after) this.#schedule(fault, START);
     this.current = Array.from({ length: processes }, (_, i) => this.#start(i === processes - 1 && program.isMixed));
@@ -110,8 +118,10 @@ export class System {
     return this.injected.every(({ until }) => until + recovery < time);
   }
 
-  isUnprotected(holder: string): boolean {
-    return this.freeing > 0 || this.claimedAt(holder) <= this.#unsafeUntil;
+  isUnprotected({ key, lease }: Hold): boolean {
+    const claimedAt = this.claimedAt(lease.claim.holder);
+    const mayBeFreed = this.#freeableKeys.has(key) && (this.freeing > 0 || claimedAt <= this.freedAt);
+    return mayBeFreed || claimedAt <= this.#unsafeUntil;
   }
 
   claimedAt(holder: string): number {
@@ -232,11 +242,22 @@ export class System {
       if (key === 'job') this.onRemember(work.began, confirmed);
       return confirmed;
     };
-    const warn = (text: string) => world.log?.(`${instance.name} warns: ${text.split('\n')[0]}`);
+    const warn = (text: string): void => {
+      world.log?.(`${instance.name} warns: ${text.split('\n')[0]}`);
+      // Leader elections and releases only log their errors.
+      if (!isOld && PROGRAMMING_ERROR.test(text)) world.fail('logged exception', text);
+    };
     const Service = instance.copy.get<typeof LockService>('core/lock-service', 'LockService');
     instance.locks = new Service({ ...settings, prefix: '', backend, warn });
     instance.after(0, () => instance.locks.open());
     this.instances.push(instance);
     return instance;
   }
+}
+
+function freeableKeysOf(calls: readonly CallSpec[]): Set<string> {
+  const freed = calls.filter(({ op }) => op === 'free').flatMap(({ keys }) => keys);
+  const all = calls.flatMap((call) => [call, ...(call.inner ?? [])]);
+  const affected = all.filter(({ keys }) => keys.some((key) => freed.includes(key)));
+  return new Set(affected.flatMap(({ keys }) => keys));
 }

@@ -125,7 +125,8 @@ export class Workload {
     });
     await Promise.race([handling, ...(spec.keeps ? [owner.sleep(spec.keeps)] : [])]);
     const isLost = !spec.keeps && call.holds?.some((hold) => !hold.hasEnded && hold.isLost);
-    const error = await retained.release().catch((reason: unknown) => reason);
+    const error = await retained.release().catch((reason: any) => reason);
+    if (error && error.code !== 'LOCK_LOST') this.calls.fail(call, 'unexpected error', String(error));
     // A request keeps a lock after `shutdownTimeout`, even if a call has already failed. The release does not report that loss again.
     const isReported = error !== undefined || call.hasFailedInShutdown;
     if (isLost && !isReported) this.calls.fail(call, 'wrong outcome', 'has not reported its loss');
@@ -153,7 +154,7 @@ export class Workload {
     system.freeing++;
     await this.calls.track(call, () => call.owner.locks.free(call.spec.keys[0]!));
     system.freeing--;
-    system.allowTwoHolders();
+    system.freedAt = system.world.now;
   }
 
   async #acquire(call: Call, options: object): Promise<void> {
