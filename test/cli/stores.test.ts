@@ -165,14 +165,17 @@ describe('a store that does not answer', () => {
   ])('is reported in time, with its address: %s', async (before, advice) => {
     // Repeats the call until it fails within 3.5 s. A busy machine exceeds that time only occasionally, whereas a CLI that waited for two
     // consecutive timeouts (4 s) would always exceed it.
-    const { message } = await until('an error within 3.5 s', async () => {
+    const { answer } = await until('an error within 3.5 s', async () => {
       const locks = commandAt(`${before}${address}`);
       const since = performance.now();
-      const error = (await locks.tryAcquire('k').catch((reason: unknown) => reason)) as LockUnavailableError;
+      const answer = await locks.tryAcquire('k').catch((reason: unknown) => reason);
       const isInTime = performance.now() - since < 3_500;
       await locks.close();
-      return isInTime && error;
+      const isLateError = answer instanceof LockUnavailableError && !isInTime;
+      return !isLateError && { answer };
     });
+    expect(answer).toBeInstanceOf(LockUnavailableError);
+    const { message } = answer as LockUnavailableError;
     expect(message).toContain(address);
     expect(message).toContain(advice);
     expect(message).not.toMatch(/s3cret|"commandTimeout"/);

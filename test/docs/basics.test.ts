@@ -12,7 +12,9 @@ describe('set-up.md', () => {
     const { AppModule, AccountService } = await load(example('set-up', text));
     const app = await boot({ imports: [AppModule], providers: AccountService ? [AccountService] : [] });
     expect(await app.get(LockService).run('k', (lock) => lock.held)).toBe(true);
-    if (AccountService) expect(await keysOf(() => app.get<any>(AccountService).close('7'))).toEqual(['account:7']);
+    if (text.startsWith('instance')) {
+      expect(await keysOf(() => app.get<any>(AccountService).close('7'))).toEqual(['account:7']);
+    }
   });
 
   it('a method has its own ttl', async () => {

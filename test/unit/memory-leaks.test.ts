@@ -53,6 +53,15 @@ async function expectNoLeak(
   expect(bytesPerKey).toBeLessThan(leak);
 }
 
+test('the repeated rounds of the check do not hide a planted leak', async () => {
+  const leaked: number[][] = [];
+  const round = (from: number, to: number) => {
+    for (let i = from; i < to; i++) leaked.push(Array<number>(2_000).fill(i)); // far more than the noise
+    return heap();
+  };
+  await expect(expectNoLeak(round)).rejects.toThrow('toBeLessThan');
+});
+
 function abortedSoon(): AbortSignal {
   const controller = new AbortController();
   setImmediate(() => controller.abort());

@@ -132,14 +132,19 @@ describe.each(Object.entries<Store>(STORES).filter(([, store]) => !store.isSkipp
   it('with takeover, another instance repeats a crashed run', async () => {
     const { a, b, setup, runAndKill } = await fleet({ takeover: true });
     let waiter!: Promise<unknown>;
+    let waited = 0;
     await runAndKill('during', () => {
       setTime(timeOf(0, 0));
       const isWaiting = contended(`${setup.prefix}cron`);
-      waiter = a.jobs.cron(nothing);
+      const since = performance.now();
+      waiter = a.jobs.cron(nothing).finally(() => (waited = performance.now() - since));
       return Promise.race([isWaiting, waiter]);
     });
-    // Calls the job again if `waiter` gave up: on a busy machine, the next tick can end its wait before the crashed run's lock expires.
-    await until('the takeover', async () => (await waiter) ?? (await a.jobs.cron(nothing)), 30_000);
+    if (!(await waiter)) {
+      // On a busy machine, the next tick can end the wait before the crashed run's lock expires.
+      expect(waited).toBeGreaterThan(0.9 * GAP);
+      await until('the takeover', () => a.jobs.cron(nothing), 30_000);
+    }
     expect(await b.jobs.cron(nothing)).toBeUndefined();
   });
 

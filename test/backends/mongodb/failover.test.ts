@@ -73,7 +73,9 @@ whereMongoRuns(describe)('a replica set of three members', () => {
     try {
       let attempts = 0;
       const attempt = () => locks.run(`stalled ${attempts++}`, () => 'ran').catch(String);
-      const error = await until('the diagnosis', () => attempt().then((text) => text.includes('majority') && text));
+      // Retries other errors, which a busy machine can cause, but never a grant without a majority.
+      const isFinal = (text: string): boolean => text === 'ran' || text.includes('majority');
+      const error = await until('the diagnosis', () => attempt().then((text) => isFinal(text) && text));
       expect(error).toMatch(/^LockUnavailableError: .*A majority of the MongoDB replica set did not confirm a write/);
     } finally {
       await stop('off');

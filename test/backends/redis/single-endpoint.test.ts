@@ -104,8 +104,10 @@ it('a key prefix that spreads one lock over several slots is reported', async ()
 
 it("the CLI's backend does not take the address for a Cluster node", async () => {
   const locks = new LockService({ backend: redisAt(proxy.url), ttl: '60s' });
-  const run = (key: string) => until('a lock', () => locks.run(key, () => node.command('exists', `{nestlock:${key}}`)));
-  expect(await Promise.all(KEYS.map(run))).toEqual([1, 1, 1]);
+  // Returns an object, so that `until` does not retry a lock that is missing in Redis.
+  const look = async (key: string) => ({ exists: await node.command('exists', `{nestlock:${key}}`) });
+  const run = (key: string) => until('a lock', () => locks.run(key, () => look(key)));
+  expect(await Promise.all(KEYS.map(run))).toEqual(KEYS.map(() => ({ exists: 1 })));
   await locks.close();
 });
 

@@ -136,7 +136,7 @@ describe.each(DATABASES)('$name', (database) => {
       await new Promise((resolve) => setTimeout(resolve, TTL));
     }
     expect(lock.signal.aborted).toBe(false);
-    await until('a release', () => lock.release().then(() => true));
+    await lock.release();
     const next = await waiting;
     expect(next.fencingToken).toBeGreaterThan(lock.fencingToken);
     await next.release();

@@ -51,7 +51,10 @@ describe.each(DATABASES)('$name', (database) => {
         last = lock.fencingToken;
         await database.through(lock, statement);
       });
-      await running.catch((error: Error) => expect(error.name).toBe('LockTransactionError')); // the statement may end the transaction
+      await running.catch((error: Error) => {
+        const mayEndTransaction = statement.includes('autocommit') && error.name === 'LockTransactionError';
+        if (!mayEndTransaction) throw error;
+      });
       const next = await others.acquire('k');
       expect(next.fencingToken).toBeGreaterThan(last);
       last = next.fencingToken;

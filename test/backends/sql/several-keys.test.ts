@@ -69,7 +69,8 @@ describe.each(DATABASES)('several keys with the strategy transaction in $name', 
     const done = { a: 0, b: 0, c: 0 } as Record<string, number>;
     const work = async (i: number): Promise<void> => {
       const mine = keys.filter((_, bit) => ((i % 7) + 1) & (1 << bit));
-      const options = i % 5 === 0 ? { waitTimeout: 20 } : {};
+      const mayGiveUp = i % 5 === 0;
+      const options = { waitTimeout: mayGiveUp ? 20 : 300_000 };
       const increment = async (lock: Lock): Promise<void> => {
         for (const key of mine) {
           const [row] = await database.through(lock, `SELECT number FROM counters WHERE name = '${key}'`);
@@ -81,6 +82,7 @@ describe.each(DATABASES)('several keys with the strategy transaction in $name', 
         await services[i % 2]!.run(mine, increment, options);
         for (const key of mine) done[key]!++;
       } catch (error) {
+        if (!mayGiveUp) throw error;
         expect(error).toMatchObject({ code: 'LOCK_TIMEOUT' });
       }
     };

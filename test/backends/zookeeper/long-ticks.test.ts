@@ -45,6 +45,18 @@ async function releaseAll({ locks, waiting }: Awaited<ReturnType<typeof holdAll>
   for (const { lock } of await Promise.all(waiting)) await lock.release();
 }
 
+/** Releases the locks of an attempt that will be repeated. Expects that no lock had two holders in that attempt. */
+async function discard(all: Awaited<ReturnType<typeof holdAll>>): Promise<void> {
+  const wasLost = all.locks.map(({ held }) => !held);
+  await releaseAll(all);
+
+  const served = await Promise.all(all.waiting);
+  served.forEach(({ late, held }, i) => {
+    expect(held).toBe(false);
+    if (wasLost[i]) expect(late).toBeLessThan(0); // a released lock may pass on before its deadline
+  });
+}
+
 it('holders whose server is cut off while ticks are long lose their locks before others get them', async () => {
   const { ensemble } = zookeeper;
   const [follower] = await ensemble.followers();
@@ -57,7 +69,7 @@ it('holders whose server is cut off while ticks are long lose their locks before
   const next = await serviceOn({ connect: others.join(), commandTimeout });
   let all = await holdAll(holders, next, 4_300);
   while (all.locks.filter(({ held }) => held).length <= KEYS.length / 2) {
-    await releaseAll(all); // start over if at least half of the locks were lost, as can happen on a busy machine
+    await discard(all); // start over if at least half of the locks were lost, as can happen on a busy machine
     all = await holdAll(holders, next, 4_300);
   }
 
