@@ -3,7 +3,7 @@ import { signals } from './signals'; // imported first, to catch signals that ar
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { LockError, LockUnavailableError } from '../core/errors';
-import { visible } from '../core/input/visible';
+import { visible } from '../core/runtime/visible';
 import { LockService } from '../core/lock-service';
 import { type CliOptions, readArguments } from './arguments';
 import { forget, free, list } from './operator';

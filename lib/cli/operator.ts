@@ -1,5 +1,5 @@
 import ms from 'ms';
-import { visible } from '../core/input/visible';
+import { visible } from '../core/runtime/visible';
 import type { LockService } from '../core/lock-service';
 import type { CliOptions } from './arguments';
 import { jsonOf, labelOf, print, type Log } from './output';

@@ -1,7 +1,7 @@
 import { writeSync } from 'node:fs';
 import { Writable } from 'node:stream';
 import type { LockHolder } from '../core/backend';
-import { visible } from '../core/input/visible';
+import { visible } from '../core/runtime/visible';
 
 /** The delay before retrying a write to a full pipe, in ms. */
 const RETRY_DELAY = 10;

@@ -1,4 +1,4 @@
-import { visible } from './input/visible';
+import { visible } from './runtime/visible';
 import { sameInAllCopies } from './runtime/copies';
 
 /** The `code` of a `LockError`, which identifies the type of error. */

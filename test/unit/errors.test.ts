@@ -1,5 +1,5 @@
 import { transformFileSync } from '@swc/core';
-import { visible } from '../../lib/core/input/visible';
+import { visible } from '../../lib/core/runtime/visible';
 import * as copies from '../../lib/core/runtime/copies';
 import type * as errors from '../../lib/core/errors';
 import {

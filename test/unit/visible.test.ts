@@ -1,6 +1,6 @@
 import { LockUnavailableError } from '../../lib/core/errors';
 import { emitWarning } from '../../lib/core/input/checks';
-import { visible } from '../../lib/core/input/visible';
+import { visible } from '../../lib/core/runtime/visible';
 import { withMemory } from './support';
 
 /** An escape sequence, line breaks, the 8-bit CSI, a bidirectional override and a format character outside the BMP. */

@@ -2,7 +2,7 @@ import { types } from 'node:util';
 import type { Clock } from '../runtime/clock';
 import { LockConfigError } from '../errors';
 import { adviceOn } from './option-names';
-import { visible } from './visible';
+import { visible } from '../runtime/visible';
 
 /** Checks a value and converts it to its final form. @throws LockConfigError */
 export type Check<T> = (name: string, value: unknown) => T;

@@ -1,4 +1,4 @@
-import { visible } from './visible';
+import { visible } from '../runtime/visible';
 
 /**
  * Builds the `nestlock forget` command line, which deletes the record that makes `once` skip completed work.

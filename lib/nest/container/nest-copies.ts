@@ -2,7 +2,7 @@ import { Logger, type Provider } from '@nestjs/common';
 import * as core from '@nestjs/core';
 import { inAllCopies } from '../../core/runtime/copies';
 import { LockConfigError } from '../../core/errors';
-import { visible } from '../../core/input/visible';
+import { visible } from '../../core/runtime/visible';
 
 /**
  * The classes of `@nestjs/core` that are injection tokens.
