@@ -1,11 +1,19 @@
 // The simulated stores must pass the same conformance cases as the real ones.
 import { type LockBackendHarness, lockBackendCases } from '../../lib/testing';
 import { ALL_CAPABILITIES } from '../backends/memory/harness';
+import { nonEmpty } from '../support/non-empty';
+import { IS_CI_RUN } from '../support/tier';
 import { prepareCopies } from './copies';
 import { Process } from './process';
 import { STORE_NAMES, type StoreName, STORES } from './stores';
 import { prepareLua } from './stores/lua';
 import { World } from './world';
+
+/** The cases of `npm run test:ci`. On a real server, a stall can excuse a wrong order in these cases. Virtual time has no stalls. */
+const ORDER_CASES = [
+  'a waiting exclusive claim holds back later shared ones',
+  'shared claims behind an exclusive one that gives up are granted at once',
+];
 
 beforeAll(() => Promise.all([prepareCopies(), prepareLua()]));
 
@@ -37,7 +45,8 @@ function harnessOf(name: StoreName, world: World): LockBackendHarness {
 // The memory store is not simulated, so test/backends/memory/conformance.test.ts covers it.
 describe.each(STORE_NAMES.filter((name) => name !== 'memory'))('%s', (name) => {
   const capabilities = ALL_CAPABILITIES.filter((each) => each !== 'fifo' || name.startsWith('redis'));
-  test.each(lockBackendCases(capabilities))('$name', async ({ run }) => {
+  const cases = lockBackendCases(capabilities).filter((each) => !IS_CI_RUN || ORDER_CASES.includes(each.name));
+  test.each(nonEmpty(cases, 'a conformance case'))('$name', async ({ run }) => {
     const world = new World();
     await run(harnessOf(name, world));
     expect([...world.violations]).toEqual([]);

@@ -221,15 +221,22 @@ export class CaseContext extends TimedExpectations {
     if (!(answer instanceof LockUnavailableError)) assert.equal(answer, 'lost');
   }
 
-  /**
-   * Runs a scenario that renews a lease. The scenario resolves with `false` if the machine stalled and the lease
-   * expired before its renewal. The scenario is then retried with twice the TTL, up to three attempts in total.
-   */
+  /** Runs a scenario that renews a lease, like `withGrowingTtl()`. */
   async renewing(scenario: (ttl: number) => Promise<boolean>): Promise<void> {
+    await this.withGrowingTtl(scenario, 'expected renewals to prolong the lock');
+  }
+
+  /**
+   * Runs a scenario that resolves with `false` if the machine stalled, and a lease or record expired too soon for the
+   * check. The scenario is then retried with twice the TTL, up to three attempts in total.
+   *
+   * @param failure - the error message if no attempt succeeds
+   */
+  async withGrowingTtl(scenario: (ttl: number) => Promise<boolean>, failure: string): Promise<void> {
     for (const times of [1, 2, 4]) {
       if (await scenario(this.renewedTtl * times)) return;
     }
-    assert.fail('expected renewals to prolong the lock');
+    assert.fail(failure);
   }
 
   async #assertNothingLeft(): Promise<void> {

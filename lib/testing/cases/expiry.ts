@@ -4,6 +4,8 @@ import type { Lock } from '../../core/lock';
 import type { LockService } from '../../core/lock-service';
 import type { CaseContext, CaseDefinition } from './case-context';
 
+const MAX_LATE_GRANTS = 10;
+
 /** @internal Cases for holders that crashed, or have not yet noticed that their lock has expired. */
 export const expiryCases: readonly CaseDefinition[] = [
   {
@@ -202,11 +204,12 @@ export const expiryCases: readonly CaseDefinition[] = [
  * a busy machine.
  */
 async function acquireInTime(t: CaseContext, locks: LockService): Promise<Lock> {
-  for (;;) {
+  for (let attempt = 1; attempt <= MAX_LATE_GRANTS; attempt++) {
     try {
       return await t.settle(locks.acquire(t.key));
     } catch (error) {
       if (!(error instanceof LockUnavailableError && /was granted, but/.test(error.message))) throw error;
     }
   }
+  return assert.fail(`expected one of ${MAX_LATE_GRANTS} grants to arrive before its deadline`);
 }

@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict';
+import type { LockState } from '../../core/backend';
 import type { CaseDefinition } from './case-context';
 
 /** @internal Cases for `inspect()`. They pass automatically if the backend lacks that method. */
@@ -14,17 +15,22 @@ export const inspectCases: readonly CaseDefinition[] = [
       const grant = await t.acquire(a!, { label: 'first' });
       const waiting = await t.enqueue(a!, { label: 'second' });
 
-      let { holders, waiters } = await t.settle(b!.inspect(t.key), 'inspect()');
+      const inspect = async (): Promise<LockState> => {
+        const state = await t.settle(b!.inspect!(t.key), 'inspect()');
+        assert.deepEqual(
+          state.holders.map(({ label, mode }) => [label, mode]),
+          [['first', 'exclusive']],
+        );
+        return state;
+      };
+
+      let { holders, waiters } = await inspect();
       // A waiter's entry can expire while the store stalls, until the waiter writes it again.
       for (let i = 0; waiters === 0 && i < 10; i++) {
         await t.harness.advance(t.ttl / 10);
-        ({ holders, waiters } = await t.settle(b!.inspect(t.key), 'inspect()'));
+        ({ holders, waiters } = await inspect());
       }
 
-      assert.deepEqual(
-        holders.map(({ label, mode }) => [label, mode]),
-        [['first', 'exclusive']],
-      );
       assert.equal(waiters, 1);
       const { fencingToken = grant.fence, remainingTime = 1 } = holders[0]!;
       assert.ok(fencingToken >= grant.fence && fencingToken < grant.fence + BigInt(grant.fences), 'another token');

@@ -1,7 +1,10 @@
 import assert from 'node:assert/strict';
+import { isDeepStrictEqual } from 'node:util';
 import { LockLostError } from '../../core/errors';
 import type { LockService } from '../../core/lock-service';
 import type { CaseContext, CaseDefinition } from './case-context';
+
+const DONE = { ran: true, result: 'done' };
 
 /**
  * Creates two services and warms up their connections, because a first request can take longer than the
@@ -28,23 +31,28 @@ export const onceCases: readonly CaseDefinition[] = [
       if (!backend.recall) return;
 
       const [a, b] = await warmedUpServices(t);
-      const options = { remember: t.renewedTtl };
-      const once = (service = a!): Promise<unknown> =>
+      const once = (service: LockService, key: string, remember: number): Promise<unknown> =>
         t.settle(
-          service.once(t.key, () => 'done', options),
+          service.once(key, () => 'done', { remember }),
           'once()',
         );
 
-      const end = t.now(backend) + options.remember;
-      assert.deepEqual(await once(), { ran: true, result: 'done' });
-      const repeated = await once(b);
-      if (t.now(backend) < end) assert.deepEqual(repeated, { ran: false }); // a stall can outlast the period
+      const scenario = async (remember: number): Promise<boolean> => {
+        const key = t.keyOf(`-${remember}`);
+        const end = t.now(backend) + remember;
+        assert.deepEqual(await once(a!, key, remember), DONE);
+        const repeated = await once(b!, key, remember);
+        const hasExpired = t.now(backend) >= end;
+        if (hasExpired && isDeepStrictEqual(repeated, DONE)) return false;
+        assert.deepEqual(repeated, { ran: false });
 
-      const other = b!.once(t.keyOf('another'), () => 'done too', options);
-      assert.deepEqual(await t.settle(other, 'once()'), { ran: true, result: 'done too' });
+        assert.deepEqual(await once(b!, t.keyOf(`-another-${remember}`), remember), DONE);
 
-      await t.harness.advance(t.renewedTtl + 10);
-      assert.deepEqual(await once(b), { ran: true, result: 'done' });
+        await t.harness.advance(remember + 10);
+        assert.deepEqual(await once(b!, key, remember), DONE);
+        return true;
+      };
+      await t.withGrowingTtl(scenario, 'expected the work not to be repeated within its period');
     },
   },
   // Among concurrent `once()` calls, exactly one completes the work.

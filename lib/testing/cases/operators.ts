@@ -48,6 +48,7 @@ export const operatorCases: readonly CaseDefinition[] = [
       const next = await t.granted(waiting);
       assert.ok(next.fence >= grant.fence + BigInt(grant.fences), 'expected a greater fencing token');
 
+      // The contract allows the holder to detect the loss a few renewals late.
       for (let attempts = 0; attempts < 5; attempts++) {
         const [answer] = await t.renew(a!, [grant]);
         if (answer === null) break;

@@ -28,7 +28,8 @@ export const renewalCases: readonly CaseDefinition[] = [
       assert.equal(await t.settle(release), 'released');
 
       const [renewed] = await t.renew(b!, [next]);
-      notLater(renewed!, 'a renewed grant');
+      if (typeof renewed === 'number') notLater(renewed, 'a renewed grant');
+      else assert.ok(t.now(b!) >= next.validUntil, 'expected the lock to be renewed before its deadline, got null');
       await t.settleQuietly([next.release({ ok: true })]); // on a busy machine, its short ttl may have passed
     },
   },

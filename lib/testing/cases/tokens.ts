@@ -60,8 +60,9 @@ export const tokenCases: readonly CaseDefinition[] = [
       for (let i = 0; i < 4; i++) {
         const claim = t.claim(a!, { fences: 3 });
         for (let pauses = 0; pauses < i; pauses++) await t.pause();
-        claim.abort(new Error('cancelled'));
-        const abandoned = await t.settle(claim.result.catch(() => null));
+        const reason = new Error('cancelled');
+        claim.abort(reason);
+        const abandoned = await t.settle(claim.result.catch((error: unknown) => assert.equal(error, reason)));
         if (abandoned) {
           grants.push(abandoned);
           await t.release(abandoned);

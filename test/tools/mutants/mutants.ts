@@ -1,6 +1,7 @@
 import { core } from './list/core';
 import { fleets } from './list/fleets';
 import { jobs } from './list/jobs';
+import { kit } from './list/kit';
 import { latency } from './list/latency';
 import { mongodb } from './list/mongodb';
 import { nest } from './list/nest';
@@ -23,6 +24,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...fleets,
   ...sqliteAndCli,
   ...simulated,
+  ...kit,
 ];
 
 /**
