@@ -1,12 +1,8 @@
 import { randomUUID } from 'node:crypto';
-import { setTimeout as sleep } from 'node:timers/promises';
-import { until } from '../support/servers/until';
 import { testVersionPairs as testPairsOf } from './version-pairs';
 import { countHolders, expectHandover, type Member } from './service';
+import { expectReaderIsServed } from './starvation';
 import { releases, type Version } from './versions';
-
-/** A reader counts as starved if it is still waiting after the writers have run this many critical sections. */
-const STARVATION_LIMIT = 200;
 
 /**
  * Declares the tests in which two versions share the leases of one store.
@@ -79,29 +75,6 @@ export function describeLeases(
   testVersionPairs('a shared waiter gets its turn between writers', async (first, second) => {
     const reader = await start(first);
     const writers = [await start(second), await start(second)];
-    const key = randomUUID();
-    const isStarved = async (): Promise<boolean> => {
-      let sections = 0;
-      let isDone = false;
-      const section = (): Promise<void> => {
-        sections++;
-        // Makes the writers work long enough for a reader that missed a notification to poll again, which happens after 2 s.
-        return sleep(20);
-      };
-      const write = async ({ locks }: Member): Promise<void> => {
-        while (!isDone && sections < STARVATION_LIMIT) await locks.run(key, section);
-      };
-      const writing = Promise.all(writers.map(write));
-      try {
-        await until('writers at work', () => sections >= 5);
-        return await reader.locks.run(key, () => sections >= STARVATION_LIMIT, { mode: 'shared' });
-      } finally {
-        isDone = true;
-        await writing;
-      }
-    };
-    let starved = 0;
-    for (let round = 0; round < 5; round++) if (await isStarved()) starved++;
-    expect(starved).toBeLessThanOrEqual(starvedRounds);
+    await expectReaderIsServed(reader, writers, starvedRounds);
   });
 }

@@ -1,10 +1,7 @@
 import { LockService, type Lock, type LockBackend, type LockServiceInit } from 'nestlock';
 
-/** Compatibility checks, by name. The present version must return the same result as each release in which the check does not throw. */
+/** Compatibility checks, by name. A check must not throw, and must give the same result with each release, except as known-differences.ts says. */
 export type Questions = Readonly<Record<string, () => unknown>>;
-
-/** The names of the checks whose results intentionally differ from those of earlier releases, each mapped to the reason. */
-export type Meant = Readonly<Record<string, string>>;
 
 /** Backend options with a timeout that is long enough for a busy machine. */
 export const LONG_TIMEOUT = { commandTimeout: '60s' } as const;

@@ -8,10 +8,14 @@ import { type PostgresServer, startPostgres } from '../support/servers/postgres'
 import { startRedis } from '../support/servers/redis';
 import type { Server } from '../support/servers/server';
 import { startZooKeeper } from '../support/servers/zookeeper';
-import type { Answer, Answers } from './answers.fixture';
+import type { Answers } from './answers.fixture';
+import { compareAnswers } from './compare-answers';
 import { expectCompatible } from './expect-compatible';
+import { KNOWN_DIFFERENCES } from './known-differences';
 import { spawnIn } from './spawn';
-import { present, releases, type Version } from './versions';
+import { present, releases, testedOf, type Version } from './versions';
+
+const PROGRAMS = readdirSync(join(__dirname, 'programs'));
 
 const servers: Server[] = [];
 const answers = new Map<Version, Readonly<Record<string, Answers>>>();
@@ -37,7 +41,7 @@ beforeAll(async () => {
     start(startMariaDb({ conf: ['connect_timeout=120'] })),
     start(startZooKeeper({ conf: ['extendedTypesEnabled=true'] })),
   ]);
-  const versions = [...releases, present];
+  const versions = [...testedOf(releases), present];
 
   const { inspector } = await connectInspector([zookeeper]);
   const paths = versions.map(({ name }) => inspector.create(`/${name}`, '', 0));
@@ -75,43 +79,24 @@ async function ask(version: Version, env: NodeJS.ProcessEnv): Promise<Readonly<R
   return given;
 }
 
-describe.each(readdirSync(join(__dirname, 'programs')))('%s', (program) => {
-  const given = (version: Version): Readonly<Record<string, Answer>> => answers.get(version)![program]!.given;
-  /** Returns the result of the check named `question` with this version, or `undefined` if the check threw an error. */
-  const promise = (version: Version, question: string): string | undefined => {
-    const answer = given(version)[question];
-    return answer && 'value' in answer ? answer.value : undefined;
-  };
-  const meant = (): string[] => Object.keys(answers.get(present)![program]!.meant);
+describe.each(PROGRAMS)('%s', (program) => {
+  const given = (version: Version): Answers => answers.get(version)![program]!;
 
-  it.each(releases)('works as with $name', (release) => {
-    const earlier = releases.slice(0, releases.indexOf(release));
-    const isKept = (question: string): boolean => {
-      const [was, is] = [promise(release, question), promise(present, question)];
-      // Also accepts a result that matches an earlier release, because `release` may itself have broken compatibility.
-      return (
-        was === undefined || was === is || (is !== undefined && earlier.some((one) => promise(one, question) === is))
-      );
-    };
-    const lost = Object.keys(given(release)).filter((question) => !isKept(question) && !meant().includes(question));
-    if (lost.length > 0) console.error(`${release.name}:\n${logs.get(release)}\npresent:\n${logs.get(present)}`);
-    expectCompatible(
-      lost.map((question) => {
-        const is = Object.values(given(present)[question] ?? { error: 'missing' }).join();
-        return `${question}: was ${promise(release, question)}, is ${is}`;
-      }),
-      `"meant" in test/compat/programs/${program}`,
-    );
-  });
+  it.each(testedOf(releases))('works as with $name', (release) => {
+    const differences = KNOWN_DIFFERENCES.filter((each) => each.release === release.name && each.program === program);
+    const known = differences.flatMap(({ questions }) => questions);
 
-  it('asks only questions that a release answers', () => {
-    const questions = releases.flatMap((release) => Object.keys(given(release)));
-    expect(questions.filter((one) => releases.every((release) => promise(release, one) === undefined))).toEqual([]);
-  });
+    const problems = compareAnswers(given(release), given(present), known);
 
-  it('lists only intended differences that exist', () => {
-    const isSame = (one: string): boolean =>
-      releases.every((release) => promise(release, one) === promise(present, one));
-    expect(meant().filter(isSame)).toEqual([]);
+    if (problems.length > 0) console.error(`${release.name}:\n${logs.get(release)}\npresent:\n${logs.get(present)}`);
+    expect(Object.keys(given(release))).not.toEqual([]);
+    expectCompatible(problems, 'test/compat/known-differences.ts');
   });
+});
+
+it('each known difference names a release and a program', () => {
+  for (const { release, program } of KNOWN_DIFFERENCES) {
+    expect(releases.map(({ name }) => name)).toContain(release);
+    expect(PROGRAMS).toContain(program);
+  }
 });

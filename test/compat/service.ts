@@ -40,7 +40,7 @@ export async function join(version: Version, backend: LockBackend): Promise<Memb
   return member;
 }
 
-/** Lets each member try to acquire the lock, and returns how many hold it at once. An error counts as not holding it. */
+/** Lets each member try to acquire the lock, and returns how many hold it at once. Rejects if an attempt fails. */
 export async function countHolders(
   all: readonly Member[],
   key: string,
@@ -48,7 +48,7 @@ export async function countHolders(
 ): Promise<number> {
   const releases: Release[] = [];
   for (const [i, member] of all.entries()) {
-    const release = await member.hold(key, { waitTimeout: 0, ...options[i] }).catch(() => undefined);
+    const release = await member.hold(key, { waitTimeout: 0, ...options[i] });
     if (release) releases.push(release);
   }
   await Promise.all(releases.map((release) => release()));
@@ -87,8 +87,10 @@ async function passOnce([holder, waiter]: readonly [Member, Member], key: string
   await release!();
   const got = await waiting;
   const ms = performance.now() - since;
-  await got?.();
-  return got ? ms : Infinity;
+  if (!got) throw new Error(`${waiter.version.name} never got a lock that ${holder.version.name} had released`);
+
+  await got();
+  return ms;
 }
 
 export async function closeAll(): Promise<void> {

@@ -1,6 +1,5 @@
 import { compile, programs, type Compiled } from './compiler';
 import { expectCompatible } from './expect-compatible';
-import type { Meant } from './program';
 import { present, releases } from './versions';
 
 /**
@@ -10,7 +9,7 @@ import { present, releases } from './versions';
 const isMark = (error: string): boolean => /TS2578: Unused '@ts-expect-error'/.test(error);
 
 /** Intentionally removed API members, each with the reason. A key looks like `'nestlock: LockService.run'`. */
-const MEANT: Meant = {};
+const MEANT: Readonly<Record<string, string>> = {};
 
 describe('with the strictest options of the compiler', () => {
   let compiled: Compiled;

@@ -7,6 +7,7 @@ import { promisify } from 'node:util';
 import packageJson from '../../package.json';
 import { cachedFolder } from '../package/cached-folder';
 import { root } from '../package/npm';
+import { IS_CI_RUN } from '../support/tier';
 
 /** A version of nestlock: a release, or the present sources. */
 export interface Version {
@@ -30,8 +31,7 @@ export const releases: readonly Version[] = readdirSync(RELEASES)
   });
 
 /** Returns the items to test, given one item per release. `npm run test:ci` tests only the last release. */
-export const testedOf = <T>(items: readonly T[]): readonly T[] =>
-  process.env['NESTLOCK_TEST_TIER'] === 'ci' ? items.slice(-1) : items;
+export const testedOf = <T>(items: readonly T[]): readonly T[] => (IS_CI_RUN ? items.slice(-1) : items);
 
 /** The working tree's sources, used without a build. */
 export const present: Version = {

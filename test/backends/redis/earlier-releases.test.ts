@@ -34,10 +34,15 @@ async function selected(): Promise<RedisBackendOptions> {
 
 describeLeases(start);
 
-testVersionPairs('clients on which select() was called have the same locks', async (first, second) => {
-  const members = [await start(first, await selected()), await start(second, await selected())];
-  expect(await countHolders(members, 'select')).toBe(1);
-});
+testVersionPairs(
+  'clients on which select() was called have the same locks',
+  async (first, second) => {
+    const members = [await start(first, await selected()), await start(second, await selected())];
+    expect(await countHolders(members, 'select')).toBe(1);
+  },
+  // After select(), the second release keeps its locks in another database than all other releases.
+  releases.filter(({ name }) => name !== '0.1.0-2.5a6a04a'),
+);
 
 testVersionPairs('of permits of 2 and 5, the smaller number counts', async (first, second) => {
   const members = [await start(first), await start(first), await start(second)];

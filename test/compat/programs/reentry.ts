@@ -1,7 +1,7 @@
 // Compatibility checks for calls that try to acquire a lock from inside the critical section of the same lock.
 import { setTimeout as sleep } from 'node:timers/promises';
 import { LockService, memoryBackend } from 'nestlock';
-import { outcome, type Meant, type Questions } from '../program';
+import { outcome, type Questions } from '../program';
 
 const locks = new LockService({ backend: memoryBackend(), waitTimeout: '1m' });
 const inner = (): string => 'inner';
@@ -33,10 +33,4 @@ export const questions: Questions = {
     await lock.release();
     return current === undefined;
   },
-};
-
-export const meant: Meant = {
-  'run with waitTimeout: 0': 'Who does not wait cannot wait for itself: the lock is held, as for everybody else.',
-  tryAcquire: 'The same.',
-  'not awaited': 'A call that the section does not wait for can wait for the end of the section.',
 };

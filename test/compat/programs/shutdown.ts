@@ -1,7 +1,7 @@
 // Compatibility checks for a `LockService` that is being drained and closed, which `LockModule` does on shutdown.
 import { setTimeout as sleep } from 'node:timers/promises';
 import { LockService, memoryBackend, type Lock } from 'nestlock';
-import { outcome, type Meant, type Questions } from '../program';
+import { outcome, type Questions } from '../program';
 
 /** Shuts down during a critical section. Returns whether the lock was held to the end, and whether another holder overlapped. */
 async function excludes(begin: (locks: LockService, work: (lock: Lock) => Promise<unknown>) => Promise<unknown>) {
@@ -59,8 +59,4 @@ export const questions: Questions = {
     await locks.close();
     return outcome(() => locks.run('free', () => 'ran'));
   },
-};
-
-export const meant: Meant = {
-  'who waits': 'Requests in progress may finish, and so may what they wait for.',
 };
