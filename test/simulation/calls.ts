@@ -76,9 +76,9 @@ export class Calls {
       for (const left of holders.values()) this.markUsed(key, Math.min(left, untilNextEvent));
   }
 
-  /** Reports a violation, unless the call runs on the previous release, which has known bugs and must only keep mutual exclusion. */
-  fail({ owner, name }: Call, invariant: string, details = ''): void {
-    if (!owner.options.isOld) this.system.world.fail(invariant, `${name} ${details}`);
+  /** Reports a violation by the call. */
+  fail({ name }: Call, invariant: string, details = ''): void {
+    this.system.world.fail(invariant, `${name} ${details}`);
   }
 
   /** Runs `work`, which calls the lock service, and checks that any error is an expected one. Resolves with `undefined` after an error. */

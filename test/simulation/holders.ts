@@ -151,7 +151,7 @@ export class Holders {
         world.fail(each.invariant, `${call.name} has ${key}, which ${each.call.name} keeps`);
     const { minHold = 0, maxHold } = call.spec.options;
     this.calls.markUsed(key, (call.spec.op === 'tick' ? system.keptAfterTick : minHold) * 1.01);
-    if (mode !== 'exclusive' || call.owner.options.isOld) return;
+    if (mode !== 'exclusive') return;
     // Expect the key to stay locked for `minHold` after the acquisition. A crash may shorten that time by the age of the lease.
     const [elapsed, left] = [hold.context.clock.now() - hold.since, hold.remainingTime()];
     const mayBeLost = () => hold.isLost || (call.ticket !== undefined && system.program.faults.length > 0);

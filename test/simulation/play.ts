@@ -54,8 +54,7 @@ async function runToEnd(system: System): Promise<void> {
     if (!instance.isDead && instance.closingSince === Infinity) system.close(instance);
   await world.run(world.now + 120_000, system.isIdle);
   if (!system.isIdle()) return world.fail('shutdown never settles', '');
-  const timers = () =>
-    world.events.filter(({ hasRef, owner }) => hasRef !== undefined && !owner!.isDead && !owner!.options.isOld);
+  const timers = () => world.events.filter(({ hasRef, owner }) => hasRef !== undefined && !owner!.isDead);
   await world.run(world.now + 2_000);
   for (const { hasRef, owner } of timers()) if (hasRef) world.fail('timer keeps the process alive', owner!.name);
   await world.run(world.now + 600_000);

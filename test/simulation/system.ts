@@ -245,7 +245,7 @@ export class System {
     const warn = (text: string): void => {
       world.log?.(`${instance.name} warns: ${text.split('\n')[0]}`);
       // Leader elections and releases only log their errors.
-      if (!isOld && PROGRAMMING_ERROR.test(text)) world.fail('logged exception', text);
+      if (PROGRAMMING_ERROR.test(text)) world.fail('logged exception', text);
     };
     const Service = instance.copy.get<typeof LockService>('core/lock-service', 'LockService');
     instance.locks = new Service({ ...settings, prefix: '', backend, warn });

@@ -1,7 +1,7 @@
 // Models the schedule of the simulated job, and checks that its ticks start and are reported.
 import { subscribe } from 'node:diagnostics_channel';
 import type { JobEvent } from '../../lib/core/holding/events';
-import { JobHistory } from '../../lib/core/jobs/find-tick';
+import type { JobHistory } from '../../lib/core/jobs/find-tick';
 import type { jobsOf } from '../../lib/core/jobs/jobs';
 import type { Tick, TickSchedule, TickTimes } from '../../lib/core/jobs/tick';
 import type { Call, Calls } from './calls';
@@ -66,10 +66,7 @@ export class Ticks {
     const jobs = owner.copy.get<typeof jobsOf>('core/jobs/jobs', 'jobsOf').get(owner.locks)!;
     const due = spec.boots && (await jobs.findMissed('job', { where: name }, schedule, catchUp));
     if (spec.boots && !due) return void (duty!.endedAt = this.system.world.now);
-    // The previous release has no such class, so its processes use the present one.
-    const History = owner.options.isOld
-      ? JobHistory
-      : owner.copy.get<typeof JobHistory>('core/jobs/find-tick', 'JobHistory');
+    const History = owner.copy.get<typeof JobHistory>('core/jobs/find-tick', 'JobHistory');
     if (!this.#histories.has(owner)) this.#histories.set(owner, new History());
     const [now, timer] = [owner.unixTime, isInterval ? 'interval' : 'cron'] as const;
     const facts = {
