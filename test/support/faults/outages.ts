@@ -6,14 +6,23 @@ import { variantsOf } from '../tier';
 import { PHASES, untilPhase } from './renewal-cycle';
 import type { Case, Scenario } from './scenario';
 
-/** The ttl, in ms. It leaves several seconds for a busy machine after each outage. */
+/** The default ttl, in ms. It leaves several seconds for a busy machine after each outage. */
 const TTL = 21_000;
 /** The duration of a brief outage, in ms. */
 const BRIEF = 3_000;
 
-/** Acquires a lock through `at`, and expects it to survive the fault. */
-async function expectKept(scenario: Scenario, at: Partial<Target>, phase: number, fault: () => unknown): Promise<void> {
-  const locks = await scenario.service({ at, ttl: TTL, commandTimeout: 2_000, warn: () => undefined });
+interface Outage {
+  /** The address through which the lock is acquired. */
+  readonly at: Partial<Target>;
+  /** The point of the renewal cycle at which the fault begins. */
+  readonly phase: number;
+  /** In ms. Default: `TTL`. */
+  readonly ttl?: number | undefined;
+}
+
+/** Acquires a lock, and expects it to survive the fault. */
+async function expectKept(scenario: Scenario, { at, phase, ttl = TTL }: Outage, fault: () => unknown): Promise<void> {
+  const locks = await scenario.service({ at, ttl, commandTimeout: 2_000, warn: () => undefined });
   const lock = await until('a lock', () => locks.acquire(scenario.key, { onShutdown: 'release' }));
   const cycle = untilPhase(lock, phase);
   // Fills the connection pool, if the backend has one, so that the fault also affects idle connections.
@@ -31,7 +40,7 @@ export const OUTAGES: readonly Case[] = variantsOf(PHASES).flatMap((phase): Case
     needsLease: true,
     async play(scenario) {
       const { at, stop, start } = await scenario.switchableAddress();
-      await expectKept(scenario, at, phase, async () => {
+      await expectKept(scenario, { at, phase }, async () => {
         stop();
         await sleep(BRIEF);
         await start();
@@ -44,7 +53,8 @@ export const OUTAGES: readonly Case[] = variantsOf(PHASES).flatMap((phase): Case
     needsLease: true,
     async play(scenario) {
       const proxy = await scenario.proxy();
-      await expectKept(scenario, proxy, phase, () => proxy.silence());
+      const ttl = scenario.store.ttlForSilence;
+      await expectKept(scenario, { at: proxy, phase, ttl }, () => proxy.silence());
     },
   },
 ]);

@@ -35,6 +35,8 @@ export interface Store {
   readonly hasShared?: boolean;
   /** Whether the store shares the lease rule with PostgreSQL, so that a plain `npm test` leaves out the faults of processes. */
   readonly sharesLeaseRule?: boolean;
+  /** The ttl of a lock that must survive silent connections, in ms, if the driver replaces them later than other drivers. */
+  readonly ttlForSilence?: number;
 }
 
 const sql = (kind: 'postgres' | 'mysql', strategy: SqlStrategy, start: Store['start']): Store => ({
@@ -64,6 +66,7 @@ export const STORES = {
     start: () => startMongo(),
     connect: ({ url }, { commandTimeout }) => ['mongodb', { url: url!, commandTimeout }],
     isSkipped: !HAS_MONGO,
+    ttlForSilence: 30_000, // the driver reconnects only after its monitor has timed out, which takes up to 7 s
     sharesLeaseRule: true,
   },
   sqlite: {

@@ -1,8 +1,10 @@
+import { AssertionError } from 'node:assert';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Lock } from '../../../lib/core/lock';
 
 /**
- * Polls `check` until it returns a truthy value, and resolves with that value. Also retries if `check` throws.
+ * Polls `check` until it returns a truthy value, and resolves with that value. Also retries if `check` throws,
+ * except after a failed assertion, so that a later attempt cannot hide a violation.
  * @throws Error after `timeout` ms
  */
 export async function until<T>(
@@ -17,6 +19,7 @@ export async function until<T>(
       const answer = await check();
       if (answer) return answer as Exclude<T, false | null | undefined>;
     } catch (error) {
+      if (isFailedAssertion(error)) throw error;
       cause = error;
     }
     if (performance.now() > start + timeout) {
@@ -28,10 +31,25 @@ export async function until<T>(
   }
 }
 
-/** Waits until a renewal has extended the lock's deadline. Rejects if the lock is lost. */
-export async function untilRenewed(lock: Pick<Lock, 'held' | 'remainingTime'>): Promise<void> {
+/** Checks whether Jest's `expect` or `node:assert` has thrown the error. */
+function isFailedAssertion(error: unknown): boolean {
+  if (typeof error !== 'object' || error === null) return false;
+  return 'matcherResult' in error || error instanceof AssertionError;
+}
+
+/** Waits until a renewal has extended the lock's deadline. If the lock is lost, rejects with the reason and its causes. */
+export async function untilRenewed(lock: Pick<Lock, 'held' | 'remainingTime' | 'signal'>): Promise<void> {
   const end = (): number => performance.now() + lock.remainingTime();
   const before = end();
   await until('a renewal, or a loss', () => !lock.held || end() > before + 1_000);
-  if (!lock.held) throw new Error('The lock was lost instead of renewed');
+  if (lock.held) return;
+
+  const reason: unknown = lock.signal.reason;
+  throw new Error(`The lock was lost instead of renewed: ${describeWithCauses(reason)}`, { cause: reason });
+}
+
+/** Describes an error and its causes, one in each line, because the summary of the failures shows only the message. */
+function describeWithCauses(error: unknown): string {
+  const cause = (error as Error | undefined)?.cause;
+  return cause === undefined ? String(error) : `${String(error)}\nCaused by ${describeWithCauses(cause)}`;
 }
