@@ -53,7 +53,7 @@ async function measure(bench, pool, { bursts, ...params }) {
   const end = now() + bench.plan.roundMs;
   const gatherings = [];
   const results = [];
-  let stuck = false;
+  let stuck;
   do {
     const limits = { until: bursts ? 0 : end, giveUpAt: (bursts ? now() : end) + bench.plan.patienceMs };
     const answers = await pool.call('contend', { ...params, ...limits });
