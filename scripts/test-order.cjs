@@ -2,11 +2,12 @@ const { default: Sequencer } = require('@jest/test-sequencer');
 
 /** Matches the slowest test files, in the order in which they start. Most of them spend their time waiting. */
 const SLOW = [
-  /\/(more-seeds|simulation|nest\/schedule|nest\/types|hung-tests)\.test/,
+  /\/(more-seeds|simulation|package\/clone|package\/readme|nest\/schedule|nest\/types|hung-tests)\.test/,
   /\/test\/(package|sample)\/|\/packed\.test/,
   /\/(conformance|faults)(-\w+)?\.test/,
   /\/test\/(tools\/chaos|compat|cli|simulation|backends\/all)\/|\/earlier-\w+\.test/,
   /\/test\/backends\/(redis\/conformance|zookeeper(?!\/unit))\//,
+  /\/test\/backends\/(mongodb\/(access|cli|failover)|sql\/(long-sections|lost-messages|outage|stuck-row))\.test/,
 ];
 
 /**

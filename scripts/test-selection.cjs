@@ -1,5 +1,6 @@
 // Defines which test files each command runs. test/tools/test-selection.test.ts checks these lists.
 // The patterns avoid `\w`, because Jest on Windows would read its backslash as a path separator.
+const { availableParallelism } = require('node:os');
 
 /** Matches the tests that `npm test` runs. They need no build, and only the packages of `test/support/packages/main`. */
 const MAIN_TESTS = [
@@ -37,20 +38,34 @@ const RELEASE_TESTS = [
   'test/package/(editor|nest-10|nest-11|other-versions|with-drivers)\\.test',
   'test/backends/[a-z]+/packed\\.test',
   'test/backends/zookeeper/interop/',
-  'test/sample/(browser|copy|demo|ledger|loading)\\.test',
+  // The guides' examples, the sample app, publishing and the test tools. Each change still compiles all examples.
+  'test/docs/(?!(blocks|claims|links|names|typeorm)\\.test)',
+  'test/package/(custom-backend|publish)\\.test',
+  'test/sample/',
+  'test/tools/(chaos/|developer-machine/|matrix/runner\\.test)',
   // Long runs with random faults or many locks.
-  'test/tools/chaos/(short-runs|broken-backends)\\.test',
-  'test/simulation/(more-seeds|conformance|replay)\\.test',
+  'test/simulation/(more-seeds|replay)\\.test',
   'test/backends/all/(leaders|memory-leaks|once|process-exit|replaced-promise|tickets)\\.test',
   'test/backends/zookeeper/(child-processes|load|long-queue|long-ticks|permit-queue|sockets|configuration/servers)\\.test',
   'test/backends/sql/large-table\\.test',
-  'test/tools/developer-machine/hung-tests\\.test',
   // Cases that have already passed on the same store, repeated with another driver, topology or ORM.
   'test/backends/redis/(conformance/(grace|ioredis5|node-redis)|configuration/.+-ioredis5|iovalkey)\\.test',
   'test/backends/sql/(postgres/pgbouncer-conformance|orms|transactions/(calls-.+|decorators))\\.test',
-  'test/docs/(backend-examples|timeouts/matrix)\\.test',
   // Earlier releases. Each change still runs the `earlier-releases` test of every store against the last release.
   'test/compat/(mixed-versions/(jobs|starvation)|types)\\.test',
+];
+
+/** Matches the tests that keep the cores busy. Beside these tests, the timers of the others would fire late. */
+const COMPUTING_TESTS = 'test/(package/|docs/blocks\\.test|compat/programs\\.test|simulation/)';
+
+/** The parts of `npm run test:ci` and `npm run test:all`, which run one after the other. Each test file is in one phase. */
+const PHASES = [
+  { name: 'tests that compute', pattern: COMPUTING_TESTS, maxWorkers: Math.min(7, 2 * availableParallelism()) },
+  {
+    name: 'tests that wait',
+    pattern: `^(?!.*${COMPUTING_TESTS})`,
+    maxWorkers: Math.min(9, 5 * availableParallelism()),
+  },
 ];
 
 /** Checks whether a path with forward slashes matches one of the patterns. */
@@ -69,4 +84,4 @@ function testsThatNeed(programs) {
   return programs.flatMap((program) => PROGRAM_TESTS[program].whole);
 }
 
-module.exports = { MAIN_TESTS, LINUX_TESTS, RELEASE_TESTS, matches, programsFor, testsThatNeed };
+module.exports = { MAIN_TESTS, LINUX_TESTS, RELEASE_TESTS, PHASES, matches, programsFor, testsThatNeed };

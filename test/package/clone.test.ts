@@ -4,6 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import manifest from '../../package.json';
+import { IS_CI_RUN } from '../support/tier';
 import { npm } from './npm';
 import { copyWorkingTree } from './working-tree';
 
@@ -20,13 +21,17 @@ beforeAll(async () => {
 
 afterAll(() => rm(folder, { recursive: true, force: true }));
 
-it('npm pack builds the package first, on this version of Node.js', async () => {
-  // Checks `engines` with --engine-strict, because a mismatch that npm only warns about makes Yarn fail.
-  await npm(['ci', '--engine-strict', '--ignore-scripts', '--dry-run'], repository);
-  await npm(['pack'], repository);
-  const { stdout } = await exec('tar', ['-tzf', `nestlock-${manifest.version}.tgz`], { cwd: repository });
-  expect(stdout.split('\n')).toContain('package/dist/index.js');
-});
+// The tests share one clone, and run in this order. `npm run test:ci` runs only the test of the demo.
+
+if (!IS_CI_RUN) {
+  it('npm pack builds the package first, on this version of Node.js', async () => {
+    // Checks `engines` with --engine-strict, because a mismatch that npm only warns about makes Yarn fail.
+    await npm(['ci', '--engine-strict', '--ignore-scripts', '--dry-run'], repository);
+    await npm(['pack'], repository);
+    const { stdout } = await exec('tar', ['-tzf', `nestlock-${manifest.version}.tgz`], { cwd: repository });
+    expect(stdout.split('\n')).toContain('package/dist/index.js');
+  });
+}
 
 it('the demo installs only the packages of the sample app and the manual', async () => {
   // Makes npm install the demo's packages from its cache, because downloading them again can hang on a busy machine.
@@ -47,18 +52,20 @@ async function expectJestToWork(): Promise<void> {
   expect(await readdir(join(repository, 'node_modules/@types/jest'))).toContain('index.d.ts');
 }
 
-it("the demo's packages do not replace Jest", expectJestToWork);
+if (!IS_CI_RUN) {
+  it("the demo's packages do not replace Jest", expectJestToWork);
 
-it.each(['install', 'ci'])("npm %s deletes none of the tests' packages, and keeps them linked", async (command) => {
-  const testPackages = await realpath(join(repository, 'test/node_modules'));
-  const filesBefore = await readdir(testPackages, { recursive: true });
-  await npm([command], repository);
-  expect(await readdir(testPackages, { recursive: true })).toHaveLength(filesBefore.length);
-  expect(await realpath(join(repository, 'node_modules/@nestjs/core'))).toBe(join(testPackages, '@nestjs/core'));
-});
+  it.each(['install', 'ci'])("npm %s deletes none of the tests' packages, and keeps them linked", async (command) => {
+    const testPackages = await realpath(join(repository, 'test/node_modules'));
+    const filesBefore = await readdir(testPackages, { recursive: true });
+    await npm([command], repository);
+    expect(await readdir(testPackages, { recursive: true })).toHaveLength(filesBefore.length);
+    expect(await realpath(join(repository, 'node_modules/@nestjs/core'))).toBe(join(testPackages, '@nestjs/core'));
+  });
 
-it("Jest runs with only the root's packages, as after npm ci in a new clone", async () => {
-  await rm(join(repository, 'test/node_modules'), { recursive: true });
-  await npm(['ci'], repository);
-  await expectJestToWork();
-});
+  it("Jest runs with only the root's packages, as after npm ci in a new clone", async () => {
+    await rm(join(repository, 'test/node_modules'), { recursive: true });
+    await npm(['ci'], repository);
+    await expectJestToWork();
+  });
+}

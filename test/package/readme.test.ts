@@ -4,6 +4,7 @@ import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { IS_CI_RUN } from '../support/tier';
 import { followQuickStart } from './quick-start';
 import { type Manager, ReaderProject, readerVariables } from './reader-project';
 import { followTutorial } from './tutorial';
@@ -26,18 +27,21 @@ afterAll(async () => {
   await rm(folder, { recursive: true, force: true });
 });
 
-it.concurrent.each<[string, Manager]>([
-  ['10', 'npm'],
-  ['12', 'pnpm'],
-])('the README and the tutorial work in a new project of Nest %s with %s', async (nest, manager) => {
-  const project = new ReaderProject(nest, manager, join(folder, `${manager}-${nest}`), variables);
-  await project.create();
+const projects: [nest: string, manager: Manager][] = [['12', 'pnpm']];
+if (!IS_CI_RUN) projects.push(['10', 'npm']);
 
-  try {
-    await followQuickStart(project);
-    await project.stopInstances();
-    await followTutorial(project);
-  } finally {
-    await project.stopInstances();
-  }
-});
+it.concurrent.each(projects)(
+  'the README and the tutorial work in a new project of Nest %s with %s',
+  async (nest, manager) => {
+    const project = new ReaderProject(nest, manager, join(folder, `${manager}-${nest}`), variables);
+    await project.create();
+
+    try {
+      await followQuickStart(project);
+      await project.stopInstances();
+      await followTutorial(project);
+    } finally {
+      await project.stopInstances();
+    }
+  },
+);

@@ -1,11 +1,13 @@
 // Checks the lists in scripts/test-selection.cjs, which decide what `npm test` and `.ci/run` leave out.
 import { execFileSync } from 'node:child_process';
+import { readFileSync } from 'node:fs';
 import { join, relative } from 'node:path';
 import { nonEmpty } from '../support/non-empty';
 import { MUTANTS } from './mutants/mutants';
 
-const { MAIN_TESTS, LINUX_TESTS, RELEASE_TESTS, matches, programsFor } = jest.requireActual<
+const { MAIN_TESTS, LINUX_TESTS, RELEASE_TESTS, PHASES, matches, programsFor } = jest.requireActual<
   Record<`${'MAIN' | 'LINUX' | 'RELEASE'}_TESTS`, string[]> & {
+    PHASES: { pattern: string }[];
     matches(this: void, patterns: string[], path: string): boolean;
     programsFor(this: void, files: string[]): string[];
   }
@@ -38,6 +40,23 @@ describe('npm run test:ci', () => {
       ({ suspects }) => suspects.length === 0 || suspects.some((file) => !ci.includes(`test/${file}`)),
     );
     expect(missed.map(({ name }) => name)).toEqual([]);
+  });
+
+  it('runs each file in exactly one phase', () => {
+    const inPhases = PHASES.flatMap(({ pattern }) => nonEmpty(listTests('ci', pattern), 'a test file'));
+    expect(inPhases.sort()).toEqual(ci);
+  });
+
+  it('runs the tests that the page of the guarantees cites, except five long ones', () => {
+    const page = readFileSync(join(root, 'docs/internals/guarantees.md'), 'utf8');
+    const cited = new Set(page.match(/test\/[\w/-]+\.test\.ts/g));
+    expect([...cited].filter((file) => !ci.includes(file)).sort()).toEqual([
+      'test/backends/all/once.test.ts',
+      'test/backends/all/tickets.test.ts',
+      'test/compat/mixed-versions/jobs.test.ts',
+      'test/package/nest-10.test.ts',
+      'test/package/nest-11.test.ts',
+    ]);
   });
 
   it.each([

@@ -12,6 +12,9 @@ const MODES = [
   ...(IS_MYSQL ? [] : ['ORACLE', 'SIMULTANEOUS_ASSIGNMENT,EMPTY_STRING_IS_NULL']),
 ];
 
+/** Some tests end with held locks, for which `close()` would wait. */
+const CLOSE_AT_ONCE = { shutdownTimeout: 0, warn: () => undefined };
+
 let server: Awaited<ReturnType<typeof startMariaDb>>;
 const services: LockService[] = [];
 
@@ -25,7 +28,7 @@ describe.each(MODES)('with the sql_mode %p', (mode) => {
 
   function service(strategy: 'lease' | 'transaction' = 'lease'): LockService {
     const backend = mysqlBackend({ url: server.url, strategy, commandTimeout: '1m' });
-    services.push(new LockService({ backend, prefix, ttl: '5m', waitTimeout: '5m' }));
+    services.push(new LockService({ backend, prefix, ttl: '5m', waitTimeout: '5m', ...CLOSE_AT_ONCE }));
     return services.at(-1)!;
   }
 

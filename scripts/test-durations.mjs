@@ -1,0 +1,36 @@
+// Shows where the time of a test run goes.
+import { cpus } from 'node:os';
+import { relative } from 'node:path';
+import { root } from './run.mjs';
+
+const SLOWEST_FILES = 20;
+
+/** Returns a function that gives the time since this call, and the CPU time that the machine has used meanwhile, both in ms. */
+export function startMeasuring() {
+  const start = performance.now();
+  const cpuAtStart = cpuTime();
+  return () => ({ duration: performance.now() - start, cpu: cpuTime() - cpuAtStart });
+}
+
+/** Returns the CPU time of all processes since the machine started, in ms. A process's own counters would miss the servers. */
+function cpuTime() {
+  return cpus().reduce((sum, { times }) => sum + times.user + times.nice + times.sys + times.irq, 0);
+}
+
+/** Prints the slowest of Jest's test files, and the measurements of the phases. */
+export function printDurations(phases, files) {
+  const durations = files.map(({ name, startTime, endTime }) => ({ name, duration: endTime - startTime }));
+  durations.sort((a, b) => b.duration - a.duration);
+
+  console.log(`\nThe ${SLOWEST_FILES} slowest test files:`);
+  for (const { name, duration } of durations.slice(0, SLOWEST_FILES)) {
+    console.log(`${seconds(duration).padStart(8)}  ${relative(root, name)}`);
+  }
+
+  console.log('\nThe phases:');
+  for (const { name, duration, cpu } of phases) {
+    console.log(`${seconds(duration).padStart(8)}  ${name}, with ${seconds(cpu)} of CPU time on this machine`);
+  }
+}
+
+const seconds = (ms) => `${Math.round(ms / 1_000)} s`;
