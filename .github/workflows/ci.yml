@@ -13,7 +13,19 @@ concurrency:
   cancel-in-progress: ${{ github.event_name == 'pull_request' }}
 
 jobs:
-  check:
+  static-checks:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 20
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - uses: actions/setup-node@v5
+        with:
+          node-version: 20
+      - run: .ci/run --static
+
+  tests:
     runs-on: ubuntu-24.04
     timeout-minutes: 60
     steps:
@@ -26,4 +38,4 @@ jobs:
       - uses: mamba-org/setup-micromamba@v3
         with:
           init-shell: none # the tests only need the program in PATH
-      - run: sudo --preserve-env env "PATH=$PATH" .ci/run # the partition and mount tests need root
+      - run: sudo --preserve-env env "PATH=$PATH" .ci/run --tests # the partition and mount tests need root

@@ -27,6 +27,23 @@ jobs:
   matrix:
     runs-on: ubuntu-24.04
     timeout-minutes: 90
+    strategy:
+      fail-fast: false
+      matrix:
+        row: # the rows of test/tools/matrix/rows.ts
+          - ci
+          - oldest
+          - oldest-valkey
+          - mongodb-5
+          - mongodb-6
+          - newest
+          - latest
+          - latest-valkey
+          - orms
+          - failover
+          - rabbitmq
+          - git
+          - windows
     steps:
       - uses: actions/checkout@v5
         with:
@@ -37,8 +54,9 @@ jobs:
       - uses: mamba-org/setup-micromamba@v3
         with:
           init-shell: none # the tests only need the program in PATH
-      - run: npm run test:matrix
+      - run: npm run test:matrix -- "$ROW"
         env:
+          ROW: ${{ matrix.row }}
           CFLAGS: -O0 # compiles the native drivers faster
           CXXFLAGS: -O0
           JOBS: max
