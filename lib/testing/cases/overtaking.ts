@@ -5,47 +5,60 @@ import type { ObservedClaim } from './observed-claim';
 
 const MAX_ATTEMPTS = 3;
 
+/** @internal A waiting exclusive claim, and a shared claim that was sent after it. */
+export interface WriterAndReader {
+  readonly writer: ObservedClaim;
+  readonly reader: ObservedClaim;
+  /** Resolves with the time from the writer's request to the reader's result, in ms. */
+  readonly readerSettledAfter: Promise<number>;
+}
+
 /**
- * @internal Runs a scenario that resolves with `false` if a shared claim has overtaken a waiting exclusive claim.
- * A store may drop a waiter during a stall, so such a run is repeated if it took longer than the TTL. One of three
+ * @internal Runs a scenario that resolves with its claims if the reader has overtaken the writer. A store may drop a
+ * waiter during a stall, so the scenario is repeated if the writer had waited for longer than the TTL. One of three
  * runs must keep the order. An error of the scenario, such as a second holder, fails the case at once.
- *
- * @param backend - the backend whose clock measures the runs
  */
 export async function expectNoOvertaking(
   t: CaseContext,
-  backend: LockBackend,
-  scenario: () => Promise<boolean>,
+  scenario: () => Promise<WriterAndReader | undefined>,
 ): Promise<void> {
   for (let attempt = 1; attempt <= MAX_ATTEMPTS; attempt++) {
-    const since = t.now(backend);
-    if (await scenario()) return;
+    const overtaking = await scenario();
+    if (!overtaking) return;
 
-    const mayHaveStalled = t.now(backend) - since > t.ttl;
+    const mayHaveStalled = (await overtaking.readerSettledAfter) > t.ttl;
     if (!mayHaveStalled) break;
   }
   assert.fail('expected a waiting exclusive claim to hold back a later shared claim');
 }
 
 /**
- * @internal Sends shared claims one after the other, and returns the first claim that is not refused.
+ * @internal Queues an exclusive claim, and then sends shared claims until one is not refused.
  *
- * @param waiting - the backend of the last claim, which waits
- * @param notWaiting - the backends of the earlier claims, which do not wait
+ * @param readers - the backend of the last shared claim, which waits
+ * @param notWaiting - the backends of the earlier shared claims, which do not wait
  */
-export async function sendReaders(
+export async function sendWriterAndReader(
   t: CaseContext,
-  waiting: LockBackend,
+  writers: LockBackend,
+  readers: LockBackend,
   notWaiting: readonly LockBackend[] = [],
-): Promise<ObservedClaim> {
-  for (const backend of notWaiting) {
+): Promise<WriterAndReader> {
+  const since = t.now(writers);
+  const writer = await t.enqueue(writers);
+  const reader = (await firstNotRefused(t, notWaiting)) ?? t.claim(readers, { mode: 'shared' });
+  const readerSettledAfter = t.background(reader.result.then(() => t.now(writers) - since));
+
+  await t.until(() => reader.contended > 0 || reader.isSettled, `contended() to be called for ${reader}`);
+  await t.expectPending(writer);
+  return { writer, reader, readerSettledAfter };
+}
+
+async function firstNotRefused(t: CaseContext, backends: readonly LockBackend[]): Promise<ObservedClaim | undefined> {
+  for (const backend of backends) {
     const claim = t.claim(backend, { mode: 'shared', wait: false });
     const grant = await t.settle(claim.result, 'a claim that does not wait');
     if (grant !== null) return claim;
   }
-
-  const claim = t.claim(waiting, { mode: 'shared' });
-  await t.until(() => claim.contended > 0 || claim.isSettled, `contended() to be called for ${claim}`);
-  await t.harness.advance(t.ttl / 10);
-  return claim;
+  return undefined;
 }

@@ -62,7 +62,10 @@ export const tokenCases: readonly CaseDefinition[] = [
         for (let pauses = 0; pauses < i; pauses++) await t.pause();
         const reason = new Error('cancelled');
         claim.abort(reason);
-        const abandoned = await t.settle(claim.result.catch((error: unknown) => assert.equal(error, reason)));
+        const expectReason = (error: unknown): void => {
+          assert.equal(error, reason, `expected an aborted claim to reject with signal.reason, got ${String(error)}`);
+        };
+        const abandoned = await t.settle(claim.result.catch(expectReason));
         if (abandoned) {
           grants.push(abandoned);
           await t.release(abandoned);

@@ -86,6 +86,38 @@ describe('the order of a reader and a writer', () => {
     test('fails if a reader overtakes once without a stall', async () => {
       await expect(run(name, overtaking({ count: 1, stall: 0 }).change)).rejects.toThrow(WRONG_ORDER);
     });
+
+    test('fails if a reader overtakes once, and only the rest of the run is slow', async () => {
+      const slowReleases = wrap((_, clock) => ({
+        grant: (inner) => ({ release: (outcome) => inner.release(outcome).finally(() => clock.stall(STALL)) }),
+      }));
+      const { change } = overtaking({ count: 1, stall: 0 });
+      const running = run(name, (store, clock) => slowReleases(change(store, clock), clock));
+      await expect(running).rejects.toThrow(WRONG_ORDER);
+    });
+
+    test('fails if the waiting writer is granted once beside the holder, when the reader arrives', async () => {
+      const change = overriding((store) => {
+        let grantWriter: (() => void) | undefined;
+        return {
+          acquire(claim) {
+            if (claim.mode === 'shared' && claim.wait) grantWriter?.();
+            if (claim.mode === 'shared' || !claim.wait || grantWriter) return store.acquire(claim);
+
+            // Keeps the writer's place in the queue, so that the backend has no other fault.
+            const queued = store.acquire(claim);
+            return new Promise((resolve, reject) => {
+              queued.catch(reject);
+              grantWriter = () => {
+                grantWriter = () => undefined;
+                resolve(store.acquire(unchecked(claim)));
+              };
+            });
+          },
+        };
+      });
+      await expect(run(name, change)).rejects.toThrow(/exclusive claim .* to be pending, but it was granted/);
+    });
   });
 
   test.each([

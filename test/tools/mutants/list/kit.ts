@@ -21,6 +21,14 @@ export const kit: readonly Mutant[] = [
     suspects,
   },
   {
+    name: 'kit-excuses-early-writer',
+    breaks: 'The kit rejects a waiting writer that is granted beside the holder.',
+    file: 'testing/cases/overtaking.ts',
+    from: 'await t.expectPending(writer);',
+    to: 'await t.harness.advance(t.ttl / 10);',
+    suspects,
+  },
+  {
     name: 'kit-excuses-overtaking-without-stall',
     breaks: 'The kit repeats a run with the wrong order only after a stall.',
     file: 'testing/cases/overtaking.ts',
@@ -32,8 +40,8 @@ export const kit: readonly Mutant[] = [
     name: 'kit-excuses-constant-overtaking',
     breaks: 'The kit requires the right order in one of three runs.',
     file: 'testing/cases/overtaking.ts',
-    from: 'if (await scenario()) return;',
-    to: 'if ((await scenario()) || attempt === MAX_ATTEMPTS) return;',
+    from: 'if (!overtaking) return;',
+    to: 'if (!overtaking || attempt === MAX_ATTEMPTS) return;',
     suspects,
   },
   {
