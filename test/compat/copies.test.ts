@@ -26,14 +26,17 @@ it('a single copy works, without a warning', async () => {
 describe.each(['the present version', 'the release'])('if %s provides LockModule', (provider) => {
   const bootWith = (file: string) => (provider === 'the release' ? boot(file, SOURCES) : boot(SOURCES, file));
 
-  it.each(['0.3.0', '0.4.0', '0.4.1', '0.4.2'])('a job runs once per tick on two instances, with %s', async (released) => {
-    const release = releases.find(({ name }) => name === released)!;
-    const file = await realpath((await entriesOf(release, 'default')).get('nestlock')!);
-    const copies = provider === 'the release' ? [file, SOURCES] : [SOURCES, file];
-    const report = await reportOf<JobReport>(spawnScript(join(__dirname, 'copies-job.fixture.ts'), copies));
-    expect(report.errors).toEqual([]);
-    expect(new Set(report.ticks).size).toBe(3);
-  });
+  it.each(['0.3.0', '0.4.0', '0.4.1', '0.4.2'])(
+    'a job runs once per tick on two instances, with %s',
+    async (released) => {
+      const release = releases.find(({ name }) => name === released)!;
+      const file = await realpath((await entriesOf(release, 'default')).get('nestlock')!);
+      const copies = provider === 'the release' ? [file, SOURCES] : [SOURCES, file];
+      const report = await reportOf<JobReport>(spawnScript(join(__dirname, 'copies-job.fixture.ts'), copies));
+      expect(report.errors).toEqual([]);
+      expect(new Set(report.ticks).size).toBe(3);
+    },
+  );
 
   for (const release of releases) {
     const entry = async () => realpath((await entriesOf(release, 'default')).get('nestlock')!);
