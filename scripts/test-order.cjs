@@ -4,11 +4,14 @@ const { default: Sequencer } = require('@jest/test-sequencer');
 const SLOW = [
   /\/(more-seeds|simulation|package\/clone|package\/readme|nest\/schedule|nest\/types|hung-tests)\.test/,
   /\/test\/(package|sample)\/|\/packed\.test/,
+  /\/(mongodb\/failover|zookeeper\/(closing|ensemble)|lost-messages|sentinel|sql\/(long-sections|outage|stuck-row))\.test/,
   /\/(conformance|faults)(-\w+)?\.test/,
   /\/test\/(tools\/chaos|compat|cli|simulation|backends\/all)\/|\/earlier-\w+\.test/,
   /\/test\/backends\/(redis\/conformance|zookeeper(?!\/unit))\//,
-  /\/test\/backends\/(mongodb\/(access|cli|failover)|sql\/(long-sections|lost-messages|outage|stuck-row))\.test/,
 ];
+
+/** Matches the files that start servers. The others are short and need only CPU time, so they can fill the end of the run. */
+const startsServers = ({ path }) => /\/test\/(backends|docs)\/(?!.*\/unit\/)/.test(path);
 
 /**
  * Matches the memory leak test, which must run first, in a new Jest worker. The test forces about 100 garbage collections, and each takes
@@ -22,7 +25,8 @@ module.exports = class extends Sequencer {
     const rank = ({ path }) => SLOW.findIndex((pattern) => pattern.test(path));
     const sorted = [...super.sort(tests)];
     const slow = sorted.filter((test) => rank(test) >= 0).sort((a, b) => rank(a) - rank(b));
-    const others = sorted.filter((test) => rank(test) < 0);
+    const notSlow = sorted.filter((test) => rank(test) < 0);
+    const others = [...notSlow.filter(startsServers), ...notSlow.filter((test) => !startsServers(test))];
     const placed = [
       ...slow.map((test, i) => ({ test, at: i / slow.length / 2 })),
       ...others.map((test, i) => ({ test, at: i / others.length })),

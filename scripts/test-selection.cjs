@@ -42,7 +42,7 @@ const RELEASE_TESTS = [
   'test/docs/(?!(blocks|claims|links|names|typeorm)\\.test)',
   'test/package/(custom-backend|publish)\\.test',
   'test/sample/',
-  'test/tools/(chaos/|developer-machine/|matrix/runner\\.test)',
+  'test/tools/(chaos/|developer-machine/|matrix/runner\\.test|mutants/working-copy\\.test)',
   // Long runs with random faults or many locks.
   'test/simulation/(more-seeds|replay)\\.test',
   'test/backends/all/(leaders|memory-leaks|once|process-exit|replaced-promise|tickets)\\.test',
