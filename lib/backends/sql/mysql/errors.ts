@@ -5,6 +5,8 @@ import { codeOf, type Fault } from '../database/failures';
 export const Code = {
   lockWaitTimeout: 1205,
   deadlock: 1213,
+  changedSinceSnapshot: 1020,
+  unknownVariable: 1193,
   noSuchSavepoint: 1305,
   duplicateKey: 1062,
   syntax: 1064,
@@ -17,7 +19,7 @@ export const Code = {
  */
 const FAULTS: Readonly<Record<string | number, Fault>> = {
   [Code.deadlock]: 'conflict',
-  1020: 'conflict', // the row has changed since the snapshot
+  [Code.changedSinceSnapshot]: 'conflict',
   [Code.noSuchSavepoint]: 'conflict', // a deadlock has rolled back the transaction, including an ORM's savepoint
   1412: 'conflict', // the table was altered since the snapshot
   3101: 'conflict', // another member of a replication group committed first

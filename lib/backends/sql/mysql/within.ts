@@ -15,6 +15,13 @@ const SAVEPOINT = 'nestlock_within';
 const RELEASE = `RELEASE SAVEPOINT ${SAVEPOINT}`;
 
 /**
+ * With MariaDB's `innodb_snapshot_isolation`, locking a row that is newer than the snapshot rolls back the transaction,
+ * and the row of a new key is always newer. This prefix turns the check off for one statement, since `#lockRows`
+ * detects a stale snapshot itself. MariaDB executes the comment, while ORMs and proxies still see a SELECT or UPDATE.
+ */
+const WITHOUT_SNAPSHOT_CHECK = '/*M! SET STATEMENT innodb_snapshot_isolation = OFF FOR */ ';
+
+/**
  * Locks the rows one by one. If one fails, the earlier rows stay locked, since InnoDB releases locks only when the
  * transaction ends.
  */
@@ -24,6 +31,8 @@ export class MysqlWithin implements WithinStatements {
    * Prisma prepares all statements.
    */
   #canUseSavepoints = true;
+  /** Whether the application's sessions use `innodb_snapshot_isolation`. Read by the first call. */
+  #hasSnapshotIsolation: boolean | undefined;
 
   constructor(
     private readonly names: { readonly table: string },
@@ -40,6 +49,7 @@ export class MysqlWithin implements WithinStatements {
     options: WithinWait,
     runOutside: Statements,
   ): Promise<WithinAnswer> {
+    this.#hasSnapshotIsolation ??= await hasSnapshotIsolation(run);
     const hasSavepoint = await this.#setSavepoint(run);
     try {
       const answer = await this.#lockRows(run, rows, options);
@@ -48,6 +58,10 @@ export class MysqlWithin implements WithinStatements {
       const isCommitted = typeof answer === 'bigint' && (await this.#isCommitted(runOutside, rows[0]!, answer));
       return isCommitted ? 'outside' : answer;
     } catch (error) {
+      // The setting can change while the process runs, for example with an upgrade or a failover.
+      if (hasCode(error, Code.changedSinceSnapshot)) this.#hasSnapshotIsolation = true;
+      if (hasCode(error, Code.unknownVariable)) this.#hasSnapshotIsolation = false;
+
       const fault = diagnoseMysql(error);
       if (fault === 'conflict') return fault;
       if (fault !== 'locked' && fault !== 'cancelled') throw error;
@@ -91,12 +105,13 @@ export class MysqlWithin implements WithinStatements {
 
   async #lockRows(run: Statements, rows: readonly WithinRow[], { id, wait }: WithinWait): Promise<WithinAnswer> {
     const { table } = this.names;
+    const prefix = this.#hasSnapshotIsolation ? WITHOUT_SNAPSHOT_CHECK : '';
     // SKIP LOCKED would lock the gap after the row, which blocks inserts there, so use NOWAIT.
     const how = wait === 0 ? 'FOR UPDATE NOWAIT' : 'FOR UPDATE';
     const locked: Result['rows'][number][] = [];
     for (const { name, version } of rows) {
       const [row] = await run(sql`
-        SELECT '${id}' AS id, \`key\` AS name, fence, version -- cancel() finds the statement by its id
+        ${prefix}SELECT '${id}' AS id, \`key\` AS name, fence, version -- cancel() finds the statement by its id
         FROM ${table}
         WHERE \`key\` = ${inHex(name)}
         ${how}
@@ -126,9 +141,14 @@ export class MysqlWithin implements WithinStatements {
     const now = BigInt(seen.get('')!);
     const nextTokens = locked.map(({ fence }) => BigInt(textOf(fence)) + 2n);
     const fence = nextTokens.reduce((greatest, token) => (greatest > token ? greatest : token), now);
-    await run(`UPDATE ${indexed} SET fence = ${fence}, used_at = ${NOW} ${where}`);
+    await run(`${prefix}UPDATE ${indexed} SET fence = ${fence}, used_at = ${NOW} ${where}`);
     return fence;
   }
+}
+
+async function hasSnapshotIsolation(run: Statements): Promise<boolean> {
+  const [variable] = await run("SHOW VARIABLES LIKE 'innodb_snapshot_isolation'");
+  return Object.values(variable ?? {}).includes('ON'); // ignores the column names, which some clients convert
 }
 
 /** Checks, without a savepoint, whether a lock wait timeout has rolled back the whole transaction. */
