@@ -49,6 +49,9 @@ const MYSQL_FAULTS: Suite = { uses: ['MySQL', 'mysql2'], files: sqlFaults('mysql
 const bothDatabases = (file: string): Suite => ({ uses: ['PostgreSQL', 'pg', 'MySQL', 'mysql2'], files: [file] });
 const SQL = [POSTGRES, MYSQL_CONFORMANCE, MYSQL_FAULTS];
 const SQL_POOLS = bothDatabases('backends/sql/application-pool');
+const LATE_STATEMENTS = ['outcome', 'property', 'slow'].map((name) =>
+  bothDatabases(`backends/sql/late-statements/${name}`),
+);
 
 const MONGODB: Suite = {
   uses: ['MongoDB', 'mongodb'],
@@ -110,6 +113,7 @@ export const ROWS: readonly Row[] = [
       redisClients('Redis'),
       ...SQL,
       SQL_POOLS,
+      bothDatabases('backends/sql/late-statements/outcome'),
       SHARED_LEASES,
       MONGODB,
       MONGODB_FAILOVER,
@@ -166,6 +170,7 @@ export const ROWS: readonly Row[] = [
       redisClients('Redis'),
       ...SQL,
       SQL_POOLS,
+      ...LATE_STATEMENTS,
       ...['backends/sql/write-stall', 'backends/sql/driver-members'].map(bothDatabases),
       sqlite('node:sqlite'),
     ],
@@ -189,6 +194,9 @@ export const ROWS: readonly Row[] = [
     suites: [
       'backends/sql/orms',
       'backends/sql/within',
+      'backends/sql/late-statements/property',
+      'backends/sql/mysql/implicit-commits',
+      'backends/sql/transactions/failed-statement',
       'backends/sql/transactions/decorators',
       'backends/sql/configuration/typeorm',
     ].map(bothDatabases),

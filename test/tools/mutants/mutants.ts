@@ -9,6 +9,7 @@ import { sqliteAndCli } from './list/sqlite-and-cli';
 import { redis } from './list/redis';
 import { simulated } from './list/simulated';
 import { sql } from './list/sql';
+import { transactions } from './list/transactions';
 import { zookeeper } from './list/zookeeper';
 import type { Mutant } from './mutant';
 
@@ -18,6 +19,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...jobs,
   ...redis,
   ...sql,
+  ...transactions,
   ...mongodb,
   ...zookeeper,
   ...latency,

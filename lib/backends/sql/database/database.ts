@@ -34,8 +34,6 @@ export abstract class Connection<Client extends DriverConnection = DriverConnect
     client.on('end', this.#fail);
   }
 
-  /** Matches statements that end a transaction, other than COMMIT and ROLLBACK. */
-  readonly implicitCommits?: RegExp;
   /** Returns the client as `transactionOf` hands it to users: with the driver's callback API or its promise API. */
   abstract asGiven(client: Client): unknown;
   /**

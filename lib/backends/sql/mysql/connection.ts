@@ -3,15 +3,8 @@ import { Connection, type StatementDetails } from '../database/database';
 import { isPromisePool, type MysqlConnectionOfPool, type MysqlPool } from './client';
 import { type MysqlResult, send } from './statement';
 
-/**
- * Matches the common statements that commit implicitly: https://dev.mysql.com/doc/refman/8.4/en/implicit-commit.html
- */
-const IMPLICIT_COMMITS =
-  /^\s*(?:(?:alter|rename|truncate|lock\s+tables?|create(?!\s+(?:or\s+replace\s+)?temporary)|drop(?!\s+(?:temporary|prepare)))\s|set\s+(?:session\s+|@@(?:session\.)?)?autocommit\s*:?=\s*(?:1|on|true)\b)/i;
-
 export class MysqlConnection extends Connection<MysqlConnectionOfPool> {
-  override readonly implicitCommits = IMPLICIT_COMMITS;
-  /** The `reject` functions of running statements. Called on discard, because the driver would never call back. */
+  /** The `reject` functions of running statements. Called on discard, because the driver may never call back. */
   readonly #running = new Set<(cause: Error) => void>();
 
   /**
@@ -60,12 +53,28 @@ export class MysqlConnection extends Connection<MysqlConnectionOfPool> {
 
   protected giveBack(isBroken: boolean): void {
     if (isBroken) {
-      this.client.destroy();
-      this.stream?.destroy?.(); // `client.destroy` only half-closes the socket, which a waiting server does not notice
-      for (const reject of this.#running) reject(new Error('The connection was closed'));
+      this.#close();
+      return;
     }
+
     this.stream?.unref?.(); // idle connections do not keep the process alive
     this.client.release();
+  }
+
+  #close(): void {
+    const cause = new Error('The connection was closed');
+    const mayRunUserStatement = this.session !== undefined && this.isBusy;
+    if (mayRunUserStatement && this.stream?.destroy) {
+      // After `client.destroy`, the driver never calls back. After the loss of its socket, the driver rejects all
+      // statements, and removes the connection from its pool.
+      this.break(cause);
+    } else {
+      this.client.destroy();
+      this.stream?.destroy?.(); // `client.destroy` only half-closes the socket, which a waiting server does not notice
+      this.client.release();
+    }
+
+    for (const reject of this.#running) reject(cause);
   }
 
   protected get stream(): Partial<Socket> | undefined {

@@ -1,4 +1,6 @@
 import { LockConfigError, LockLostError } from '../../../core/errors';
+import { defer, isMysql2 } from './defer';
+import type { LateStatements } from './late-statements';
 
 /**
  * If the critical section or an ORM begins a transaction inside the lock's transaction, this savepoint is set instead.
@@ -28,17 +30,26 @@ const TRANSACTION_CONTROL =
 /** The driver methods that accept a statement, as a string or in the property `text` or `sql` of an object. */
 const METHODS: readonly unknown[] = ['query', 'execute', 'prepare'];
 
+/** The state of the lock's transaction, as far as the wrapper needs it. */
+export interface SectionState {
+  readonly late: LateStatements;
+  /** Returns whether the transaction has ended, so that the statement must be rejected. May throw LockLostError. */
+  isOver(): boolean;
+  /** Called when a statement is rejected for that reason. */
+  onRejected(sql: string): void;
+}
+
 /**
  * Wraps the driver's connection for a critical section. The wrapper rejects statements that would end the lock's
  * transaction before they are sent, and turns a nested transaction, such as an ORM's, into a savepoint.
+ * While the lock's transaction is ending, the wrapper defers statements.
  *
  * @param implicit - matches statements that end a transaction implicitly, such as DDL in MySQL
- * @param isOver - returns whether another critical section may be using the connection by now. May throw LockLostError
  */
 export function sectionClient<Client extends object>(
   client: Client,
   implicit: RegExp | undefined,
-  isOver: () => boolean,
+  { late, isOver, onRejected }: SectionState,
 ): Client {
   let isNested = false;
 
@@ -48,7 +59,10 @@ export function sectionClient<Client extends object>(
    * @throws LockConfigError
    */
   function allowed(sql: string): string {
-    if (isOver()) throw new LockConfigError(SECTION_ENDED);
+    if (isOver()) {
+      onRejected(sql);
+      throw new LockConfigError(SECTION_ENDED);
+    }
 
     const word = PLAIN.exec(sql)?.[1]!.toLowerCase();
     const isBegin = word === 'begin' || word === 'start';
@@ -72,7 +86,9 @@ export function sectionClient<Client extends object>(
 
       return (given: unknown, ...rest: unknown[]): unknown => {
         try {
-          return value.call(target, mapSql(given, allowed), ...rest);
+          const args = [mapSql(given, allowed), ...rest];
+          const call = (values: readonly unknown[]): unknown => value.apply(target, values);
+          return late.isDeferring ? defer(late, { client: target, args, call }) : call(args);
         } catch (error) {
           const callback = rest.at(-1);
           const isOurs = error instanceof LockConfigError || error instanceof LockLostError;
@@ -82,7 +98,7 @@ export function sectionClient<Client extends object>(
             process.nextTick(callback, error);
             return undefined;
           }
-          if ('promise' in target) throw error; // mysql2's callback API, whose callers expect no promise
+          if (isMysql2(target)) throw error;
           return Promise.reject(error);
         }
       };

@@ -7,12 +7,11 @@ import type { Lock } from '../../../core/lock';
 import { messageOf, unavailable } from '../../kit/unavailable';
 import { withTimeout } from '../../kit/requests';
 import type { RowClaim } from '../../kit/row-names';
-import { poolBehind } from '../database/data-source';
 import type { Connection } from '../database/database';
 import { StaleVersionError } from '../within/update-versioned';
 import type { Connections } from './connections';
-import { sectionClient } from './section-client';
-import type { CommitAnswer, TransactionContext, TransactionId } from './statements';
+import { SectionConnection, type TransactionEnd } from './section-connection';
+import type { CommitAnswer, Ending, TransactionContext, TransactionId } from './statements';
 
 /** How long a ping may take before the transaction is inspected from another connection, as a fraction of the ttl. */
 const PING_FRACTION = 1 / 10;
@@ -27,7 +26,7 @@ export interface TransactionGrantInit {
   readonly sentAt: number;
   /** The fencing token, or `undefined` for the strategy `'optimistic'`. */
   readonly fence?: bigint;
-  commit(): Promise<CommitAnswer>;
+  commit(ending: Ending): Promise<CommitAnswer>;
   /** Called when the lock is lost or released. May be called twice if a lost lock is then released. */
   onEnd?(): void;
   /** Called if the critical section has returned, or is retried, without having asked for its transaction. */
@@ -50,9 +49,8 @@ export class TransactionGrant implements Grant {
   lock: Lock | undefined;
   /** TypeORM's managers for this transaction, by DataSource. */
   readonly managers = new Map<object, unknown>();
-  #client: object | undefined;
+  readonly #section: SectionConnection;
   #givenClient: unknown;
-  #hasReturnedConnection = false;
   /**
    * Whether a multi-key call was cancelled while it waited for a further key. If so, the connection is not reused,
    * since the server may receive the cancel request late and cancel the next statement instead.
@@ -62,6 +60,7 @@ export class TransactionGrant implements Grant {
   constructor(private readonly init: TransactionGrantInit) {
     this.validUntil = provableUntil(init.sentAt, init.claim.ttl);
     this.connection = init.connection;
+    this.#section = new SectionConnection(init, () => this.#lostError);
     this.#deadline = new Alarm(init.context.clock).unref();
     this.connection.whenLost((cause) => this.#lose(cause));
     this.#endAt(this.validUntil);
@@ -85,13 +84,7 @@ export class TransactionGrant implements Grant {
 
   /** The driver's connection, wrapped so that the critical section cannot end the transaction. */
   get client(): object {
-    if (!this.#client) {
-      const { client, implicitCommits } = this.connection;
-      this.#client = sectionClient(client, implicitCommits, () => this.#isOver);
-      // Emit the event here, so that the pool's listeners run in the critical section's async context.
-      this.#announce('acquire');
-    }
-    return this.#client;
+    return this.#section.client;
   }
 
   /**
@@ -144,19 +137,9 @@ export class TransactionGrant implements Grant {
     return this.lock?.signal.reason as LockLostError | undefined;
   }
 
-  /**
-   * Whether the connection was returned to the pool or discarded.
-   *
-   * @throws LockLostError if the lock is lost and the connection failed
-   */
-  get #isOver(): boolean {
-    if (this.connection.failure && this.#lostError) throw this.#lostError;
-    return this.#hasReturnedConnection;
-  }
-
   #lose(cause: Error): void {
     const { connections, connection, onEnd } = this.init;
-    if (!this.#hasReturnedConnection) {
+    if (!this.#section.isOver) {
       // Keep the connection until the lock is released.
       // If it were discarded now, the critical section's queries would hang in mysql2.
       connections.writeOff(connection);
@@ -235,7 +218,7 @@ export class TransactionGrant implements Grant {
   release(outcome: Outcome): Promise<ReleaseAnswer> {
     this.#deadline.stop();
 
-    const isUnused = !this.#client && ('ok' in outcome || this.#isConflict(outcome.error));
+    const isUnused = !this.#section.isUsed && ('ok' in outcome || this.#isConflict(outcome.error));
     if (isUnused) this.init.onUnused?.();
 
     this.#released ??= 'ok' in outcome ? this.#commit() : this.#fail(outcome.error);
@@ -243,18 +226,20 @@ export class TransactionGrant implements Grant {
   }
 
   async #commit(): Promise<ReleaseAnswer> {
-    const { context, claim, commit } = this.init;
+    const { context, id, claim, commit } = this.init;
+    const { late } = this.#section;
     if (this.connection.failure) {
-      this.#returnConnection(false);
+      this.#discardConnection();
       return 'lost';
     }
 
+    late.isDeferring = true;
     let answer: CommitAnswer;
     try {
-      answer = await withTimeout(context, commit(), Math.max(claim.ttl, context.commandTimeout));
+      answer = await withTimeout(context, commit({ id, late }), Math.max(claim.ttl, context.commandTimeout));
     } catch (error) {
       if (!context.dialect.isRefusal(error)) {
-        this.#returnConnection(false);
+        this.#discardConnection();
         throw unknownOutcome(error);
       }
       await this.#rollBack();
@@ -263,7 +248,7 @@ export class TransactionGrant implements Grant {
     }
 
     if (answer === 'committed') {
-      this.#returnConnection(true);
+      await this.#releaseConnection('committed');
       return 'released';
     }
 
@@ -289,34 +274,37 @@ export class TransactionGrant implements Grant {
   async #rollBack(canReuse = true): Promise<void> {
     const { context, id } = this.init;
     const { database, statements } = context;
+    const { late } = this.#section;
     try {
       if (this.#pinging) await withTimeout(context, this.#pinging);
-      if (this.connection.failure ?? this.connection.isBusy) {
-        throw new Error('A statement of the critical section is running');
+      // Late statements exist here only after a failed commit, whose error pg reports while it is still busy.
+      const isRunning = this.connection.isBusy && late.isEmpty;
+      if (this.connection.failure ?? isRunning) throw new Error('A statement of the critical section is running');
+
+      if (!canReuse) {
+        this.#discardConnection();
+        return;
       }
 
-      if (canReuse) await withTimeout(context, statements.rollback(this.connection));
-      this.#returnConnection(canReuse);
+      late.isDeferring = true;
+      await withTimeout(context, statements.rollback(this.connection));
+      await this.#releaseConnection('rolledBack');
     } catch {
       await withTimeout(context, statements.kill(database, id)).catch(() => undefined);
-      this.#returnConnection(false);
+      this.#discardConnection();
     }
   }
 
-  #returnConnection(canReuse: boolean): void {
-    if (this.#hasReturnedConnection) return;
-    this.#hasReturnedConnection = true;
-
-    const { connections, connection, onEnd } = this.init;
-    if (canReuse && this.#client) this.#announce('release');
-    if (canReuse && !this.isCancelled) connections.release(connection);
-    else connections.discard(connection);
-    onEnd?.();
+  /** Passes the connection on to the next lock, after the transaction has ended. */
+  async #releaseConnection(end: TransactionEnd): Promise<void> {
+    const releasing = this.#section.release(end, !this.isCancelled);
+    this.init.onEnd?.();
+    await releasing;
   }
 
-  #announce(event: 'acquire' | 'release'): void {
-    const application = this.pool && poolBehind(this.pool);
-    if (application) this.connection.announce(event, application);
+  #discardConnection(): void {
+    this.#section.discard();
+    this.init.onEnd?.();
   }
 
   /** Checks whether the error calls for a retry of the critical section. Only the strategy `'optimistic'` retries. */

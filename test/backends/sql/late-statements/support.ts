@@ -1,0 +1,66 @@
+import type { Lock } from '../../../../lib/core/lock';
+import type { LockService } from '../../../../lib/core/lock-service';
+import { startPgBouncer } from '../../../support/servers/pgbouncer';
+import type { PostgresServer } from '../../../support/servers/postgres';
+import { type Database, DATABASES } from '../databases';
+import { closeLater, type Fixture } from '../support';
+
+interface Setup {
+  readonly name: string;
+  readonly database: Database;
+  /** Returns the URL for the backend. */
+  urlOf(fixture: Fixture): Promise<string>;
+}
+
+export const SETUPS: readonly Setup[] = [
+  ...DATABASES.map((database) => ({ name: database.name, database, urlOf: async ({ server }: Fixture) => server.url })),
+  {
+    name: 'PostgreSQL behind PgBouncer',
+    database: DATABASES[0]!,
+    async urlOf({ server }) {
+      const bouncer = await startPgBouncer(server as PostgresServer);
+      closeLater(() => bouncer.stop());
+      return bouncer.url;
+    },
+  },
+];
+
+/** With this ttl, no renewal interferes with the end of a critical section. */
+export const LONG_TTL = { ttl: '1h' } as const;
+export const FAILURE = new RangeError('The critical section has failed');
+export const ENDS = ['returns', 'throws'] as const;
+export type End = (typeof ENDS)[number];
+
+export const insert = (word: string): string => `INSERT INTO writes VALUES ('${word}')`;
+
+/** Resolves with `'ok'`, or with the promise's error. */
+export function outcomeOf(promise: Promise<unknown>): Promise<unknown> {
+  return promise.then(
+    () => 'ok',
+    (error: unknown) => error,
+  );
+}
+
+/**
+ * Resolves after all pending microtasks, but before any I/O. If the calling critical section ends at once, nestlock has
+ * then sent the first request of its commit or rollback, and has not received the reply.
+ */
+export function whileEnding(): Promise<void> {
+  return new Promise((resolve) => queueMicrotask(() => process.nextTick(resolve)));
+}
+
+/** Runs a critical section that returns or throws after `work`, and checks the outcome of the call. */
+export async function runSection(locks: LockService, end: End, work: (lock: Lock) => unknown): Promise<void> {
+  const running = locks.run('k', async (lock) => {
+    await work(lock);
+    if (end === 'throws') throw FAILURE;
+  });
+  expect(await outcomeOf(running)).toBe(end === 'throws' ? FAILURE : 'ok');
+}
+
+/** Sends the statements while the lock's transaction ends, and resolves with their outcomes. */
+export async function sendLate(database: Database, lock: Lock, ...statements: string[]): Promise<unknown[]> {
+  const client = database.clientOf(lock);
+  await whileEnding();
+  return Promise.all(statements.map((sql) => outcomeOf(client.query(sql))));
+}
