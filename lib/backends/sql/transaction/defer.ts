@@ -12,8 +12,8 @@ const ARGUMENT_DEPTH = 5;
 
 /** Adds a call to the late statements, and returns a substitute for the driver's return value. */
 export function defer(late: LateStatements, { client, args, call }: DriverCall): unknown {
-  // mysql2 reads the values during the call, so its callers may reuse them at once.
-  const saved = isMysql2(client) ? (copyOf(args, ARGUMENT_DEPTH) as unknown[]) : args;
+  // The drivers read arguments during the call, so the caller may reuse them at once.
+  const saved = copyOf(args, ARGUMENT_DEPTH) as unknown[];
   const send = (): unknown => call(saved);
   const [statement] = args;
   const callback = args.at(-1);
@@ -21,7 +21,7 @@ export function defer(late: LateStatements, { client, args, call }: DriverCall):
   // pg returns a cursor, a stream or a `Query` itself, and reports errors through that object.
   const isSubmittable = typeof (statement as { submit?: unknown } | undefined)?.submit === 'function';
   if (isSubmittable) {
-    late.add(send);
+    late.add(() => call(args));
     return statement;
   }
 

@@ -23,6 +23,7 @@ interface SectionConnectionInit {
   readonly connection: Connection;
   readonly id: TransactionId;
   readonly claim: RowClaim;
+  readonly keys: readonly string[];
 }
 
 /** Lends a connection to a critical section, and takes the connection back after the last statement. */
@@ -77,7 +78,7 @@ export class SectionConnection {
    * @param canReuse - `false` closes the connection instead
    */
   async release(end: TransactionEnd, canReuse: boolean): Promise<void> {
-    const { context, connections } = this.init;
+    const { context, connections, keys } = this.init;
     this.#rejectNewStatements();
     if (this.late.isEmpty) {
       this.#passOn(canReuse);
@@ -94,7 +95,7 @@ export class SectionConnection {
       (error: unknown) => this.#abandonLateStatements(end, error),
     );
 
-    connections.addLateWork({ ended, cancel });
+    connections.addLateWork({ keys, isRolledBack: end === 'rolledBack', ended, cancel });
     await withTimeout(context, ended, LATE_STATEMENT_WAIT).catch(() => undefined);
   }
 
@@ -110,7 +111,8 @@ export class SectionConnection {
     const { context, connection, claim } = this.init;
     const { statements, commandTimeout } = context;
     const running = end === 'committed' ? statements.commitLate(connection, this.late) : this.#rollBackEach();
-    return withTimeout(context, running, Math.max(claim.ttl, commandTimeout));
+    const ms = Math.max(claim.ttl, commandTimeout);
+    return context.timeouts.limit(ms, running, () => new Error(`it did not end within ${ms} ms`));
   }
 
   async #rollBackEach(): Promise<void> {
@@ -125,7 +127,7 @@ export class SectionConnection {
   async #abandonLateStatements(end: TransactionEnd, cause: unknown): Promise<void> {
     const { context } = this.init;
     this.#close();
-    if (end === 'committed') warnOfUnknownOutcome(cause);
+    if (end === 'committed') await warnOfUnknownOutcome(cause);
     if (!this.#lateTransaction) return;
 
     // The server does not notice the closed connection while the statement runs, and would keep its row locks.
@@ -164,10 +166,12 @@ export class SectionConnection {
 }
 
 /** Warns because the call has succeeded, and nothing may be waiting for the statement's error. */
-function warnOfUnknownOutcome(cause: unknown): void {
+async function warnOfUnknownOutcome(cause: unknown): Promise<void> {
   emitWarning(
     'TRANSACTION',
     `An unawaited statement may not have been committed (${messageOf(cause)}). ` +
       'The transaction of its lock was committed. Await all statements in the critical section.',
   );
+  // Node.js prints warnings in the next tick, but Nest terminates the process directly after its shutdown.
+  await new Promise((resolve) => process.nextTick(resolve));
 }

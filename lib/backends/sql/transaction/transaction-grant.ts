@@ -22,6 +22,8 @@ export interface TransactionGrantInit {
   readonly connection: Connection;
   readonly id: TransactionId;
   readonly claim: RowClaim;
+  /** All keys of the call. */
+  readonly keys: readonly string[];
   /** When the last request of the acquisition was sent. The ttl counts from this time. */
   readonly sentAt: number;
   /** The fencing token, or `undefined` for the strategy `'optimistic'`. */
@@ -140,8 +142,7 @@ export class TransactionGrant implements Grant {
   #lose(cause: Error): void {
     const { connections, connection, onEnd } = this.init;
     if (!this.#section.isOver) {
-      // Keep the connection until the lock is released.
-      // If it were discarded now, the critical section's queries would hang in mysql2.
+      // Keep the connection until the lock is released, so that the driver reports the loss to running statements.
       connections.writeOff(connection);
       onEnd?.();
     }

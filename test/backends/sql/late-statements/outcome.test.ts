@@ -96,6 +96,19 @@ describe.each(DATABASES)('an unawaited statement in $name', (database) => {
     expect(await stored()).toEqual(['attempt 2']);
   });
 
+  it('is stored only for the run of once() that succeeds', async () => {
+    const locks = await on().service({ strategy: 'transaction' }, LONG_TTL);
+    for (const run of ['failed', 'succeeded', 'skipped']) {
+      const work = (lock: Lock): void => {
+        late = sendLate(database, lock, insert(run));
+        if (run === 'failed') throw new RangeError('invalid');
+      };
+      await outcomeOf(locks.once('once', work, { remember: '1h' }));
+      expect(await late).toEqual(['ok']);
+    }
+    expect(await stored()).toEqual(['succeeded']);
+  });
+
   it('rejects with an error that the driver throws for its arguments', async () => {
     const locks = await on().service({ strategy: 'transaction' }, LONG_TTL);
     await runSection(locks, 'throws', (lock) => {

@@ -36,14 +36,14 @@ describe.each(SETUPS)('a slow late statement in $name', ({ database, urlOf }) =>
     return rows.map(({ number }) => number);
   }
 
-  it.each(ends)('blocks neither the next lock nor the row of an earlier statement (%s)', async (end) => {
+  it.each(ends)('blocks neither another key nor the row of an earlier statement (%s)', async (end) => {
     const locks = await service(60_000, 2);
     await runSection(locks, end, (lock) => {
       late = sendLate(database, lock, increment('free'), increment('blocked'));
     });
 
     let hasRun = false;
-    const next = locks.run('k', async (lock) => {
+    const next = locks.run('other', async (lock) => {
       await database.through(lock, increment('free'));
       hasRun = true;
     });
@@ -64,13 +64,26 @@ describe.each(SETUPS)('a slow late statement in $name', ({ database, urlOf }) =>
     expect(await locks.run('other', () => hasEnded)).toBe(true);
   });
 
-  it('is cancelled on the server if another lock needs its connection', async () => {
-    const locks = await service(5_000);
+  it.each(ends)('is not overtaken by the next call for its key (%s)', async (end) => {
+    const locks = await service(60_000, 2);
+    await unblock();
+    let hasEnded = false;
+    await runSection(locks, end, (lock) => {
+      void sendLate(database, lock, database.sleep(1)).then(() => (hasEnded = true));
+    });
+    expect(await locks.run(['a', 'k'], () => hasEnded)).toBe(true);
+  });
+
+  it.each([
+    ['connection', 'other', 1],
+    ['key', 'k', 2],
+  ])('is cancelled on the server if another call needs its %s', async (_, key, maxConnections) => {
+    const locks = await service(5_000, maxConnections);
     await runSection(locks, 'throws', (lock) => {
       late = sendLate(database, lock, increment('blocked'));
     });
 
-    await locks.run('other', (lock) => on().write(lock, 'next'));
+    await locks.run(key, (lock) => on().write(lock, 'next'));
     expect(await late).toMatchObject([CLOSED]);
     await until('only the blocking transaction', async () => (await on().ids(...database.transactions)).length === 1);
     await unblock();
@@ -110,11 +123,12 @@ describe.each(SETUPS)('a slow late statement in $name', ({ database, urlOf }) =>
   });
 
   if (ends.includes('returns')) {
-    it('rejects with a warning if it outlasts the shutdown', async () => {
-      const locks = await service(5_000);
+    it('outlasts the wait of the next call after a commit, and rejects with a warning at shutdown', async () => {
+      const locks = await service(5_000, 2);
       await runSection(locks, 'returns', (lock) => {
         late = sendLate(database, lock, increment('blocked'));
       });
+      await locks.run('k', () => expect(emitWarning).not.toHaveBeenCalled());
       await locks.close();
 
       expect(await late).toMatchObject([CLOSED]);
