@@ -3,6 +3,7 @@ import { IS_MYSQL } from '../../support/servers/mariadb';
 import type { Connection } from '../../support/servers/proxy';
 import { until } from '../../support/servers/until';
 import { DATABASES } from './databases';
+import { prepareDeadlock, VICTIM } from './deadlock';
 import { TRANSACTIONAL, TTL, useDatabase } from './support';
 
 const SERVERS = [
@@ -152,30 +153,17 @@ describe.each(SERVERS)('$name', ({ database, conf }) => {
       });
 
       it('that ignores a deadlock is rolled back, and run rejects', async () => {
-        await on().query("INSERT INTO counters VALUES ('a', 0), ('b', 0)");
         const locks = await on().service({ strategy });
-        const rival = on().pool(1);
-        const other = await rival.connect();
         let deadlock: unknown;
         const run = locks.run('k', async (lock) => {
           if (deadlock) return;
-          await database.through(lock, "UPDATE counters SET number = 1 WHERE name = 'a'");
-          await other.query(database.begin);
-          // Inserts rows so that `other` survives the deadlock: InnoDB rolls back the transaction that has changed fewer rows.
-          for (let i = 0; i < 20; i++) await other.query(`INSERT INTO counters VALUES ('weight ${i}', 0)`);
-          await other.query("UPDATE counters SET number = 2 WHERE name = 'b'");
-          const blocked = other.query("UPDATE counters SET number = 2 WHERE name = 'a'");
-          await sleep(300);
-          await database
-            .through(lock, "UPDATE counters SET number = 1 WHERE name = 'b'")
-            .catch((error: unknown) => (deadlock = error));
-          await blocked;
+          const { ended } = await prepareDeadlock(on(), (sql) => database.through(lock, sql));
+          await database.through(lock, VICTIM).catch((error: unknown) => (deadlock = error));
+          await ended;
           await on().write(lock, 'after');
         });
         await expect(run).rejects.toMatchObject(unknown);
         expect(deadlock).toMatchObject({ errno: 1213 });
-        await other.query('ROLLBACK');
-        other.release();
         expect(await on().written()).toEqual([]);
       });
     }

@@ -1,9 +1,7 @@
-import type { Fixture } from './support';
-
-const touch = (name: string): string => `UPDATE counters SET number = number + 1 WHERE name = '${name}'`;
+import { type Fixture, increment } from './support';
 
 /** The statement that becomes the victim of a deadlock after `prepareDeadlock`. */
-export const VICTIM = touch('theirs');
+export const VICTIM = increment('theirs');
 
 /**
  * Lets a rival MySQL transaction wait for the transaction behind `send`.
@@ -14,7 +12,7 @@ export async function prepareDeadlock(
   send: (sql: string) => Promise<unknown>,
 ): Promise<{ ended: Promise<void> }> {
   await fixture.query("INSERT INTO counters VALUES ('ours', 0), ('theirs', 0)");
-  await send(touch('ours'));
+  await send(increment('ours'));
 
   const rival = await fixture.pool(1).connect();
   await rival.query('START TRANSACTION');
@@ -24,7 +22,7 @@ export async function prepareDeadlock(
   await rival.query(VICTIM);
 
   const waitAndRollBack = async (): Promise<void> => {
-    await rival.query(touch('ours'));
+    await rival.query(increment('ours'));
     await rival.query('ROLLBACK');
     rival.release();
   };

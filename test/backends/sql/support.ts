@@ -20,6 +20,9 @@ export const TEST_TABLES = [
   'CREATE TABLE counters (name varchar(99) PRIMARY KEY, number int NOT NULL)',
 ];
 
+export const insert = (word: string): string => `INSERT INTO writes VALUES ('${word}')`;
+export const increment = (name: string): string => `UPDATE counters SET number = number + 1 WHERE name = '${name}'`;
+
 const DEFAULTS = { ttl: '30s', waitTimeout: '25s', maxLocalHandoffs: 0 } as const;
 
 type Init = Partial<LockServiceInit>;
@@ -90,7 +93,7 @@ export class Fixture {
   }
 
   async write(lock: Lock, word: string): Promise<void> {
-    await this.database.through(lock, `INSERT INTO writes VALUES ('${word}')`);
+    await this.database.through(lock, insert(word));
   }
 
   /** Returns the values that have been committed to the test table `writes`. */

@@ -33,10 +33,8 @@ const METHODS: readonly unknown[] = ['query', 'execute', 'prepare'];
 /** The state of the lock's transaction, as far as the wrapper needs it. */
 export interface SectionState {
   readonly late: LateStatements;
-  /** Returns whether the transaction has ended, so that the statement must be rejected. May throw LockLostError. */
-  isOver(): boolean;
-  /** Called when a statement is rejected for that reason. */
-  onRejected(sql: string): void;
+  /** @throws LockConfigError if the transaction has ended; LockLostError if the lock is lost */
+  checkOpen(sql: string): void;
 }
 
 /**
@@ -49,7 +47,7 @@ export interface SectionState {
 export function sectionClient<Client extends object>(
   client: Client,
   implicit: RegExp | undefined,
-  { late, isOver, onRejected }: SectionState,
+  { late, checkOpen }: SectionState,
 ): Client {
   let isNested = false;
 
@@ -59,10 +57,7 @@ export function sectionClient<Client extends object>(
    * @throws LockConfigError
    */
   function allowed(sql: string): string {
-    if (isOver()) {
-      onRejected(sql);
-      throw new LockConfigError(SECTION_ENDED);
-    }
+    checkOpen(sql);
 
     const word = PLAIN.exec(sql)?.[1]!.toLowerCase();
     const isBegin = word === 'begin' || word === 'start';
@@ -127,7 +122,3 @@ function refusalOf(sql: string): string {
         'The transaction commits when the critical section returns, and rolls back when it throws. ' +
         'Use a savepoint to undo a part of it.';
 }
-
-const SECTION_ENDED =
-  'This statement was not sent, since its critical section and the transaction of the lock have ended. ' +
-  'Await all statements.';

@@ -1,4 +1,4 @@
-import type { LockLostError } from '../../../core/errors';
+import { LockConfigError, type LockLostError } from '../../../core/errors';
 import { emitWarning } from '../../../core/input/checks';
 import { withTimeout } from '../../kit/requests';
 import type { RowClaim } from '../../kit/row-names';
@@ -15,14 +15,19 @@ const LATE_STATEMENT_WAIT = 250;
 
 const CHANGES_SETTING = /^\s*set\b/i;
 
+const SECTION_ENDED =
+  'This statement was not sent, since its critical section and the transaction of the lock have ended. ' +
+  'Await all statements.';
+
 export type TransactionEnd = 'committed' | 'rolledBack';
 
-interface SectionConnectionInit {
+export interface SectionConnectionInit {
   readonly context: TransactionContext;
   readonly connections: Connections;
   readonly connection: Connection;
   readonly id: TransactionId;
   readonly claim: RowClaim;
+  /** All keys of the call. */
   readonly keys: readonly string[];
 }
 
@@ -48,13 +53,7 @@ export class SectionConnection {
       const { context, connection } = this.init;
       this.#client = sectionClient(connection.client, context.statements.implicitCommits, {
         late: this.late,
-        isOver: () => {
-          this.#throwIfLost();
-          return this.#isOver;
-        },
-        onRejected: (sql) => {
-          this.#hasRejectedSetting ||= CHANGES_SETTING.test(sql);
-        },
+        checkOpen: (sql) => this.#checkOpen(sql),
       });
       // Emit the event here, so that the pool's listeners run in the critical section's async context.
       this.#announce('acquire');
@@ -152,10 +151,13 @@ export class SectionConnection {
     else connections.discard(connection);
   }
 
-  /** @throws LockLostError if the lock is lost and the connection has failed */
-  #throwIfLost(): void {
+  #checkOpen(sql: string): void {
     const error = this.init.connection.failure && this.lostError();
     if (error) throw error;
+    if (!this.#isOver) return;
+
+    this.#hasRejectedSetting ||= CHANGES_SETTING.test(sql);
+    throw new LockConfigError(SECTION_ENDED);
   }
 
   #announce(event: 'acquire' | 'release'): void {

@@ -6,24 +6,15 @@ import { LockLostError, LockTransactionError } from '../../../core/errors';
 import type { Lock } from '../../../core/lock';
 import { messageOf, unavailable } from '../../kit/unavailable';
 import { withTimeout } from '../../kit/requests';
-import type { RowClaim } from '../../kit/row-names';
 import type { Connection } from '../database/database';
 import { StaleVersionError } from '../within/update-versioned';
-import type { Connections } from './connections';
-import { SectionConnection, type TransactionEnd } from './section-connection';
-import type { CommitAnswer, Ending, TransactionContext, TransactionId } from './statements';
+import { SectionConnection, type SectionConnectionInit, type TransactionEnd } from './section-connection';
+import type { CommitAnswer, Ending } from './statements';
 
 /** How long a ping may take before the transaction is inspected from another connection, as a fraction of the ttl. */
 const PING_FRACTION = 1 / 10;
 
-export interface TransactionGrantInit {
-  readonly context: TransactionContext;
-  readonly connections: Connections;
-  readonly connection: Connection;
-  readonly id: TransactionId;
-  readonly claim: RowClaim;
-  /** All keys of the call. */
-  readonly keys: readonly string[];
+export interface TransactionGrantInit extends SectionConnectionInit {
   /** When the last request of the acquisition was sent. The ttl counts from this time. */
   readonly sentAt: number;
   /** The fencing token, or `undefined` for the strategy `'optimistic'`. */

@@ -5,8 +5,8 @@ import type { Lock } from '../../../../lib/core/lock';
 import { until } from '../../../support/servers/until';
 import { DATABASES } from '../databases';
 import { prepareDeadlock, VICTIM } from '../deadlock';
-import { TRANSACTIONAL, useDatabase } from '../support';
-import { ENDS, insert, LONG_TTL, outcomeOf, runSection, sendLate, whileEnding } from './support';
+import { insert, TRANSACTIONAL, useDatabase } from '../support';
+import { ENDS, LONG_TTL, outcomeOf, runSection, sendLate, whileEnding } from './support';
 
 const ERROR = expect.objectContaining({ message: expect.any(String) });
 

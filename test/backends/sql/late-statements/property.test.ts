@@ -6,8 +6,8 @@ import { managerOf } from '../../../../lib/backends/sql/transaction/manager-of';
 import type { Lock } from '../../../../lib/core/lock';
 import { fc } from '../../../support/properties';
 import { until } from '../../../support/servers/until';
-import { closeLater, TRANSACTIONAL, useDatabase } from '../support';
-import { ENDS, FAILURE, insert, LONG_TTL, outcomeOf, SETUPS, whileEnding } from './support';
+import { closeLater, insert, TRANSACTIONAL, useDatabase } from '../support';
+import { ENDS, FAILURE, LONG_TTL, outcomeOf, SETUPS, whileEnding } from './support';
 
 const PAUSES = { microtask: () => Promise.resolve(), tick: whileEnding, turn: () => nextTurn(), timer: () => sleep(1) };
 

@@ -1,9 +1,8 @@
 import { IS_MYSQL } from '../../../support/servers/mariadb';
 import { until } from '../../../support/servers/until';
-import { closeLater, useDatabase } from '../support';
-import { type End, ENDS, insert, LONG_TTL, runSection, sendLate, SETUPS } from './support';
+import { closeLater, increment, insert, useDatabase } from '../support';
+import { type End, ENDS, LONG_TTL, runSection, sendLate, SETUPS } from './support';
 
-const increment = (name: string): string => `UPDATE counters SET number = number + 1 WHERE name = '${name}'`;
 const CLOSED = { message: expect.stringMatching(/closed|terminated/) };
 
 describe.each(SETUPS)('a slow late statement in $name', ({ database, urlOf }) => {

@@ -31,8 +31,6 @@ export const FAILURE = new RangeError('The critical section has failed');
 export const ENDS = ['returns', 'throws'] as const;
 export type End = (typeof ENDS)[number];
 
-export const insert = (word: string): string => `INSERT INTO writes VALUES ('${word}')`;
-
 /** Resolves with `'ok'`, or with the promise's error. */
 export function outcomeOf(promise: Promise<unknown>): Promise<unknown> {
   return promise.then(

@@ -46,7 +46,9 @@ describe(MYSQL_PRODUCT, () => {
       await on().write(lock, 'first half');
       for (const sql of COMMITTING)
         await expect(database.through(lock, sql)).rejects.toThrow('would end the transaction');
-      await expect(on().query('SELECT 1 FROM nestlock FOR UPDATE NOWAIT')).rejects.toThrow(/lock/i);
+      await expect(on().query('SELECT 1 FROM nestlock FOR UPDATE NOWAIT')).rejects.toMatchObject({
+        errno: IS_MYSQL ? 3572 : 1205,
+      });
       throw new RangeError('The second half is invalid');
     });
 

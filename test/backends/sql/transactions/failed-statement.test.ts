@@ -10,8 +10,7 @@ import type { LockService } from '../../../../lib/core/lock-service';
 import { IS_MYSQL } from '../../../support/servers/mariadb';
 import { DATABASES } from '../databases';
 import { prepareDeadlock, VICTIM } from '../deadlock';
-import { insert } from '../late-statements/support';
-import { closeLater, gate, useDatabase } from '../support';
+import { closeLater, gate, insert, useDatabase } from '../support';
 import { startApplication } from './application';
 
 type Send = (sql: string) => Promise<unknown>;
