@@ -10,6 +10,9 @@ interface DriverCall {
 /** The nesting of the arguments of a bulk insert: `[{ values: [[[1, 'a']]] }]`. */
 const ARGUMENT_DEPTH = 5;
 
+/** The methods through which the drivers convert a value. A copy could lose such a method, or the state it reads. */
+const CONVERSIONS = ['toJSON', 'toPostgres', 'toSqlString'];
+
 /** Adds a call to the late statements, and returns a substitute for the driver's return value. */
 export function defer(late: LateStatements, { client, args, call }: DriverCall): unknown {
   // The drivers read arguments during the call, so the caller may reuse them at once.
@@ -62,8 +65,11 @@ export function isMysql2(client: object): boolean {
 
 /** Copies arrays, plain objects and dates. `structuredClone` would reject callbacks, and convert Buffers. */
 function copyOf(value: unknown, depth: number): unknown {
-  if (value instanceof Date) return new Date(value);
-  if (depth === 0 || typeof value !== 'object' || value === null) return value;
+  if (typeof value !== 'object' || value === null) return value;
+  if (Object.getPrototypeOf(value) === Date.prototype) return new Date(value as Date);
+
+  const convertsItself = CONVERSIONS.some((method) => method in value);
+  if (depth === 0 || convertsItself) return value;
   if (Array.isArray(value)) return value.map((item) => copyOf(item, depth - 1));
   if (Object.getPrototypeOf(value) !== Object.prototype) return value;
 

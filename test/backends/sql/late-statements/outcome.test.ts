@@ -133,6 +133,28 @@ describe.each(DATABASES)('an unawaited statement in $name', (database) => {
     expect(await next).toBe(first);
   });
 
+  it('keeps the conversion methods of its values', async () => {
+    class Day extends Date {
+      override toJSON(): string {
+        return 'day';
+      }
+    }
+    const user = { secret: 1 };
+    Object.defineProperties(user, { toJSON: { value: () => 'user' }, toSqlString: { value: () => "'user'" } });
+    const locks = await on().service({ strategy: 'transaction' }, LONG_TTL);
+    await runSection(locks, 'returns', (lock) => {
+      const client = database.clientOf(lock) as PoolConnection;
+      late = whileEnding().then(() =>
+        isPostgres
+          ? client.query('INSERT INTO writes VALUES ($1)', [{ items: [new Day(0), user] }])
+          : client.query('INSERT INTO writes VALUES (?)', [user]),
+      );
+    });
+    await late;
+
+    expect(await stored()).toEqual([isPostgres ? '{"items":["day","user"]}' : 'user']);
+  });
+
   const methods = isPostgres ? ['query'] : ['query', 'execute', 'prepare'];
   it.each(methods)('rejects if a loop of %s() is running when the critical section throws', async (method) => {
     const locks = await on().service({ strategy: 'transaction' }, LONG_TTL);
