@@ -191,6 +191,14 @@ it('LockModule without options fails the boot, with or without a set-up elsewher
   }
 });
 
+it('LockService in "providers" fails the boot, with advice to remove the provider', async () => {
+  for (const imports of [[], [withBackend().locks]]) {
+    const error = await errorOf(boot({ imports, providers: [LockService] }));
+    expect(error).toBeInstanceOf(LockConfigError);
+    expect(error.message).toContain('remove it from "providers", and import LockModule.forRoot()');
+  }
+});
+
 describe('the backend', () => {
   it('is memory by default, with one warning', async () => {
     const app = await boot({ imports: [LockModule.forRoot()], providers: [Service] });
