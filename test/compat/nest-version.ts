@@ -5,7 +5,10 @@ const loader = Module as unknown as { _resolveFilename(name: string, ...rest: un
 const { _resolveFilename: resolve } = loader;
 const major = process.argv[2];
 
-if (major !== '12') {
-  loader._resolveFilename = (name, ...rest) =>
-    resolve.call(loader, name.replace(/^@nestjs\/(common|core|platform-\w+)(?=\/|$)/, `nest${major}-$1`), ...rest);
+function aliasOf(name: string): string {
+  return name
+    .replace(/^@nestjs\/(common|core|platform-\w+)(?=\/|$)/, `nest${major}-$1`)
+    .replace(/^@nestjs\/(bullmq|schedule|typeorm)$/, 'nest11-$1'); // these versions also support Nest 10
 }
+
+if (major !== '12') loader._resolveFilename = (name, ...rest) => resolve.call(loader, aliasOf(name), ...rest);

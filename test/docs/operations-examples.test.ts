@@ -4,15 +4,13 @@ import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { Processor, WorkerHost, getQueueToken } from '@nestjs/bullmq';
 import { type INestApplication, Injectable, type Type } from '@nestjs/common';
 import { Queue } from 'bullmq';
 import { type Lock, type LockEvent, LockService, LockTimeoutError, LockUnavailableError } from 'nestlock';
-import { DataSource } from 'typeorm';
 import { boot, closeLater, gate, log, moduleOf, serve, settle, withBackend } from '../nest/support';
 import { nonEmpty } from '../support/non-empty';
 import { until } from '../support/servers/until';
-import { locked, postgres, redis } from './examples';
+import { locked, redis } from './examples';
 import { allPages, example } from './pages';
 import { run } from './run';
 
@@ -120,55 +118,6 @@ it('events.md: an event can be logged as JSON', async () => {
 });
 
 describe('graceful-shutdown.md', () => {
-  it('in this import order, a running job keeps its locks and a critical section its DataSource', async () => {
-    const { AppModule } = await load('graceful-shutdown', 'TypeOrmModule', {
-      'process.env.DATABASE_URL': `'${postgres.url}'`,
-      "'redis://localhost:6379'": `{ url: '${redis.url}', commandTimeout: '1m' }`,
-      "host: 'localhost', port: 6379": `host: '${redis.host}', port: ${redis.port}`,
-    });
-    const jobStarted = gate();
-    const workerCloses = gate();
-    const lockModuleCloses = gate();
-    let jobResult: unknown;
-
-    @Processor('invoices')
-    class Invoices extends WorkerHost {
-      constructor(private readonly locks: LockService) {
-        super();
-      }
-
-      async process() {
-        jobStarted.open();
-        await workerCloses.passed;
-        jobResult = await this.locks.run('invoice', () => 'locked').catch(String);
-      }
-    }
-    const app = await boot({ imports: [AppModule], providers: [Invoices] });
-    const locks = app.get(LockService);
-    const { worker } = app.get(Invoices);
-    const dataSource = app.get(DataSource);
-    onClose(worker, workerCloses.open);
-    onClose(locks, lockModuleCloses.open);
-
-    await app.get<Queue>(getQueueToken('invoices')).add('send', {});
-    await jobStarted.passed;
-    const lock = await locks.acquire('checkout');
-    const section = lockModuleCloses.passed.then(() => dataSource.query('SELECT 1 AS one')).catch(String);
-    void section.then(() => lock.release());
-
-    await app.close();
-    expect([jobResult, await section]).toEqual(['locked', [{ one: 1 }]]);
-  });
-
-  /** Calls `listener` whenever the object's `close()` is called. */
-  function onClose(object: { close(): Promise<void> }, listener: () => void): void {
-    const original = object.close.bind(object);
-    object.close = () => {
-      listener();
-      return original();
-    };
-  }
-
   it("shutdownTimeout has not started in the application's own beforeApplicationShutdown", async () => {
     const notes: string[] = [];
     const hook = { provide: 'hook', useValue: { beforeApplicationShutdown: () => notes.push('own hook') } };

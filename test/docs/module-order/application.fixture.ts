@@ -1,0 +1,136 @@
+// Runs as a child process of module-order.test.ts. Closes an application while its work is running, and reports the results.
+import '../../compat/nest-version';
+import 'reflect-metadata';
+import { getQueueToken, Processor, WorkerHost } from '@nestjs/bullmq';
+import { Global, Injectable, Module, type ModuleMetadata, type Type } from '@nestjs/common';
+import { NestFactory } from '@nestjs/core';
+import { Cron, ScheduleModule } from '@nestjs/schedule';
+import type { Queue } from 'bullmq';
+import { DataSource } from 'typeorm';
+import * as nestlock from '../../../lib';
+import { DistributedLock, Leader, LockModule, LockService, OncePerTick } from '../../../lib';
+import * as nestlockRedis from '../../../lib/backends/redis';
+import { until } from '../../support/servers/until';
+
+export interface Arrangement {
+  /** The compiled example that exports `AppModule`. */
+  readonly appModule: string;
+  /** The compiled example that exports `lockModule`, which replaces the example's `LockModule.forRoot()`. */
+  readonly fallback?: string;
+  /** The place of a global module that uses locks. */
+  readonly globalModule: 'root' | 'first' | 'last';
+}
+
+/** For each kind of work, "succeeded" or its error. */
+export type Results = Partial<Record<'queue' | 'cron' | 'leader', string>>;
+
+const started = new Set<keyof Results>();
+const results: Results = {};
+const closing = new Set<object>();
+
+/** Adds the object to `closing` when its `close()` is called. */
+function observeClose(object: { close(): Promise<void> }): void {
+  const close = object.close.bind(object);
+  object.close = () => {
+    closing.add(object);
+    return close();
+  };
+}
+
+@Injectable()
+class Work {
+  constructor(private readonly dataSource: DataSource) {}
+
+  /** Waits until `owner` begins to close, and then uses a lock and the database. */
+  async runWhileClosing(kind: keyof Results, owner: object): Promise<void> {
+    started.add(kind);
+    await until('the shutdown', () => closing.has(owner));
+    results[kind] = await this.query().catch(String);
+  }
+
+  @DistributedLock('query', { waitTimeout: '1m' })
+  async query(): Promise<string> {
+    await this.dataSource.query('SELECT 1');
+    return 'succeeded';
+  }
+}
+
+@Processor('invoices')
+class Invoices extends WorkerHost {
+  constructor(
+    private readonly work: Work,
+    private readonly locks: LockService,
+  ) {
+    super();
+  }
+
+  async process() {
+    await this.work.runWhileClosing('queue', this.worker);
+  }
+
+  @Cron('* * * * * *')
+  @OncePerTick('reminders')
+  async remind() {
+    if (!started.has('cron')) await this.work.runWhileClosing('cron', this.locks);
+  }
+
+  @Leader('relay')
+  async relay() {
+    await this.work.runWhileClosing('leader', this.locks);
+  }
+}
+
+@Module({ providers: [Work, Invoices] })
+class InvoicesModule {}
+
+@Injectable()
+class Tokens {
+  @DistributedLock('token')
+  async refresh() {}
+}
+
+@Global()
+@Module({ providers: [Tokens] })
+class TokensModule {}
+
+function exportsOf(code: string): Record<string, Type> {
+  const sources: Record<string, unknown> = { nestlock, 'nestlock/redis': nestlockRedis };
+  const exported = {};
+  new Function('require', 'exports', code)((id: string) => sources[id] ?? module.require(id), exported);
+  return exported;
+}
+
+function createRootModule({ appModule, fallback, globalModule }: Arrangement): Type {
+  const root = exportsOf(appModule)['AppModule']!;
+  const imports = Reflect.getMetadata('imports', root) as NonNullable<ModuleMetadata['imports']>;
+
+  if (fallback) {
+    const index = imports.findIndex((each) => 'module' in each && each.module === LockModule);
+    imports[index] = exportsOf(fallback)['lockModule']!;
+  }
+  if (!appModule.includes('ScheduleModule')) imports.push(ScheduleModule.forRoot());
+  imports.push(InvoicesModule);
+
+  if (globalModule === 'first') imports.unshift(TokensModule);
+  if (globalModule === 'last') imports.push(TokensModule);
+  if (globalModule === 'root') {
+    Global()(root);
+    Module({ providers: [Tokens] })(root);
+  }
+  return root;
+}
+
+async function main(): Promise<void> {
+  const root = createRootModule(JSON.parse(process.argv[3]!) as Arrangement);
+  const app = await NestFactory.createApplicationContext(root, { logger: ['error'], abortOnError: false });
+  observeClose(app.get(LockService));
+  observeClose(app.get(Invoices).worker);
+
+  await app.get<Queue>(getQueueToken('invoices')).add('send', {});
+  await until('all work to start', () => started.size === 3);
+  await app.close();
+  await until('all work to end', () => Object.keys(results).length === 3);
+  process.send!(results);
+}
+
+void main();
