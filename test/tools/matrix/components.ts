@@ -1,3 +1,5 @@
+import { devDependencies as mainPackages } from '../../support/packages/main/package.json';
+
 /** The conda-forge package of each server. */
 export const SERVERS = {
   Redis: 'redis-server',
@@ -29,14 +31,23 @@ const PACKAGES = {
   'better-sqlite3': { name: 'better-sqlite3', isNative: true },
 } as const;
 
+/** The packages of the component `Nest`: those of the main tests, and the one that the test of the module order adds. */
+export const NEST_PACKAGES = [
+  ...Object.keys(mainPackages).filter((name) => name.startsWith('@nestjs/')),
+  '@nestjs/typeorm',
+];
+
 export type Server = keyof typeof SERVERS;
 export type Driver = keyof typeof PACKAGES;
 export const DRIVERS: Readonly<Record<Driver, DriverPackage>> = PACKAGES;
 
 /** A component whose version a row can choose. */
-export type Installable = 'Node.js' | Server | Driver;
-/** ZooKeeper and Wine come from apt, `node:sqlite` is part of Node.js, and test/package/windows/wine.ts installs Node.js for Windows. */
-export type Component = Installable | 'ZooKeeper' | 'node:sqlite' | 'Wine' | 'Node.js for Windows';
+export type Installable = 'Node.js' | 'Nest' | Server | Driver;
+/**
+ * ZooKeeper and Wine come from apt, `node:sqlite` is part of Node.js, and `@nestjs/schedule` is installed with Nest.
+ * test/package/windows/wine.ts installs Node.js for Windows.
+ */
+export type Component = Installable | '@nestjs/schedule' | 'ZooKeeper' | 'node:sqlite' | 'Wine' | 'Node.js for Windows';
 
 export type Versions = Partial<Record<Component, string>>;
 

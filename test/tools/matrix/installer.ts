@@ -1,12 +1,13 @@
-import { chmodSync, mkdirSync, writeFileSync } from 'node:fs';
+import { chmodSync, mkdirSync, symlinkSync, writeFileSync } from 'node:fs';
 import { delimiter, dirname, join } from 'node:path';
 import { NODE_PACKAGE } from '../../package/node-versions';
+import { root } from '../../package/npm';
 import { outputOf } from './command';
-import { type Driver, DRIVERS, type Server, SERVERS } from './components';
+import { type Driver, DRIVERS, NEST_PACKAGES, type Server, SERVERS } from './components';
 
 export interface Installed {
   readonly version: string;
-  /** The binary of Node.js, the `bin` folder of a server, or the package folder of a driver. */
+  /** The binary of Node.js, the `bin` folder of a server, the package folder of a driver, or the folder `@nestjs`. */
   readonly path: string;
 }
 
@@ -48,6 +49,22 @@ export class Installer {
   driver(driver: Driver, wanted: string, node: Installed): Promise<Installed> {
     const { name, isNative } = DRIVERS[driver];
     return this.#npmPackage(name, wanted, isNative ? node : undefined);
+  }
+
+  /** Installs the latest release of each Nest package, in one folder, so that all of them load the same `@nestjs/core`. */
+  async nest(): Promise<Installed> {
+    const version = await latestOnNpm('@nestjs/core');
+    const prefix = await this.#once(`nest-${version}`, (folder) => {
+      const cwd = join(folder, 'packages');
+      mkdirSync(cwd, { recursive: true });
+      // Nest must share its peer dependencies, such as RxJS and TypeORM, with the tests. Node.js finds them through this link.
+      symlinkSync(join(root, 'test/node_modules'), join(folder, 'node_modules'));
+
+      const packages = NEST_PACKAGES.map((name) => `${name}@latest`);
+      const options = ['--prefix', cwd, '--ignore-scripts', '--legacy-peer-deps', ...NPM_OPTIONS];
+      return outputOf('npm', ['install', ...packages, ...options], { cwd });
+    });
+    return { version, path: join(prefix, 'packages/node_modules/@nestjs') };
   }
 
   /** @param compileFor - the Node.js for which the install script compiles the package; without it, no scripts run */

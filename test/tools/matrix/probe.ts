@@ -37,6 +37,10 @@ async function probe(component: Component): Promise<Versions> {
   switch (component) {
     case 'Node.js':
       return { 'Node.js': process.versions.node };
+    case 'Nest':
+      return { Nest: packageVersion('@nestjs/core') };
+    case '@nestjs/schedule':
+      return { [component]: packageVersion(component) };
     case 'Redis':
     case 'Valkey':
       return ask(startRedis(), async (server) => {

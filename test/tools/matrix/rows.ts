@@ -1,3 +1,5 @@
+import { readdirSync } from 'node:fs';
+import { join } from 'node:path';
 import type { Component, Installable } from './components';
 
 /** Test files, relative to `test/` and without `.test.ts`, and the components that they need. */
@@ -9,7 +11,7 @@ export interface Suite {
 export interface Row {
   readonly name: string;
   /** Exact versions, or `latest`. Without an entry, the row uses the running Node.js and the driver versions of the lockfile. */
-  readonly versions: Partial<Record<Installable, string>>;
+  readonly versions: Partial<Record<Installable, string>> & { readonly Nest?: 'latest' };
   readonly suites: readonly Suite[];
 }
 
@@ -52,6 +54,15 @@ const SQL_POOLS = bothDatabases('backends/sql/application-pool');
 const LATE_STATEMENTS = ['outcome', 'property', 'slow'].map((name) =>
   bothDatabases(`backends/sql/late-statements/${name}`),
 );
+
+const NEST_FILES = readdirSync(join(__dirname, '../../nest'))
+  .filter((name) => name.endsWith('.test.ts'))
+  .map((name) => `nest/${name.replace('.test.ts', '')}`);
+
+const NEST: Suite = {
+  uses: ['Nest', '@nestjs/schedule', 'zookeeper'], // nest/log loads ZooKeeper's driver
+  files: [...NEST_FILES, 'docs/module-order/module-order'],
+};
 
 const MONGODB: Suite = {
   uses: ['MongoDB', 'mongodb'],
@@ -187,6 +198,12 @@ export const ROWS: readonly Row[] = [
       zookeeper: 'latest',
     },
     suites: [redis('Valkey'), redisClients('Valkey'), MONGODB, MONGODB_CLIENTS, ZOOKEEPER],
+  },
+  {
+    name: 'latest-nest',
+    // nestlock uses its route guard only from Node.js 24 on.
+    versions: { 'Node.js': '24.24.0', Nest: 'latest', zookeeper: 'latest' },
+    suites: [NEST],
   },
   {
     name: 'orms',

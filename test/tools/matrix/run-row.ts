@@ -6,6 +6,8 @@ import type { Project, Runtime } from './project';
 import type { Result } from './report';
 import type { Row } from './rows';
 
+type RowInstaller = Pick<Installer, 'node' | 'nest' | 'server' | 'driver'>;
+
 interface Installation {
   readonly installed: Map<Component, Installed>;
   readonly errors: Map<Component, Error>;
@@ -14,7 +16,7 @@ interface Installation {
 /** Installs the versions of a row, verifies them, and runs the tests whose components are available. */
 export async function runRow(
   row: Row,
-  installer: Pick<Installer, 'node' | 'server' | 'driver'>,
+  installer: RowInstaller,
   project: Pick<Project, 'link' | 'probe' | 'test'>,
 ): Promise<Result> {
   const start = performance.now();
@@ -34,9 +36,7 @@ export async function runRow(
   if (runnable.length > 0) {
     try {
       const entries = [...installed];
-      project.link(
-        Object.fromEntries(entries.flatMap(([c, { path }]) => (isDriver(c) ? [[importName(c), path]] : []))),
-      );
+      project.link(replacementsOf(installed));
       const runtime = runtimeOf(installed);
       const components = componentsOf(runnable);
       versions = await project.probe(runtime, components);
@@ -56,7 +56,7 @@ export async function runRow(
   return { row: row.name, versions, ...tests, failures: [...failures, ...tests.failures], missing, leftOut, seconds };
 }
 
-async function install(row: Row, installer: Pick<Installer, 'node' | 'server' | 'driver'>): Promise<Installation> {
+async function install(row: Row, installer: RowInstaller): Promise<Installation> {
   const installed = new Map<Component, Installed>();
   const errors = new Map<Component, Error>();
   const attempt = async (component: Component, action: (version: string) => Promise<Installed>): Promise<void> => {
@@ -77,7 +77,18 @@ async function install(row: Row, installer: Pick<Installer, 'node' | 'server' | 
   for (const server of components.filter(isServer))
     await attempt(server, (version) => installer.server(server, version));
   await Promise.all(drivers);
+  await attempt('Nest', () => installer.nest());
   return { installed, errors };
+}
+
+/** Returns the installed folders that replace entries of `node_modules`, by the name of the entry. */
+function replacementsOf(installed: Installation['installed']): Record<string, string> {
+  const replacements: Record<string, string> = {};
+  for (const [component, { path }] of installed) {
+    if (component === 'Nest') replacements['@nestjs'] = path;
+    else if (isDriver(component)) replacements[importName(component)] = path;
+  }
+  return replacements;
 }
 
 function runtimeOf(installed: Installation['installed']): Runtime {

@@ -1,6 +1,7 @@
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { readPage } from '../../docs/pages';
+import { nonEmpty } from '../../support/non-empty';
 import type { Component, Versions } from './components';
 import { type Installed, Installer } from './installer';
 import { selectRows } from './plan';
@@ -22,14 +23,14 @@ const REPORTED: Versions = { 'Node.js': '24.0.0', 'node:sqlite': '(SQLite 3)' };
 /** Returns a project whose components report these versions, and in which each test file has one test. */
 function projectWith(versions: Versions, failures: string[] = []) {
   return {
-    link: () => undefined,
+    link: jest.fn(),
     probe: async () => ({ ...REPORTED, ...versions }),
     test: jest.fn(async (_: unknown, files: readonly string[]) => ({ passed: files.length, skipped: 0, failures })),
   };
 }
 
 function installerWith(install: () => Promise<Installed>) {
-  return { node: install, server: install, driver: install };
+  return { node: install, nest: install, server: install, driver: install };
 }
 
 const installer = installerWith(async () => ({ version: '8.4.2', path: '/servers/bin' }));
@@ -56,6 +57,20 @@ describe('a row', () => {
     const { text, exitCode } = report([await runRow(ROW, installer, projectWith({ MySQL: '8.4.2' }))], true);
     expect(text).toMatch(/\| example \| passed \| 2 .*MySQL 8\.4\.2 \|/);
     expect(exitCode).toBe(0);
+  });
+
+  it('replaces all packages of Nest, and fails if the tests would load another version', async () => {
+    const row: Row = {
+      name: 'nest',
+      versions: { Nest: 'latest' },
+      suites: [{ uses: ['Nest'], files: ['nest/leader'] }],
+    };
+    const latest = installerWith(async () => ({ version: '12.9.0', path: '/latest/@nestjs' }));
+    const project = projectWith({ Nest: '12.8.0' });
+
+    const { failures } = await runRow(row, latest, project);
+    expect(project.link).toHaveBeenCalledWith({ '@nestjs': '/latest/@nestjs' });
+    expect(failures).toEqual(['Expected Nest 12.9.0, got 12.8.0.']);
   });
 
   it('fails if a test fails', async () => {
@@ -118,6 +133,16 @@ it('docs/internals/guarantees.md lists exactly the versions that the rows pin', 
     (cells[column]!.match(/\d+(\.\d+)+|latest/g) ?? []).map((version) => `${nameOf(cells[0]!)} ${version}`),
   );
   expect(new Set(listed)).toEqual(new Set(pinned.map(([component, version]) => `${nameOf(component)} ${version}`)));
+});
+
+it('the row latest-nest runs the tests of all assumptions about Nest', () => {
+  const { tables } = readPage('docs/internals/guarantees.md');
+  const assumptions = tables.find(({ rows }) => rows[0]![0] === 'nestlock assumes that')!;
+  const named = assumptions.rows.flatMap((cells) => cells[2]!.match(/(?<=test\/)[\w/-]+/g) ?? []);
+
+  const [row] = selectRows(ROWS, ['latest-nest']);
+  const files = row!.suites.flatMap((suite) => suite.files);
+  expect(files).toEqual(expect.arrayContaining(nonEmpty(named, 'a test file')));
 });
 
 it('the rows name only test files that exist', () => {
