@@ -1,22 +1,22 @@
-import { type DynamicModule, Module, type OnApplicationShutdown, type OnModuleInit } from '@nestjs/common';
+import { type DynamicModule, Module, type OnApplicationShutdown } from '@nestjs/common';
 import { APP_FILTER } from '@nestjs/core';
-import { DistributedLock } from 'nestlock';
 import { DataSource } from 'typeorm';
 import { openDatabase } from './open-database';
 import { EntityNotFoundFilter } from './entity-not-found.filter';
-import { createTables } from './tables';
+import { TablesModule } from './tables.module';
 import type { DatabaseName } from './urls';
 
 /**
  * Import this module before `LockModule`, so that the database stays open while `LockModule` waits for the critical
- * sections at shutdown.
+ * sections at shutdown. This module must use no locks itself, or Nest 12.8 closes this module first.
  */
 @Module({})
-export class DatabaseModule implements OnModuleInit, OnApplicationShutdown {
+export class DatabaseModule implements OnApplicationShutdown {
   static forRoot(name: DatabaseName, url: string | undefined): DynamicModule {
     return {
       module: DatabaseModule,
       global: true,
+      imports: [TablesModule],
       providers: [
         { provide: DataSource, useFactory: () => openDatabase(name, url) },
         { provide: APP_FILTER, useClass: EntityNotFoundFilter },
@@ -26,12 +26,6 @@ export class DatabaseModule implements OnModuleInit, OnApplicationShutdown {
   }
 
   constructor(private readonly dataSource: DataSource) {}
-
-  /** Creates the tables under a lock, because several processes may start at the same time. */
-  @DistributedLock('tables')
-  async onModuleInit(): Promise<void> {
-    await createTables(this.dataSource);
-  }
 
   async onApplicationShutdown(): Promise<void> {
     await this.dataSource.destroy();
