@@ -174,7 +174,7 @@ async function observe(platform: 'express' | 'fastify', globals: keyof typeof GL
   app.useGlobalGuards(...GLOBALS[globals].guards).useGlobalInterceptors(...GLOBALS[globals].interceptors);
   await app.listen(0, '127.0.0.1');
   isHeld = async () => (await app.get(LockService).inspect('commit')).holders.length > 0;
-  const server = app.getHttpServer() as Server;
+  const server = app.getHttpServer();
   const listeners = server.eventNames().map((event) => [event, server.listeners(event).map(({ name }) => name)]);
   report[`${platform}, ${globals}: listeners`] = listeners;
   const ask = async (path: string, source = ''): Promise<void> => {
