@@ -110,16 +110,22 @@ class Responses {
     throw new NotFoundException();
   }
   @Sse('events-that-throw-late') async eventsThatThrowLate() {
-    await sleep(20);
+    await outlastHeaderTimer();
     throw new NotFoundException();
   }
   @Sse('events-with-header') async eventsWithHeader(
     @Res({ passthrough: true }) response: { header(name: string, value: string): void },
   ) {
-    await sleep(20);
+    await outlastHeaderTimer();
     response.header('x-own', '1');
     return of({ data: 'a' });
   }
+}
+
+/** Waits longer than the timer with which Nest sends the headers of an `@Sse` route that has an interceptor. */
+async function outlastHeaderTimer(): Promise<void> {
+  await setImmediate(); // lets Nest start its timer first, so that a stall cannot reverse the two timers
+  await sleep(20);
 }
 
 @Controller('keys')
