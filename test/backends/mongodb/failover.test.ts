@@ -16,7 +16,10 @@ whereMongoRuns(describe)('a replica set of three members', () => {
     set = await startReplicaSet({ settings: { electionTimeoutMillis: 5_000 } });
     url = `${set.url}&w=0&readPreference=secondary`;
   });
-  beforeEach(() => set.untilHealthy());
+  beforeEach(async () => {
+    await set.untilHealthy();
+    await set.untilReplicating();
+  });
   afterAll(() => set?.stop());
 
   test.each(['killed', 'paused'])('if the primary is %s, held locks stay held and callers wait', async (fault) => {

@@ -120,6 +120,20 @@ export class ReplicaSet {
     });
   }
 
+  /**
+   * Waits until every member has replicated a new write. Call this method before pausing the primary: a restarted member
+   * is a secondary before it has connected to its sync source. If the source is paused during that handshake, the member
+   * keeps waiting for the source, and the next primary has no majority.
+   */
+  async untilReplicating(): Promise<void> {
+    const writeConcern = { w: this.members.length, wtimeoutMS: 5_000 };
+
+    await until('a write on every member', async () => {
+      const primary = await this.primary();
+      return primary.client.db('health').collection('writes').insertOne({}, { writeConcern });
+    });
+  }
+
   async stop(): Promise<void> {
     await Promise.all(this.members.map((member) => member.stop()));
   }
