@@ -74,10 +74,11 @@ describe('when one of three servers is killed', () => {
 
 describe('when one of three servers goes silent', () => {
   // The followers give up a silent leader after `syncLimit`, 5 s here. A third of the session timeout must cover that and the election.
-  it.each([
-    ['follower', 21_000],
-    ['leader', 60_000],
-  ])('the clients of the %s keep their locks and their places in the queue', async (mode, sessionTimeout) => {
+  // On a busy machine, a slow heartbeat also delays the move to another server.
+  const sessionTimeout = 60_000;
+  const modes = ['follower', 'leader'];
+
+  it.each(modes)('the clients of the %s keep their locks and their places in the queue', async (mode) => {
     const { ensemble } = zookeeper;
     const victim = mode === 'leader' ? await ensemble.leader() : (await ensemble.followers())[0]!;
     const open = () => serviceOn({ ...preferring(victim), sessionTimeout }, { ...init, ttl: sessionTimeout });

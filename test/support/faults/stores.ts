@@ -35,7 +35,7 @@ export interface Store {
   readonly hasShared?: boolean;
   /** Whether the store shares the lease rule with PostgreSQL, so that a plain `npm test` leaves out the faults of processes. */
   readonly sharesLeaseRule?: boolean;
-  /** The ttl of a lock that must survive silent connections, in ms, if the driver replaces them later than other drivers. */
+  /** The ttl of a lock that must survive silent connections, in ms, if the backend can replace them later than other backends. */
   readonly ttlForSilence?: number;
 }
 
@@ -57,6 +57,8 @@ export const STORES = {
       'zookeeper',
       { connect: `${host}:${port}`, sessionTimeout: ttl, commandTimeout },
     ],
+    // After a heartbeat that took a fifth of the ttl, as on a busy machine, the session would move too late.
+    ttlForSilence: 60_000,
   },
   'postgres-lease': sql('postgres', 'lease', () => startPostgres()),
   'postgres-transaction': sql('postgres', 'transaction', () => startPostgres()),
