@@ -34,6 +34,8 @@ export interface Link {
   db(): Db | undefined;
   /** Whether the driver has found a standalone server, rather than a replica set or `mongos`. */
   isStandalone: boolean;
+  /** How many connections may serve requests. The driver has one pool for each `mongos`. */
+  connections: number;
   /** Whether no setting names a database, so that the driver has chosen "test". */
   readonly isUnnamed: boolean;
 }
@@ -106,8 +108,10 @@ function linkTo(client: MongoClient, url: string, dbName: string | undefined, se
   const isUnnamed = isDefault && !dbName && client.options.dbName === 'test' && !/\/test(\?|$)/.test(url);
   let db = open(dbName || (isDefault ? client.options.dbName : databaseOf(target)));
 
+  const poolSize = client.options.maxPoolSize || Infinity;
   const link: Link = {
     client,
+    connections: poolSize,
     isUnnamed,
     isStandalone: false,
     db: () => {
@@ -119,6 +123,7 @@ function linkTo(client: MongoClient, url: string, dbName: string | undefined, se
     const { type, servers } = newDescription;
     const [server] = servers.values();
     if (type === 'Single' && server?.type !== 'Unknown') link.isStandalone = server?.type === 'Standalone';
+    if (type === 'Sharded') link.connections = poolSize * Math.max(servers.size, 1);
   });
   return link;
 }

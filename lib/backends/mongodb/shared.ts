@@ -3,7 +3,7 @@
 import { randomUUID } from 'node:crypto';
 import { entryIdsOf, limitOf, micros } from '../kit/lease/row';
 import type { Share } from '../kit/lease/statements';
-import type { LockCollection } from './collection';
+import type { LockCollection, Request } from './collection';
 import { extension, granted, having, modify, NOW } from './updates';
 
 const ENTRIES = { $objectToArray: { $ifNull: ['$shared', {}] } };
@@ -56,10 +56,11 @@ export async function remove(collection: LockCollection, row: string, ids: reado
 }
 
 export function extend(collection: LockCollection, row: string, ids: readonly string[], ttl: number): Promise<boolean> {
-  return collection.use(async (locks, serverTime) => {
+  const request: Request<boolean> = async (locks, serverTime) => {
     const now = await serverTime();
     const update = extension(ids, now + micros(ttl));
     const { matchedCount } = await locks.updateOne(having(row, ids), update);
     return matchedCount > 0;
-  });
+  };
+  return collection.use(request, { isUrgent: true });
 }

@@ -1,3 +1,4 @@
+import { bursts } from './list/bursts';
 import { core } from './list/core';
 import { fleets } from './list/fleets';
 import { jobs } from './list/jobs';
@@ -24,6 +25,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...zookeeper,
   ...latency,
   ...fleets,
+  ...bursts,
   ...sqliteAndCli,
   ...simulated,
   ...kit,

@@ -117,6 +117,8 @@ export interface StatementDetails {
    * timeout, in ms.
    */
   readonly values?: readonly (string | null)[];
+  /** Whether the statement renews locks, and therefore gets the next free connection before other statements. */
+  readonly isUrgent?: boolean;
 }
 
 export interface Database {

@@ -13,6 +13,8 @@ export const SHARED = 'shared';
 export const NOT_LOCKED = '';
 
 const UNCOMMITTED = 'SET TRANSACTION ISOLATION LEVEL READ UNCOMMITTED';
+/** These checks renew a lock, so they overtake the statements that wait for a connection. */
+const URGENT = { isUrgent: true };
 
 export class Liveness {
   constructor(private readonly names: { readonly table: string }) {}
@@ -42,6 +44,7 @@ export class Liveness {
   async inspect(database: Database, { session, stamp }: TransactionId, row: string): Promise<boolean | undefined> {
     const [result] = await database.query(
       `SELECT COMMAND AS command FROM information_schema.PROCESSLIST WHERE ${isThread(session)}`,
+      URGENT,
     );
 
     const [thread] = result!.rows;
@@ -62,16 +65,16 @@ export class Liveness {
 
   async #fenceOf(database: Pick<Database, 'query'>, row: string, before?: string): Promise<string | undefined> {
     const select = `SELECT fence FROM ${this.names.table} WHERE \`key\` = ${literal(row)}`;
-    const [result] = await database.query(select, { before });
+    const [result] = await database.query(select, { ...URGENT, before });
     const [found] = result!.rows;
     return found && textOf(found['fence']);
   }
 
   async #isLocked(database: Database, row: string): Promise<boolean> {
     const where = `FROM ${this.names.table} WHERE \`key\` = ${literal(row)}`;
-    const [free] = await database.query(`SELECT 1 ${where} FOR UPDATE SKIP LOCKED`);
+    const [free] = await database.query(`SELECT 1 ${where} FOR UPDATE SKIP LOCKED`, URGENT);
     if (free!.rows.length > 0) return false;
-    const [known] = await database.query(`SELECT 1 ${where}`);
+    const [known] = await database.query(`SELECT 1 ${where}`, URGENT);
     return known!.rows.length > 0;
   }
 }

@@ -115,7 +115,7 @@ export class MysqlShared {
     const isKept = ttl === undefined ? `NOT (${isListed})` : 'TRUE';
     const kept = `${entriesIn('shared')} WHERE ${isKept}`;
 
-    const [result] = await database.query(sql`
+    const update = sql`
       ${UNLIMITED}
       UPDATE ${this.names.table} SET
         used_at = ${NOW},
@@ -128,7 +128,8 @@ export class MysqlShared {
       WHERE \`key\` = ${literal(row)}
         -- Changes nothing unless the row still has every listed entry, so that a lost lease is not reported as held.
         AND (SELECT COUNT(*) FROM ${entriesIn('shared')} WHERE ${isListed}) = ${ids.length}
-    `);
+    `;
+    const [result] = await database.query(update, { isUrgent: ttl !== undefined });
     return result!.count > 0;
   }
 }

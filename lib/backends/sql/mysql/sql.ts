@@ -13,6 +13,11 @@ export function inHex(text: string): string {
   return `_ascii 0x${Buffer.from(text).toString('hex')}`;
 }
 
+/** Returns the JSON path of a holder's entry in the column `shared`. `holder` is a SQL expression. */
+export function pathOf(holder: string, part = ''): string {
+  return `CONCAT('$."', ${holder}, '"${part}')`;
+}
+
 /** Combines statements into one compound statement, which stops at the first failure. MariaDB only. */
 export function block(...statements: readonly string[]): string {
   const body = statements.map((statement) => `${statement}; `).join('');

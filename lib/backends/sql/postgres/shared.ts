@@ -103,7 +103,8 @@ export class PostgresShared {
 
     const listed = Object.fromEntries(ids.map((id) => [id, 1]));
     const duration = ttl === undefined ? null : String(micros(ttl));
-    const [result] = await database.query(update, { values: [row, JSON.stringify(listed), duration] });
+    const values = [row, JSON.stringify(listed), duration];
+    const [result] = await database.query(update, { values, isUrgent: ttl !== undefined });
     return result!.rows.length > 0;
   }
 }

@@ -5,7 +5,7 @@ import { FakeClock } from '../../../../lib/testing';
 
 const connection = {} as Connection;
 
-/** Creates a `SessionLimit` with a single slot, and reserves that slot. */
+/** Creates a `SessionLimit` with a single slot, and reserves that slot. Requests named "renewal …" are urgent. */
 async function setUp() {
   const clock = new FakeClock();
   const findRunning = jest.fn(async (abandoned: readonly Abandoned[]) => abandoned.map((each) => each.connection));
@@ -13,7 +13,7 @@ async function setUp() {
   const limit = new SessionLimit({ clock, timeouts, commandTimeout: 2_000, size: () => 1, findRunning });
   const outcomes: string[] = [];
   const reserve = (name: string): void =>
-    void limit.reserve().then(
+    void limit.reserve(name.startsWith('renewal')).then(
       () => outcomes.push(name),
       (error: Error) => outcomes.push(`${name}: ${error.message}`),
     );
@@ -65,4 +65,25 @@ test('if the server is unreachable, requests fail with its error, and the slot s
   reserve('second');
   await clock.advance(500);
   expect(outcomes).toEqual(['first: ECONNREFUSED']);
+});
+
+test('renewals overtake other requests, but get only every second slot', async () => {
+  const { clock, limit, outcomes, reserve } = await setUp();
+  const names = ['first', 'second', 'third', 'renewal 1', 'renewal 2'];
+  names.forEach(reserve);
+  names.forEach(() => limit.release());
+  await clock.advance(0);
+  expect(outcomes).toEqual(['renewal 1', 'first', 'renewal 2', 'second', 'third']);
+});
+
+test.each(['timed out', 'been rejected'])('a renewal that has %s gets no slot', async (end) => {
+  const { clock, limit, outcomes, reserve } = await setUp();
+  reserve('renewal');
+  if (end === 'been rejected') limit.rejectAll(new Error('ECONNREFUSED'));
+  await clock.advance(end === 'timed out' ? 2_500 : 0);
+
+  reserve('next');
+  limit.release();
+  await clock.advance(0);
+  expect(outcomes).toEqual([expect.stringMatching(/^renewal: /), 'next']);
 });
