@@ -100,6 +100,8 @@ export interface Program {
   processes: number;
   /** Whether the last of the processes runs the previous release. */
   isMixed?: true;
+  /** Whether a SQL backend sends every request in a batch. */
+  forcesBatches?: true;
   latency: number;
   /** The one-way latency of the first process, if that process is further from the store than the others. */
   distance?: number;
@@ -125,6 +127,7 @@ export function generate(seed: number): Program {
   const flag = <K extends string>(name: K, percent: number) =>
     (random.chance(percent) ? { [name]: true } : {}) as Partial<Record<K, true>>;
   const store = STORE_NAMES[seed % STORE_NAMES.length]!;
+  const forcesBatches = (store === 'postgres' || store === 'mysql') && seed % 23 < 11;
   const [processes, permits] = [random.between(2, 4), pick(2, 3)];
   const [ttl, span] = [pick(1_000, 3_000, 3_000, 10_000, 30_000), pick(20, 300, 3_000, 10_000)];
   const by = (): number => random.between(0, processes - 1);
@@ -173,9 +176,9 @@ export function generate(seed: number): Program {
     return { ...spec, inner: list(1, 2, inner), ...flag('awaitsInner', 70) };
   };
   const calls = list(2, theme?.after ? pick(2, 3, 8) : pick(5, 13, 30), call); // fewer calls concentrate the faults
-  // Add bursts of simultaneous calls on different keys, which the PostgreSQL backend batches into one statement. Other stores get no
+  // Add bursts of simultaneous calls on different keys, which the backend can batch. Programs without batches get no
   // bursts, because the extra calls would draw faults away from the remaining calls.
-  for (let burst = store === 'postgres' ? pick(0, 0, 1, 3) : 0; burst > 0; burst--) {
+  for (let burst = store === 'postgres' || forcesBatches ? pick(0, 0, 1, 3) : 0; burst > 0; burst--) {
     const together = { at: random.between(0, span), by: by(), lasts: lasts() };
     for (const key of 'abcde') {
       const spec = { ...base('run', 0, [key]), ...together, options: { waitTimeout: pick(0, 500, 1e6) } };
@@ -219,6 +222,7 @@ export function generate(seed: number): Program {
   };
   const program = {
     ...{ seed, store, processes, latency, ...flag('isMixed', store === 'memory' ? 0 : 20) },
+    ...(forcesBatches && { forcesBatches }),
     settings: { ttl, maxLocalHandoffs: pick(0, 2, 32, 32), reentry: pick('explicit', 'infer'), shutdownTimeout },
     ...{ ...(job && { job }), calls, faults: kinds.length === 0 ? [] : list(1, 6, () => (previous = fault())) },
   };

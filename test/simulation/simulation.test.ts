@@ -1,7 +1,7 @@
 import { IS_MAIN_RUN } from '../support/tier';
 import { prepareCopies } from './copies';
 import { play } from './play';
-import type { Fault, Program } from './program';
+import { type Fault, generate, type Program } from './program';
 import { expectSeedsToPass } from './simulate';
 import { STORE_NAMES } from './stores';
 import { prepareLua } from './stores/lua';
@@ -12,6 +12,19 @@ beforeAll(() => Promise.all([prepareCopies(), prepareLua()]));
 const SEEDS = IS_MAIN_RUN ? 3 * STORE_NAMES.length : 200;
 
 test(`the first ${SEEDS} seeds violate no invariant`, () => expectSeedsToPass(1, SEEDS));
+
+test.each([
+  ['postgres', ['takeAll', 'releaseAll', 'readAll']],
+  ['mysql', ['insertAll', 'takeAll', 'releaseAll', 'readAll']],
+])('the seeds that force batches on %s send %j', async (store, batches) => {
+  const programs = Array.from({ length: 100 }, (_, i) => generate(i + 1));
+  const forced = programs.filter((program) => program.store === store && program.forcesBatches);
+  const trace: string[] = [];
+  for (const program of forced) await play(program, trace);
+
+  const sent = new Set(trace.map((line) => /to the database: (\w+)/.exec(line)?.[1]));
+  expect([...sent]).toEqual(expect.arrayContaining(batches));
+});
 
 // Tests the faults that the table in docs/safety.md lists for each store. `play` also checks that fencing tokens increase, and that the
 // first holder detects the loss of its lock.

@@ -5,6 +5,7 @@ import { Process } from './process';
 import type { CallSpec, Fault, Program, Step } from './program';
 import { MemoryStore, STORES } from './stores';
 import type { RedisStore } from './stores/redis';
+import { SqlStore } from './stores/sql';
 import type { Store } from './stores/store';
 import type { World } from './world';
 
@@ -80,6 +81,7 @@ export class System {
     this.longestMinHold = Math.max(0, ...minHolds);
     this.longest = Math.max(settings.ttl, ...ttls, this.longestMinHold);
     this.store = STORES[program.store](world, this.longest);
+    if (this.store instanceof SqlStore) this.store.forcesBatches = program.forcesBatches ?? false;
     this.isCalm = faults.every(({ kind }) => kind === 'close');
     this.hasOnlyExits = faults.every(({ kind }) => kind === 'close' || kind === 'kill');
     this.shutdownTimeout = settings.shutdownTimeout ?? 10_000;

@@ -41,6 +41,10 @@ export function rowOf(row: Result['rows'][number]): LeaseRow {
   };
 }
 
+export function byName(rows: readonly LeaseRow[]): ReadonlyMap<string, LeaseRow> {
+  return new Map(rows.map((row) => [row.name, row]));
+}
+
 export function jsonOf(shared: object): string | null {
   return Object.keys(shared).length === 0 ? null : JSON.stringify(shared);
 }

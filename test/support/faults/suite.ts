@@ -1,3 +1,5 @@
+import { BatchLog, LEASE_BATCHES } from '../forced-batches';
+import type { BackendChoice } from '../processes/backend-choice';
 import { whereInstalled } from '../servers/left-out';
 import { IS_MAIN_RUN } from '../tier';
 import { CALLER_FAULTS, SERVER_FAULTS } from './cases';
@@ -7,8 +9,7 @@ import { type Case, Scenario } from './scenario';
 import { type Place, type Store, STORES } from './stores';
 
 /** Defines a test for each fault, against a real server of this store. Omits the cases that do not apply to the store. */
-export function describeFaults(name: keyof typeof STORES): void {
-  const store: Store = STORES[name];
+export function describeFaults(name: keyof typeof STORES, store: Store = STORES[name]): void {
   let place: Place;
 
   beforeAll(async () => {
@@ -30,4 +31,17 @@ export function describeFaults(name: keyof typeof STORES): void {
     for (const fault of [DISTANCE, ...SERVER_FAULTS].filter(canHappen))
       test(fault.name, () => Scenario.play(store, place, fault));
   });
+}
+
+/** Works like `describeFaults`, but all processes send every request in a batch. */
+export function describeFaultsWithBatches(name: 'postgres-lease' | 'mysql-lease'): void {
+  const log = new BatchLog();
+  const connect: Store['connect'] = (at, terms) => {
+    const [kind, options] = STORES[name].connect(at, terms);
+    return [kind, options, log.file] as BackendChoice;
+  };
+
+  describeFaults(name, { ...STORES[name], connect });
+  test('batches were sent', () => expect(log.missing(LEASE_BATCHES)).toEqual([]));
+  afterAll(() => log.delete());
 }

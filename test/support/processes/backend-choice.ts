@@ -8,20 +8,23 @@ import { sqliteBackend, type SqliteBackendOptions } from '../../../lib/backends/
 import { zookeeperBackend, type ZooKeeperBackendOptions } from '../../../lib/backends/zookeeper';
 import type { LockBackend } from '../../../lib/core/backend';
 import type { Lock } from '../../../lib/core/lock';
+import { forceBatches } from '../forced-batches';
 
-/** A serializable backend configuration, which can be sent to a child process. */
+/** A serializable backend configuration, which can be sent to a child process. With `batchLog`, the process forces batches. */
 export type BackendChoice =
   | ['redis', RedisBackendOptions]
   | ['zookeeper', ZooKeeperBackendOptions]
-  | ['postgres', PostgresBackendOptions]
-  | ['mysql', MysqlBackendOptions]
+  | ['postgres', PostgresBackendOptions, batchLog?: string]
+  | ['mysql', MysqlBackendOptions, batchLog?: string]
   | ['mongodb', MongoBackendOptions]
   | ['sqlite', SqliteBackendOptions];
 
 /** A longer timeout than the default, because tests share the machine and servers may reply slowly. */
 export const LONG_TIMEOUT_OPTIONS = { commandTimeout: '10s' } as const;
 
-export function makeBackend([kind, options]: BackendChoice): LockBackend {
+export function makeBackend([kind, options, batchLog]: BackendChoice): LockBackend {
+  if (batchLog) forceBatches(batchLog);
+
   switch (kind) {
     case 'redis':
       return redisBackend({ ...LONG_TIMEOUT_OPTIONS, ...options });

@@ -6,7 +6,12 @@ import {
   redisDeployment,
   sentinelDeployment,
 } from './redis-deployments';
-import { mariadbDeployment, partitionedPostgresDeployment, postgresDeployment } from './sql-deployments';
+import {
+  mariadbDeployment,
+  partitionedPostgresDeployment,
+  postgresDeployment,
+  withForcedBatches,
+} from './sql-deployments';
 import { sqliteDeployment } from './sqlite-deployments';
 import { partitionedZookeeperDeployment, zookeeperDeployment } from './zookeeper-deployments';
 
@@ -21,11 +26,13 @@ export const DEPLOYMENTS: Readonly<Record<string, (ttl?: number) => Promise<Depl
   zookeeper: () => zookeeperDeployment(),
   'zookeeper-parted': partitionedZookeeperDeployment,
   'postgres-lease': () => postgresDeployment('lease'),
+  'postgres-lease-batches': () => postgresDeployment('lease').then(withForcedBatches),
   'postgres-lease-parted': () => partitionedPostgresDeployment('lease'),
   'postgres-transaction': () => postgresDeployment('transaction'),
   'postgres-transaction-parted': () => partitionedPostgresDeployment('transaction'),
   'postgres-optimistic': () => postgresDeployment('optimistic'),
   'mysql-lease': () => mariadbDeployment('lease'),
+  'mysql-lease-batches': () => mariadbDeployment('lease').then(withForcedBatches),
   'mysql-transaction': () => mariadbDeployment('transaction'),
   'mysql-optimistic': () => mariadbDeployment('optimistic'),
   mongodb: mongoDeployment,

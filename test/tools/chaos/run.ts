@@ -77,6 +77,7 @@ export async function run({ deployment, seed, duration, members = 4, membersOnly
     const violations = [
       ...verdict.violations,
       ...missingWork(sections),
+      ...(deployment.missingWork?.() ?? []),
       ...supervisors.flatMap(({ complaints }) => complaints),
       ...left,
       ...(deployment.table ? wrongWrites(await deployment.table.values(), await deployment.table.log(), sections) : []),

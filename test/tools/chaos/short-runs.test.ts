@@ -30,8 +30,8 @@ async function keepsItsPromises(backend: string): Promise<void> {
   expect(/^faults +(.+)$/m.exec(output)![1]!.split(',').length).toBeGreaterThan(2);
 }
 
-// These lists cover each store and each pessimistic SQL strategy once. The `PARTITIONED` deployments get partitions on top of other faults.
-const UNPARTITIONED = ['sqlite', 'mysql-transaction'];
+// These lists cover each store and each pessimistic SQL strategy. The `PARTITIONED` deployments get partitions on top of other faults.
+const UNPARTITIONED = ['sqlite', 'mysql-transaction', 'postgres-lease-batches', 'mysql-lease-batches'];
 const PARTITIONED = ['redis-sentinel-parted', 'zookeeper-parted', 'postgres-lease-parted'];
 const NAME = '%s keeps its promises under random faults';
 test.concurrent.each(UNPARTITIONED)(NAME, keepsItsPromises);

@@ -49,7 +49,12 @@ const MYSQL_CONFORMANCE: Suite = {
 };
 const MYSQL_FAULTS: Suite = { uses: ['MySQL', 'mysql2'], files: sqlFaults('mysql') };
 const bothDatabases = (file: string): Suite => ({ uses: ['PostgreSQL', 'pg', 'MySQL', 'mysql2'], files: [file] });
-const SQL = [POSTGRES, MYSQL_CONFORMANCE, MYSQL_FAULTS];
+const SQL_BATCHES = [
+  ...['backlog', 'calls', 'mysql-leases', 'records'].map((name) => `batches/${name}`),
+  ...['postgres', 'mysql'].flatMap((backend) => [`${backend}/conformance-batches`, `${backend}/faults-batches`]),
+  'mysql/renewal',
+].map((file) => bothDatabases(`backends/sql/${file}`));
+const SQL = [POSTGRES, MYSQL_CONFORMANCE, MYSQL_FAULTS, ...SQL_BATCHES];
 const SQL_POOLS = bothDatabases('backends/sql/application-pool');
 const LATE_STATEMENTS = ['outcome', 'property', 'slow'].map((name) =>
   bothDatabases(`backends/sql/late-statements/${name}`),
@@ -225,6 +230,11 @@ export const ROWS: readonly Row[] = [
       { uses: ['PostgreSQL', 'pg'], files: ['backends/sql/failover/postgres'] },
       { uses: ['MySQL', 'mysql2'], files: ['backends/sql/failover/mysql'] },
     ],
+  },
+  {
+    name: 'sql-batches',
+    versions: { PostgreSQL: '18.6', MySQL: '8.4.2' },
+    suites: SQL_BATCHES,
   },
   {
     name: 'rabbitmq',

@@ -1,8 +1,9 @@
 import type { RowClaim } from '../../kit/row-names';
-import { inHex, NOW } from './sql';
+import { BATCH_WAIT, BY_INDEX, inHex, NOW, textOf } from './sql';
+import type { Database, Result } from '../database/database';
 import { literal } from '../database/names';
 import { sql } from '../database/sql-template';
-import type { DoneStatements } from '../done-work';
+import type { DoneRecord, DoneStatements } from '../done-work';
 
 export class PostgresDone implements DoneStatements {
   constructor(private readonly names: { readonly table: string }) {}
@@ -27,6 +28,43 @@ export class PostgresDone implements DoneStatements {
         expires_at = ${until},
         used_at = ${until}
     `;
+  }
+
+  async findAll(database: Database, rows: readonly string[]): Promise<Result['rows']> {
+    const results = await database.query(sql`
+      ${BY_INDEX}
+      SELECT (${NOW})::text AS now, key AS name, version::text AS began
+      FROM (VALUES (1)) AS one
+      LEFT JOIN ${this.names.table} ON key IN (${rows.map(literal).join(', ')})
+    `);
+    return results.at(-1)!.rows;
+  }
+
+  async setAll(database: Database, records: readonly DoneRecord[]): Promise<readonly string[]> {
+    const list = records.map(({ row, began, ms, lease }) => {
+      const strings = [row, lease.row, lease.holder].map(literal).join(', ');
+      return `(${strings}, ${began}, ${ms * 1_000})`;
+    });
+
+    const results = await database.query(sql`
+      ${BY_INDEX}
+      SET LOCAL lock_timeout = ${BATCH_WAIT};
+
+      INSERT INTO ${this.names.table} AS done (key, version, expires_at, used_at)
+      SELECT v.key, v.began, ${NOW} + v.duration, ${NOW} + v.duration
+      FROM (VALUES ${list.join(', ')}) AS v (key, lease, holder, began, duration),
+        LATERAL (
+          SELECT FROM ${this.names.table}
+          WHERE key = v.lease AND holder = v.holder AND expires_at > ${NOW} -- the lease is still held
+          FOR UPDATE SKIP LOCKED -- no other claim can take the lease before the record is committed
+        ) AS held
+      ON CONFLICT (key) DO UPDATE SET
+        version = greatest(done.version, excluded.version),
+        expires_at = excluded.expires_at,
+        used_at = excluded.used_at
+      RETURNING key
+    `);
+    return results.at(-1)!.rows.map(({ key }) => textOf(key));
   }
 
   remove(row: string, began: string): string {

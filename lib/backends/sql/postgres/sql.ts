@@ -19,6 +19,12 @@ export function epochMicros(time: string): string {
 export const BY_INDEX = 'SET LOCAL enable_seqscan = off; SET LOCAL enable_bitmapscan = off;';
 
 /**
+ * How long a batch waits for a row that another transaction has locked, in ms.
+ * After that, its requests are sent one by one.
+ */
+export const BATCH_WAIT = 50;
+
+/**
  * The channel that notifies waiters of a release.
  * The payload is `<row name>`, or `next <ids of the first waiters> <row name>`.
  */

@@ -1,0 +1,4 @@
+import { describeConformanceWithBatches } from '../batches/conformance';
+import { MARIADB } from '../harness';
+
+describeConformanceWithBatches(MARIADB);

@@ -1,0 +1,4 @@
+import { describeConformanceWithBatches } from '../batches/conformance';
+import { POSTGRES } from '../harness';
+
+describeConformanceWithBatches(POSTGRES);

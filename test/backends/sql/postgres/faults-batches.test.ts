@@ -1,0 +1,3 @@
+import { describeFaultsWithBatches } from '../../../support/faults/suite';
+
+describeFaultsWithBatches('postgres-lease');
