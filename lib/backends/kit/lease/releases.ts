@@ -10,6 +10,8 @@ import type { SharedHolders } from './shared-holders';
 
 /** The interval between attempts to release a cancelled claim that may still hold the lock, in ms. */
 const CANCEL_INTERVAL = 500;
+/** With more cancelled claims than this, as after a failed batch, the interval doubles with each answer. */
+const MANY_CANCELS = 20;
 
 /** Removes holders and waiter entries from their rows, and retries in the background. */
 export class Releases {
@@ -19,6 +21,8 @@ export class Releases {
   readonly #releases = new Map<string, Promise<unknown>>();
   /** The last error of each pending release, by row. */
   readonly #failures = new Map<string, unknown>();
+  /** The number of cancelled claims that are still being released. */
+  #cancels = 0;
   #isClosing = false;
 
   constructor(
@@ -42,7 +46,9 @@ export class Releases {
 
   /** Releases a cancelled claim repeatedly in the background, because a delayed request may still acquire the lock. */
   cancel(claim: RowClaim, deadline: number): void {
-    void this.tasks.add(this.#cancel(claim, deadline));
+    this.#cancels++;
+    const cancelling = this.#cancel(claim, deadline).finally(() => this.#cancels--);
+    void this.tasks.add(cancelling);
   }
 
   /** Removes the mark of a claim that no longer waits. If the removal fails, the mark expires by itself. */
@@ -92,11 +98,24 @@ export class Releases {
   }
 
   async #cancel(claim: RowClaim, deadline: number): Promise<void> {
+    const { clock } = this.rows.context;
+    let firstAnswerAt: number | undefined;
+    let dueAt = -Infinity;
+
     do {
-      const wasHeld = await this.#end(claim).catch(() => false);
+      const isDue = this.#cancels <= MANY_CANCELS || clock.now() >= dueAt;
+      const wasHeld = isDue ? await this.#end(claim).catch(() => undefined) : undefined;
       if (wasHeld) return;
-      await sleepUnref(this.rows.context.clock, CANCEL_INTERVAL);
-    } while (this.rows.context.clock.now() < deadline && !this.#isClosing);
+
+      // A failed attempt does not delay the next attempt, or the lock would stay held long after an outage.
+      if (wasHeld === false) {
+        const now = clock.now();
+        firstAnswerAt ??= now;
+        dueAt = now + (now - firstAnswerAt);
+      }
+
+      await sleepUnref(clock, CANCEL_INTERVAL); // not until `dueAt`, because `close` waits for the sleep
+    } while (clock.now() < deadline && !this.#isClosing);
   }
 
   /** Removes the claim from the row's holders. Resolves with `false` if the claim was not a holder. */

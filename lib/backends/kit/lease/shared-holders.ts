@@ -1,4 +1,4 @@
-import { earlierMarks, limitOf, markIdOf, type Reader, sharedBy } from './row';
+import { earlierMarks, limitOf, markIdOf, positionOf, type Reader, sharedBy } from './row';
 import type { LeaseRows, ReadRow } from './rows';
 
 /** A shared claim that asks for its lease. */
@@ -62,7 +62,9 @@ export class SharedHolders {
       const [first] = admitted;
       if (!first) return joiners.map(() => row);
 
-      const reserved = earlierMarks(row, markIdOf(first.claim), first.waited).length;
+      const markId = markIdOf(first.claim);
+      const position = positionOf(row, markId, first.waited);
+      const reserved = earlierMarks(row, markId, position).length;
       const granted = await this.#share(admitted, reserved, onUnknownOutcome);
       if (granted) {
         granted.reverse(); // `pop` then returns the grants in the order of `admitted`

@@ -2,7 +2,7 @@ import { Batcher } from '../../../../lib/backends/kit/lease/batcher';
 import { sleep } from '../../../../lib/core/runtime/clock';
 import { FakeClock } from '../../../../lib/testing';
 
-/** Creates a batcher whose statements take `duration` ms each, and take turns on a number of connections. */
+/** Creates a batcher whose statements take `duration` ms each, and take turns on a number of connections. Rows named "blocked …" never answer. */
 function setUp({
   duration,
   connections = 3,
@@ -17,6 +17,8 @@ function setUp({
   const queues = Array.from({ length: connections }, () => Promise.resolve());
   const execute = (rows: string[]): Promise<void> => {
     sent.push(...rows);
+    if (rows.some((row) => row.startsWith('blocked'))) return new Promise(() => undefined);
+
     const statement = queues.shift()!.then(() => sleep(clock, duration));
     queues.push(statement);
     return statement;
@@ -68,4 +70,15 @@ test.each([
   expect(sent).toEqual(['a', 'b', 'c']);
   await clock.advance(1);
   expect(sent).toContain('free');
+});
+
+test('blocked statements delay no further request, once a later statement has overtaken them', async () => {
+  const { clock, batcher, sent } = setUp({ duration: 1 });
+  for (const row of ['blocked 1', 'blocked 2', 'blocked 3']) void batcher.send({ row });
+  await clock.advance(1);
+  void batcher.send({ row: 'first' });
+  await clock.advance(200);
+
+  void batcher.send({ row: 'second' });
+  expect(sent).toContain('second');
 });
