@@ -127,6 +127,30 @@ export async function onceBatch(lock, { items }) {
   return { mostPerTurn, rate: (items / (now() - started)) * 1e3 };
 }
 
+/**
+ * Starts `calls` calls of `method` on new keys at once, while another lock is held. Memory is the resident set, in MB.
+ *
+ * @param heldTtl - the ttl of the other lock
+ */
+export async function burstOfKeys(lock, { method, calls, heldTtl }) {
+  const prefix = `bench:burst:${randomUUID()}`;
+  const options = method === 'once' ? { remember: '1h' } : {};
+  const call = (_, i) => lock[method](`${prefix}:${i}`, tick, options);
+  const other = await lock.acquire(prefix, { ttl: heldTtl });
+  const memoryBefore = process.memoryUsage.rss() / 2 ** 20;
+
+  const started = now();
+  const outcomes = await Promise.allSettled(Array.from({ length: calls }, call));
+  const ms = now() - started;
+
+  const errors = outcomes.flatMap(({ reason }) => reason ?? []);
+  const lostByCalls = errors.filter(({ name }) => name === 'LockLostError').length;
+  const lost = lostByCalls + (other.held ? 0 : 1);
+  const memory = process.resourceUsage().maxRSS / 2 ** 10;
+  await other.release().catch(() => undefined);
+  return { ms, failed: errors.length, lost, memory, memoryBefore };
+}
+
 function cpuSince(before) {
   const { user, system } = process.cpuUsage(before);
   return user + system;

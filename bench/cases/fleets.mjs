@@ -17,8 +17,8 @@ const FLEETS = [
 const WAIT_TIMEOUT = 10_000;
 /** How long the last callers may wait after a round has ended, in ms. */
 const PATIENCE = 30_000;
-/** The minimum ratio to the throughput of the release, on Redis. */
-const REDIS_GOAL = 0.9;
+/** The minimum ratio to the throughput of the release. */
+const GOAL = 0.95;
 
 /** One case per store, in which all workers of many instances use one key. */
 export const fleetCases = casePerStore('fleet', fleetsOn);
@@ -26,7 +26,7 @@ export const fleetCases = casePerStore('fleet', fleetsOn);
 async function fleetsOn(bench, store) {
   const isRedis = store === stores.redis;
   const rivals = isRedis ? bench.contenders.filter(({ setting }) => setting === 'default') : [];
-  const pairs = isRedis ? bench.plan.fleet.redisRounds : 1;
+  const pairs = bench.plan.fleet.rounds;
   const result = { rows: [], tables: [], problems: [] };
 
   for (const fleet of FLEETS) {
@@ -38,7 +38,7 @@ async function fleetsOn(bench, store) {
 
     const title = `${store.title}, ${fleet.instances} instances × ${WORKERS}, ${fleet.sectionMs} ms`;
     const figures = [nestlock, release, ...others].map(figuresOf);
-    result.rows.push(...rowsOf(title, figures, isRedis && REDIS_GOAL));
+    result.rows.push(...rowsOf(title, figures));
     result.tables.push(tableOf(title, figures));
     result.problems.push(...problemsOf(figures));
   }
@@ -90,7 +90,7 @@ function figuresOf({ library, rounds }) {
   };
 }
 
-function rowsOf(title, [nestlock, release], goal) {
+function rowsOf(title, [nestlock, release]) {
   const ratio = ratioOf(nestlock.rounds, release.rounds);
   return [
     {
@@ -98,7 +98,7 @@ function rowsOf(title, [nestlock, release], goal) {
       nestlock: `${number(nestlock.rate)}/s`,
       against: `${RELEASE}: ${number(release.rate)}/s`,
       result: `${number(ratio)} ×`,
-      ...judged(ratio, '≥', goal),
+      ...judged(ratio, '≥', GOAL),
     },
     {
       title: `${title}: timeouts, starved instances`,

@@ -7,6 +7,7 @@ import { openMysql, openPostgres } from '../systems/sql.mjs';
 import { openStores } from '../systems/stores.mjs';
 import { openZooKeeper } from '../systems/zookeeper.mjs';
 import { renewal, waiting } from './background-commands.mjs';
+import { burstCases } from './bursts.mjs';
 import { fleetCases } from './fleets.mjs';
 import { growthCases } from './growth.mjs';
 import { handOver, hotKey, nextInLine } from './hot-key.mjs';
@@ -97,6 +98,7 @@ export const systems = {
   mysql: { title: 'MariaDB', open: openMysql, cases: sqlCases('mysql') },
   growth: { title: 'Growth', open: openGrowth, cases: growthCases },
   mongodb: { title: 'MongoDB', open: openMongo, cases: mongoCases },
+  bursts: { title: 'Bursts', open: openStores, cases: burstCases },
   fleets: { title: 'Fleets', open: openStores, cases: fleetCases },
   release: { title: 'Comparison with a release', open: openStores, cases: releaseCases },
 };

@@ -15,7 +15,7 @@ const PROCESS = { title: 'hot key, 1 process × 50', processes: 1, waiters: 50, 
 const PROCESSES = { title: 'hot key, 4 processes × 25', processes: 4, waiters: 25, bursts: true };
 const HANDOVER = { title: 'hot key, 8 processes × 1', processes: 8, waiters: 1, bursts: false };
 
-/** The hot-key cases and PostgreSQL's `lease` cases, with the release as the only other contender. */
+/** The hot-key cases and the uncontended `lease` cases of SQL, with the release as the only other contender. */
 export const releaseCases = casePerStore('release', compareOn);
 
 async function compareOn(bench, store) {
@@ -25,12 +25,14 @@ async function compareOn(bench, store) {
     results.push(await hotKey(bench, { ...workload, title: `${store.title}, ${workload.title}` }));
   }
 
-  if (store === stores.postgres) {
+  if (store.strategy === 'lease') {
     const comparison = { against: { library: RELEASE, name: `${RELEASE}:` }, goal: GOAL };
     const paired = { ...bench, plan: { ...bench.plan, pairs: bench.plan.releasePairs } };
-    results.push(await uncontended(paired, { title: 'PostgreSQL, uncontended, sequential', keys: 1, ...comparison }));
     results.push(
-      await uncontended(paired, { title: 'PostgreSQL, uncontended, 64 concurrent', keys: 64, ...comparison }),
+      await uncontended(paired, { title: `${store.title}, uncontended, sequential`, keys: 1, ...comparison }),
+    );
+    results.push(
+      await uncontended(paired, { title: `${store.title}, uncontended, 64 concurrent`, keys: 64, ...comparison }),
     );
   }
 

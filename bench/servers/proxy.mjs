@@ -13,8 +13,7 @@ import { Workers } from '../worker-pool.mjs';
 export async function startProxy(serverUrl, ms, connect) {
   const measure = (address) => roundTripTime(connect(address));
   const url = new URL(serverUrl);
-  const target = url.port;
-  const proxy = new Workers('proxy', 1, () => fork(new URL('proxy-process.mjs', import.meta.url), [target]));
+  const proxy = proxyTo(url.port);
   const measureWith = async (delayMs) => {
     [url.port] = await proxy.call('delay', { delayMs });
     return measure(url.href);
@@ -24,6 +23,21 @@ export async function startProxy(serverUrl, ms, connect) {
   const delayed = await measureWith(Math.max(ms / 2, ms - overhead));
   const times = `${number(direct)} ms on loopback, ${number(delayed)} ms through the proxy`;
   return { url: url.href, times, stop: () => proxy.stop() };
+}
+
+/** Works like `startProxy` for a delay that is long enough to need no calibration. @param address - a URL, or `host:port` */
+export async function startUncalibratedProxy(address, ms) {
+  const portPattern = /(?<=:)\d+(?=[/?]|$)/;
+  const [serverPort] = portPattern.exec(address) ?? [];
+  if (!serverPort) throw new Error('Expected the address of a local server with a port. Add the port to --url.');
+
+  const proxy = proxyTo(serverPort);
+  const [port] = await proxy.call('delay', { delayMs: ms });
+  return { url: address.replace(portPattern, port), stop: () => proxy.stop() };
+}
+
+function proxyTo(port) {
+  return new Workers('proxy', 1, () => fork(new URL('proxy-process.mjs', import.meta.url), [port]));
 }
 
 async function roundTripTime({ ping, close }) {

@@ -10,8 +10,12 @@ export async function openMongo({ plan }) {
   const { startMongo, startReplicaSet } = require('../../test/support/servers/mongodb.ts', import.meta.url);
   const [set, server] = await Promise.all([startReplicaSet(), startMongo()]);
   const mongoPlan = { ...plan, ...plan.mongodb };
+  const primary = await set.primary();
   return {
-    replicaSet: deployment(`${set.url}&w=majority`, mongoPlan, ['bare', 'bare retryWrites=false', 'mongo-locks']),
+    replicaSet: {
+      ...deployment(`${set.url}&w=majority`, mongoPlan, ['bare', 'bare retryWrites=false', 'mongo-locks']),
+      server: { system: 'mongodb', url: primary.url, ttl: TTL }, // with the set's URL, the driver would bypass a proxy
+    },
     // A standalone server has no retryable writes, so the rival 'bare retryWrites=false' is omitted.
     standalone: deployment(`${server.url}&w=1&journal=true`, mongoPlan, ['bare', 'mongo-locks']),
 
@@ -33,6 +37,7 @@ function deployment(url, plan, rivals) {
   return {
     plan,
     rivals,
+    server: { system: 'mongodb', url, ttl: TTL },
     workers(library, count = 1) {
       const [file, ...options] = library.split(' ');
       const address = [url, ...options].join('&');

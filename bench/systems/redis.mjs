@@ -43,6 +43,7 @@ export async function openRedis({ url: given, plan }) {
     plan: { ...plan, ...plan.redis },
     contenders: await allContenders(),
     variants: [{ library: 'nestlock-sqlite', variant: 'SQLite' }],
+    server: { system: 'redis', url, ttl: TTL },
     workers: workersAt(url),
     app: (library) => new Workers(library, 1, () => fork(APP, [library, url])),
 

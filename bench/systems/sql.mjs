@@ -34,6 +34,7 @@ async function openSql({ system, start, plan, driver }) {
 
   return {
     ...benchAt(url),
+    server: { system, url, ttl: TTL },
 
     /** Returns the same context, with all connections going through the proxy. */
     async withLatency() {

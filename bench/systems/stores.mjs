@@ -57,6 +57,7 @@ function openSqlite({ plan }) {
   const file = temporaryFile();
   return {
     plan,
+    server: { system: 'sqlite', url: file, ttl: TTL },
     workers: (library, count = 1) =>
       new Workers(library, count, () => nodeWorker('sqlite', library, file, String(TTL))),
     startCount: async () => () => NaN,

@@ -16,6 +16,7 @@ export async function openZooKeeper({ plan }) {
       : nodeWorker('zookeeper', library, url, String(SESSION_TIMEOUT));
   return {
     plan: { ...plan, ...plan.zookeeper },
+    server: { system: 'zookeeper', url, ttl: SESSION_TIMEOUT },
     contenders: allContenders(),
     workers: (library, count = 1) => new Workers(library, count, () => startOne(library)),
 
