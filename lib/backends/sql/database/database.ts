@@ -129,6 +129,8 @@ export interface Database {
    * The callback receives the connection and the timeout for all statements, in ms.
    */
   use<T>(statements: (connection: Connection, ms: number) => Promise<T>): Promise<T>;
+  /** Works like `use`, but each statement has its own timeout. */
+  sequence<T>(statements: (connection: Pick<Connection, 'query'>) => Promise<T>): Promise<T>;
   /** Checks out a connection, and first runs `statements` on it. The caller must release or discard the connection. */
   connect(statements?: (connection: Connection) => Promise<void>): Promise<Connection>;
   close(): Promise<void>;

@@ -48,7 +48,7 @@ export class MysqlDone implements DoneStatements {
   setAll(database: Database, records: readonly DoneRecord[]): Promise<readonly string[]> {
     const rows = records.map(({ row }) => row);
 
-    return database.use(async (connection) => {
+    return database.sequence(async (connection) => {
       const before = await this.findAll(connection, rows);
       const now = Number(before[0]!['now']);
       const names = new Set(before.map(({ name }) => name));
@@ -68,7 +68,7 @@ export class MysqlDone implements DoneStatements {
     });
   }
 
-  /** Works like `set`, but skips a record if another transaction has locked its lease, or its row if the rows `exist`. */
+  /** Works like `set`, but skips a record whose lease is locked. If the rows `exist`, also skips locked records. */
   #setUnlocked(records: readonly DoneRecord[], { exist }: { readonly exist: boolean }): string {
     const { table } = this.names;
     const selectLists = records.map(

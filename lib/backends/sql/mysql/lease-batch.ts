@@ -41,7 +41,7 @@ export async function takeAll(steps: BatchSteps, claims: readonly RowClaim[]): P
   if (attempted.length === 0) return tokens;
 
   if (missing.length > 0) await steps.insert(missing);
-  if (free.length > 0) await steps.take(free).catch(throwUnknownOutcome);
+  if (free.length > 0) await steps.take(free).catch(ignoreRefusal);
   const after = await steps.read(attempted).catch(throwUnknownOutcome);
 
   for (const { row, holder, ttl, fences } of attempted) {
@@ -77,6 +77,11 @@ function isFree(row: LeaseRow | undefined): boolean {
 
 function isHolder({ row, holder }: Holder, { rows }: Snapshot): boolean {
   return rows.get(row)?.holder === holder;
+}
+
+/** Lets a batch continue after a refused update, whose requests are then left to single statements. */
+function ignoreRefusal(error: unknown): void {
+  if (!isRefusal(error)) throw error;
 }
 
 /** Wraps a refusal, which would tell the callers that the batch's earlier statements had no effect either. */

@@ -1,4 +1,4 @@
-// SQL fragments for statements on many rows. The requests form a derived table `v`, whose column `name` is the row name.
+// SQL fragments for statements on many rows. The requests form a derived table `v`, with the row name in `name`.
 import type { Holder } from '../../kit/lease/statements';
 import { literal } from '../database/names';
 import { sql } from '../database/sql-template';

@@ -34,11 +34,12 @@ describe.each(DATABASES)('$name', (database) => {
   it('2,000 calls on one connection share their requests', async () => {
     const locks = await open(1);
     const keys = newKeys(2_000);
-    const requests = jest.spyOn(PooledDatabase.prototype, 'use');
+    const single = jest.spyOn(PooledDatabase.prototype, 'use');
+    const sequences = jest.spyOn(PooledDatabase.prototype, 'sequence');
 
     const outcomes = await Promise.all(keys.map((key) => locks.once(key, () => key, { remember: '1h' })));
     expect(outcomes.map(({ result }) => result)).toEqual(keys);
-    expect(requests.mock.calls.length).toBeLessThan(keys.length / 2);
+    expect(single.mock.calls.length + sequences.mock.calls.length).toBeLessThan(keys.length / 2);
   });
 
   it('of two services that try the same 300 keys, exactly one gets each key, with a greater token', async () => {

@@ -121,18 +121,24 @@ describe('a batch of releases', () => {
   });
 });
 
-describe('if the server refuses a statement after a write, the outcome is unknown', () => {
-  const refusal = Object.assign(new Error('Query execution was interrupted'), { errno: 1317, sqlState: '70100' });
+const refusal = Object.assign(new Error('Query execution was interrupted'), { errno: 1317, sqlState: '70100' });
 
+it('after a refused update, a batch grants its inserted rows, and leaves the others to single statements', async () => {
+  await createFreeRows([victim]);
+  jest.spyOn(steps, 'take').mockRejectedValueOnce(refusal);
+  expect(await succeeded(takeAll(steps, claims))).toEqual(others);
+});
+
+describe('if the server refuses a statement after a write, the outcome is unknown', () => {
   async function expectUnknownOutcome(batch: Promise<unknown>): Promise<void> {
     const error = await batch.catch((thrown: unknown) => thrown);
     expect(error).toHaveProperty('cause', refusal);
     expect([refusal, error].map(isRefusal)).toEqual([true, false]);
   }
 
-  it.each(['take', 'read'] as const)('%s, in a batch of acquisitions', async (step) => {
+  it('read, in a batch of acquisitions', async () => {
     await createFreeRows([victim]);
-    afterFirstRead(async () => jest.spyOn(steps, step).mockRejectedValueOnce(refusal));
+    afterFirstRead(async () => jest.spyOn(steps, 'read').mockRejectedValueOnce(refusal));
     await expectUnknownOutcome(takeAll(steps, claims));
   });
 

@@ -179,6 +179,22 @@ export const bursts: readonly Mutant[] = [
     suspects: ['backends/sql/batches/mysql-leases.test.ts'],
   },
   {
+    name: 'mysql-batch-fails-on-refused-update',
+    breaks: 'The requests of a refused update are left to single statements.',
+    file: 'backends/sql/mysql/lease-batch.ts',
+    from: '.catch(ignoreRefusal)',
+    to: '',
+    suspects: ['backends/sql/batches/mysql-leases.test.ts'],
+  },
+  {
+    name: 'mysql-batch-shares-timeout',
+    breaks: 'Each statement of a batch has its own timeout.',
+    file: 'backends/sql/database/pooled-database.ts',
+    from: 'return statements({ query });',
+    to: 'return this.#run(connection, statements);',
+    suspects: ['backends/sql/batches/slow-server.test.ts'],
+  },
+  {
     name: 'mysql-batch-hides-earlier-write',
     breaks: 'A refusal after a write counts as an unknown outcome.',
     file: 'backends/sql/mysql/lease-batch.ts',
