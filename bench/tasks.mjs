@@ -133,6 +133,10 @@ export async function onceBatch(lock, { items }) {
  * @param heldTtl - the ttl of the other lock
  */
 export async function burstOfKeys(lock, { method, calls, heldTtl }) {
+  // An overloaded store causes a warning for each of thousands of releases.
+  const { Logger } = await import('@nestjs/common');
+  Logger.overrideLogger(['error']);
+
   const prefix = `bench:burst:${randomUUID()}`;
   const options = method === 'once' ? { remember: '1h' } : {};
   const call = (_, i) => lock[method](`${prefix}:${i}`, tick, options);
