@@ -23,7 +23,7 @@ const FAULTS: readonly (readonly [name: string, breaks: string, file: string, fr
   ['shutdown-ignores-requests', 'A shutdown does not report an outage.', 'core/lock-engine.ts', 'try {\n      return await this.during(', 'return await send(this.#backend, key);\n    try {\n      return await this.during('],
   ['failed-resume-ignores-min-hold', 'A resume that loses a race keeps minHold.', 'core/tickets/resume.ts', 'void this.end({ error });', 'super.cancel(error);'],
   ['failed-shortening-releases', 'A failed request during a shutdown does not end minHold.', 'core/waiting/key-queue.ts', 'isRepeated: true', 'isRepeated: false'],
-  ['lease-waiters-disagree', 'Two waiters never yield to each other.', 'backends/kit/lease/place-in-line.ts', 'this.#position ?? ', ''],
+  ['lease-waiters-disagree', 'Two waiters never yield to each other.', 'backends/kit/lease/place-in-line.ts', 'this.#position ?? positionOf(row, this.markId, this.waited())', 'micros(this.waited()) - row.now'],
   ['handle-with-min-hold-ends-silently', 'A shutdown aborts the signal of a lock that it releases.', 'core/holding/hold.ts', '      abort?.(', '      this.#abort?.('],
 ];
 
