@@ -7,9 +7,9 @@ import { untilQueued, nodesOn, serviceOn, sessionsOn, useEnsemble, workerOn } fr
 
 // Without proxies between the servers: closing a client blocks this process, which would stall them and cause further elections.
 const zookeeper = useEnsemble({ isolable: false });
-/** The session timeout, in ms. Longer than a leader election takes. */
-const SESSION = 10_000;
-const init = { ttl: SESSION, waitTimeout: '90s' };
+/** The session timeout, in ms. A third of it must cover a leader election, which takes several seconds on a busy machine. */
+const SESSION = 40_000;
+const init = { ttl: SESSION, waitTimeout: '5m' };
 
 /** Returns options for a service that tries this server first. */
 function preferring(server: ZooKeeperServer) {
