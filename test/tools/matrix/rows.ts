@@ -50,7 +50,7 @@ const MYSQL_CONFORMANCE: Suite = {
 const MYSQL_FAULTS: Suite = { uses: ['MySQL', 'mysql2'], files: sqlFaults('mysql') };
 const bothDatabases = (file: string): Suite => ({ uses: ['PostgreSQL', 'pg', 'MySQL', 'mysql2'], files: [file] });
 const SQL_BATCHES = [
-  ...['backlog', 'calls', 'mysql-leases', 'records'].map((name) => `batches/${name}`),
+  ...['backlog', 'calls', 'mysql-leases', 'records', 'select-limit'].map((name) => `batches/${name}`),
   ...['postgres', 'mysql'].flatMap((backend) => [`${backend}/conformance-batches`, `${backend}/faults-batches`]),
   'mysql/renewal',
 ].map((file) => bothDatabases(`backends/sql/${file}`));

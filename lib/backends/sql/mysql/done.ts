@@ -1,5 +1,5 @@
 import type { RowClaim } from '../../kit/row-names';
-import { asciiLiteral, derivedTable, holderColumns, joinByKey } from './row-lists';
+import { asciiLiteral, derivedTable, holderColumns, joinByKey, limitTo } from './row-lists';
 import { inHex, NOW } from './sql';
 import type { Database, Result } from '../database/database';
 import { literal } from '../database/names';
@@ -40,6 +40,7 @@ export class MysqlDone implements DoneStatements {
       SELECT ${NOW} AS now, \`key\` AS name, version AS began, expires_at AS ends
       FROM (SELECT 1 AS one) one
       LEFT JOIN ${this.names.table} ON \`key\` IN (${rows.map(literal).join(', ')})
+      ${limitTo(rows)}
     `);
     return result!.rows;
   }

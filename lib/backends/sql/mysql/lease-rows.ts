@@ -4,6 +4,7 @@ import type { Database } from '../database/database';
 import { literal } from '../database/names';
 import { byName, rowOf } from '../lease-statements';
 import type { Snapshot } from './lease-batch';
+import { limitTo } from './row-lists';
 import { NOW } from './sql';
 import { truncateLabel } from './table';
 
@@ -23,7 +24,8 @@ export async function readSnapshot(
 ): Promise<Snapshot> {
   const keys = requests.map(({ row }) => literal(row)).join(', ');
   // The outer join returns the server's time even if no row exists.
-  const found = await readRows(database, `(SELECT 1) one LEFT JOIN ${table} ON \`key\` IN (${keys})`);
+  const from = `(SELECT 1) one LEFT JOIN ${table} ON \`key\` IN (${keys}) ${limitTo(requests)}`;
+  const found = await readRows(database, from);
   const existing = found.filter(({ isMissing }) => !isMissing);
   return { now: found[0]!.now, rows: byName(existing) };
 }

@@ -7,7 +7,7 @@ import type { Renewal } from '../../kit/lease/statements';
 import type { RowClaim } from '../../kit/row-names';
 import type { Database } from '../database/database';
 import { sql } from '../database/sql-template';
-import { derivedTable, holderColumns, joinByKey, unlockedRows } from './row-lists';
+import { derivedTable, holderColumns, joinByKey, limitTo, unlockedRows } from './row-lists';
 import { NOW, pathOf, textOf } from './sql';
 
 /** The second value of an entry in `shared` is positive for a shared holder, and negative for a waiter. */
@@ -71,6 +71,7 @@ export class MysqlRenewal {
       SELECT v.h AS holder
       FROM ${derivedTable(claims.map(holderColumns))} ${joinByKey(this.names.table, 'l')}
       WHERE ${IS_HELD}
+      ${limitTo(claims)}
     `;
     const [result] = await this.database.query(select, { isUrgent: true });
     const holders = new Set(result!.rows.map(({ holder }) => textOf(holder)));

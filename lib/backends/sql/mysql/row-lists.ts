@@ -19,6 +19,11 @@ export function derivedTable(selectLists: readonly string[]): string {
   return `(${selects.join(' UNION ALL ')}) v`;
 }
 
+/** Returns the LIMIT of a SELECT with one row per request. Without it, `sql_select_limit` could drop rows silently. */
+export function limitTo(requests: readonly unknown[]): string {
+  return `LIMIT ${requests.length}`;
+}
+
 /** Joins the lock table by its primary key, because a scan would lock every row of the table. */
 export function joinByKey(table: string, alias: string, column = 'v.name'): string {
   return `STRAIGHT_JOIN ${table} ${alias} FORCE INDEX (PRIMARY) ON ${alias}.\`key\` = ${column}`;
