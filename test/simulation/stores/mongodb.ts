@@ -3,9 +3,10 @@ import { Aggregator } from 'mingo/aggregator';
 import { Context } from 'mingo/core';
 import * as expressions from 'mingo/operators/expression';
 import { $addFields, $facet, $limit, $match, $replaceRoot, $set, $unset } from 'mingo/operators/pipeline';
-import { $and, $eq, $exists, $gt, $gte, $lt, $ne, $or } from 'mingo/operators/query';
+import { $and, $eq, $exists, $gt, $gte, $in, $lt, $ne, $or } from 'mingo/operators/query';
 import { update } from 'mingo/updater';
 import type { LockBackend } from '../../../lib/core/backend';
+import { setBatchesForced } from '../../support/forced-batches';
 import type { Process } from '../process';
 import type { World } from '../world';
 import { Database, type Row } from './database';
@@ -30,7 +31,7 @@ const context = Context.init({
   accumulator: { $max: ofNumbers(Math.max), $min: ofNumbers(Math.min) },
   expression: Object.fromEntries(EXPRESSIONS.split(' ').map((name) => [name, (expressions as any)[name]])),
   pipeline: { $addFields, $facet, $limit, $match, $replaceRoot, $set, $unset },
-  query: { $and, $eq, $exists, $gt, $gte, $lt, $ne, $or },
+  query: { $and, $eq, $exists, $gt, $gte, $in, $lt, $ne, $or },
 });
 const aggregate = (documents: Iterable<Document>, pipeline: any[]) =>
   new Aggregator(pipeline, { context }).run<Document>([...documents]);
@@ -53,6 +54,9 @@ export class MongoStore extends Database<Document> {
   }
 
   connect(owner: Process): LockBackend {
+    // An earlier program may have forced batches in this copy of nestlock.
+    if (!owner.options.isOld) setBatchesForced(owner.copy.get('backends/kit/lease/batcher', 'Batcher'), false);
+
     const send = <T>(name: string, args: unknown[], run: (now: number, ...args: any[]) => T | Error): Promise<T> =>
       this.request(owner, [name, args.flat()[0]], (now) => run(now, ...plain(args, now)));
     const cursor = (...args: Parameters<typeof send>) => ({ toArray: () => send(...args) });

@@ -1,17 +1,12 @@
 import type { ReleaseAnswer } from '../../../core/backend';
-import { sleepUnref } from '../../../core/runtime/clock';
 import { LockUnavailableError } from '../../../core/errors';
 import { PendingTasks } from '../pending-tasks';
 import { asUnavailable, orUnavailable, retry, untilExpired, withTimeout } from '../requests';
 import type { RowClaim } from '../row-names';
+import { CancelledClaims } from './cancelled-claims';
 import { markIdOf } from './row';
 import type { LeaseRows } from './rows';
 import type { SharedHolders } from './shared-holders';
-
-/** The interval between attempts to release a cancelled claim that may still hold the lock, in ms. */
-const CANCEL_INTERVAL = 500;
-/** With more cancelled claims than this, as after a failed batch, the interval doubles with each answer. */
-const MANY_CANCELS = 20;
 
 /** Removes holders and waiter entries from their rows, and retries in the background. */
 export class Releases {
@@ -21,14 +16,15 @@ export class Releases {
   readonly #releases = new Map<string, Promise<unknown>>();
   /** The last error of each pending release, by row. */
   readonly #failures = new Map<string, unknown>();
-  /** The number of cancelled claims that are still being released. */
-  #cancels = 0;
+  readonly #cancelled: CancelledClaims;
   #isClosing = false;
 
   constructor(
     private readonly rows: LeaseRows,
     private readonly shared: SharedHolders,
-  ) {}
+  ) {
+    this.#cancelled = new CancelledClaims(rows, (claim) => this.#end(claim));
+  }
 
   /** Releases the claim. After a failure, retries in the background until the lease has expired. */
   release(claim: RowClaim): Promise<ReleaseAnswer> {
@@ -46,9 +42,7 @@ export class Releases {
 
   /** Releases a cancelled claim repeatedly in the background, because a delayed request may still acquire the lock. */
   cancel(claim: RowClaim, deadline: number): void {
-    this.#cancels++;
-    const cancelling = this.#cancel(claim, deadline).finally(() => this.#cancels--);
-    void this.tasks.add(cancelling);
+    void this.tasks.add(this.#cancelled.releaseUntil(claim, deadline));
   }
 
   /** Removes the mark of a claim that no longer waits. If the removal fails, the mark expires by itself. */
@@ -80,6 +74,7 @@ export class Releases {
 
   async close(): Promise<void> {
     this.#isClosing = true;
+    this.#cancelled.stop();
     await orUnavailable(this.rows.context, this.tasks.done()).catch(() => undefined);
   }
 
@@ -95,27 +90,6 @@ export class Releases {
       return !this.#isClosing && untilExpired(this.rows.context.clock, deadline);
     });
     return wasHeld || mayBeReleased ? 'released' : 'lost';
-  }
-
-  async #cancel(claim: RowClaim, deadline: number): Promise<void> {
-    const { clock } = this.rows.context;
-    let firstAnswerAt: number | undefined;
-    let dueAt = -Infinity;
-
-    do {
-      const isDue = this.#cancels <= MANY_CANCELS || clock.now() >= dueAt;
-      const wasHeld = isDue ? await this.#end(claim).catch(() => undefined) : undefined;
-      if (wasHeld) return;
-
-      // A failed attempt does not delay the next attempt, or the lock would stay held long after an outage.
-      if (wasHeld === false) {
-        const now = clock.now();
-        firstAnswerAt ??= now;
-        dueAt = now + (now - firstAnswerAt);
-      }
-
-      await sleepUnref(clock, CANCEL_INTERVAL); // not until `dueAt`, because `close` waits for the sleep
-    } while (clock.now() < deadline && !this.#isClosing);
   }
 
   /** Removes the claim from the row's holders. Resolves with `false` if the claim was not a holder. */

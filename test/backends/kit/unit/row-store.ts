@@ -73,6 +73,7 @@ export class Store {
         return after !== undefined && Boolean((this.row = after));
       }),
       read: statement('read', () => this.row),
+      readAll: statement('readAll', () => new Map([[this.row.name, this.row]])),
       replace: statement('replace', (before, after) => before.stamp === this.row.stamp && Boolean((this.row = after))),
       release: statement('release', () => Boolean((this.row = { ...this.row, holder: null, expiresAt: 0 }))),
       enqueue: statement('enqueue', ({ id, waited }) => {
