@@ -1,4 +1,5 @@
 import { Timeouts } from '../../../../lib/backends/kit/timeouts';
+import { isStale } from '../../../../lib/backends/sql/database/failures';
 import type { SqlSettings } from '../../../../lib/backends/sql/database/options';
 import { PooledDatabase } from '../../../../lib/backends/sql/database/pooled-database';
 import { MysqlPools } from '../../../../lib/backends/sql/mysql/pool';
@@ -32,4 +33,16 @@ it('a statement of a batch that is not answered times out', async () => {
     Promise.all([query('SELECT SLEEP(60)'), clock.advance(2 * COMMAND_TIMEOUT)]),
   );
   await expect(batch).rejects.toThrow('no answer');
+});
+
+it('a later statement of a batch leaves half of the time for a retry on a new connection', async () => {
+  const { clock, database } = open();
+  const batch = database.sequence(async ({ query }) => {
+    await query('SELECT 1');
+    await Promise.all([query('SELECT SLEEP(60)'), clock.advance(0.6 * COMMAND_TIMEOUT)]);
+  });
+
+  const error: unknown = await batch.catch((reason: unknown) => reason);
+  expect(String(error)).toContain(`no answer within ${COMMAND_TIMEOUT / 2} ms`);
+  expect(isStale(error)).toBe(true);
 });

@@ -195,6 +195,14 @@ export const bursts: readonly Mutant[] = [
     suspects: ['backends/sql/batches/slow-server.test.ts'],
   },
   {
+    name: 'mysql-batch-waits-for-silent-connection',
+    breaks: 'A batch is retried if its connection goes silent after the first statement.',
+    file: 'backends/sql/database/pooled-database.ts',
+    from: 'connection.isFresh = false; // the next statement',
+    to: '// the next statement',
+    suspects: ['backends/sql/batches/slow-server.test.ts'],
+  },
+  {
     name: 'mysql-batch-hides-earlier-write',
     breaks: 'A refusal after a write counts as an unknown outcome.',
     file: 'backends/sql/mysql/lease-batch.ts',
