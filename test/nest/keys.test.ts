@@ -123,6 +123,7 @@ describe('no claim is sent if a key has no usable value:', () => {
     [undefined, 'If the parameter has a default value'],
     [{}, 'Make sure that it is set'],
     [{ id: '' }, 'Make sure that it is set'],
+    [{ id: null }, "give it a name in a key function: (id) => `folder:${id ?? 'root'}`"],
     [{ id: {} }, 'Name one of its properties'],
   ])('the advice for the argument %j is: %s', async (argument, advice) => {
     expect((await errorOf(keysOf('{a.id}', 'a', [argument]))).message).toContain(advice);

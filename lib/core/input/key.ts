@@ -33,7 +33,9 @@ const LONE_SURROGATE = /\p{Surrogate}/u;
  */
 export function checkKeys(key: unknown): readonly string[] {
   if (!Array.isArray(key)) return [checkKey(key)];
-  if (key.length === 0) throw expected('a string or a non-empty array of strings', '[]');
+  if (key.length === 0) {
+    throw expected('a string or a non-empty array of strings', '[]. If there is nothing to lock, skip the call');
+  }
 
   const keys = Array.from(key, (each) => checkKey(each)); // map() would skip holes
   return [...new Set(keys)].sort();
@@ -99,12 +101,18 @@ export function rejectFailedInterpolation(keys: readonly string[]): readonly str
       continue;
     }
 
-    const why = found.startsWith('{')
-      ? 'which only @DistributedLock replaces. Write a template literal: `order:${id}`'
-      : 'so that all callers would share its lock. Is a variable not set, or an object instead of its id?';
-    throw new LockKeyError(`Expected the lock key to contain a value, got one with "${found}", ${why}`, { key });
+    const message = `Expected the lock key to contain a value, got one with "${found}", ${explanationOf(found)}`;
+    throw new LockKeyError(message, { key });
   }
   return keys;
+}
+
+/** Explains the trace of a failed interpolation, and says what to do. */
+function explanationOf(found: string): string {
+  if (found.startsWith('{')) return 'which only @DistributedLock replaces. Write a template literal: `order:${id}`';
+
+  const why = 'so that all callers would share its lock. Is a variable not set, or an object instead of its id?';
+  return found === 'null' ? `${why} If null is a valid value, give it a name: \`folder:\${parentId ?? 'root'}\`` : why;
 }
 
 function expected(what: string, got: string): LockKeyError {

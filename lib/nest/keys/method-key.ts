@@ -212,7 +212,10 @@ function adviceForValue(value: unknown, root: unknown, path: string): string {
   if (isMissingArgument) {
     return 'If the parameter has a default value, which is unknown here, use a function of the arguments as the key.';
   }
-  return 'Make sure that it is set before the method runs, for example with a guard or a validation pipe.';
+
+  const advice = 'Make sure that it is set before the method runs, for example with a guard or a validation pipe.';
+  if (value !== null) return advice;
+  return `${advice} If null is a valid value, give it a name in a key function: (id) => \`folder:\${id ?? 'root'}\``;
 }
 
 /**

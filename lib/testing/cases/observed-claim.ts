@@ -50,6 +50,8 @@ export class ObservedClaim {
   toString(): string {
     const { key, mode, permits, wait } = this.#claim;
     const limit = mode === 'shared' && permits !== Infinity ? ` (permits ${permits})` : '';
-    return `a ${wait ? 'waiting ' : ''}${mode} claim${limit} of ${JSON.stringify(key.slice(0, 60))}`;
+    const kind = wait ? `waiting ${mode}` : mode;
+    const article = kind === 'exclusive' ? 'an' : 'a';
+    return `${article} ${kind} claim${limit} of ${JSON.stringify(key.slice(0, 60))}`;
   }
 }

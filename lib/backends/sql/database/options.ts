@@ -21,6 +21,7 @@ import { checkSources, source } from '../../kit/sources';
  * The locking strategy of a SQL backend:
  *
  * - `'lease'`: a row records the holder and the expiry time. A held lock does not occupy a connection.
+ *   A holder that is paused beyond the `ttl` can still commit, so a lease alone does not protect money or stock.
  * - `'transaction'`: a transaction locks a row (`SELECT … FOR UPDATE`).
  *   The critical section can write through that transaction.
  * - `'optimistic'`: nothing is locked. The critical section writes through a transaction that commits only if no other
