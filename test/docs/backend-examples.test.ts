@@ -1,4 +1,4 @@
-// Runs the configuration examples of the backend pages and of docs/sql.md. quick-starts.test.ts runs each page's first example.
+// Runs the configuration examples of the backend pages and of the SQL pages. quick-starts.test.ts runs each page's first example.
 import { execFileSync } from 'node:child_process';
 import {
   chmodSync,
@@ -300,13 +300,13 @@ describe('PostgreSQL', () => {
   });
 
   it('transactions in a named module, beside leases', async () => {
-    const { AppModule } = await example('sql', 'class AppModule', here);
+    const { AppModule } = await example('guide/transactions', 'class AppModule', here);
 
     await expectBothStrategies(AppModule, transactionOf);
   });
 
   it('five held transaction locks block a free key of their module, but not the leases', async () => {
-    const { AppModule } = await example('sql', 'class AppModule', here);
+    const { AppModule } = await example('guide/transactions', 'class AppModule', here);
     const app = await boot(AppModule);
     const ledger = app.get<LockService>(getLockServiceToken('ledger'));
     const held: Lock[] = [];
@@ -332,8 +332,8 @@ describe('PostgreSQL', () => {
   });
 
   it('the optimistic strategy repeats a critical section that conflicts', async () => {
-    const locks = await serviceOf('sql', "'optimistic'", here);
-    const other = await serviceOf('sql', "'optimistic'", here);
+    const locks = await serviceOf('guide/database-locks', "'profiles'", here);
+    const other = await serviceOf('guide/database-locks', "'profiles'", here);
     const write = (lock: Lock): Promise<unknown> => transactionOf(lock).query('SELECT 1');
     let runs = 0;
 
@@ -347,7 +347,7 @@ describe('PostgreSQL', () => {
   });
 
   it.each(['Drizzle', 'Knex', 'Kysely'] as const)("%s writes through the lock's transaction", async (orm) => {
-    const { drizzleOf, withKnex, kyselyOf } = await example('sql', 'drizzleOf');
+    const { drizzleOf, withKnex, kyselyOf } = await example('guide/lock-transaction', 'drizzleOf');
     const locks = serviceOn(postgresBackend({ url: server.url, strategy: 'transaction', commandTimeout: '1m' }));
     const knexInstance = knex({ client: 'pg', connection: server.url });
     cleanups.push(() => knexInstance.destroy());
@@ -413,7 +413,7 @@ describe('MySQL', () => {
 
   it('transactions in a named module, beside leases', async () => {
     const replace = { 'postgres://user:password@db/app': server.url, postgres: 'mysql' };
-    const { AppModule } = await example('sql', 'class AppModule', replace);
+    const { AppModule } = await example('guide/transactions', 'class AppModule', replace);
 
     await expectBothStrategies(AppModule, mysqlTransactionOf);
   });

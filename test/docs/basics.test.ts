@@ -1,5 +1,5 @@
 // Runs the examples of the guides that a new user reads first.
-import { LockService, LockTimeoutError } from 'nestlock';
+import { LockService } from 'nestlock';
 import { boot, serve } from '../nest/support';
 import { nonEmpty } from '../support/non-empty';
 import { keysOf, load, locked, printed, provided, redis, serveText, service } from './examples';
@@ -103,38 +103,29 @@ it('keys.md: any URL can be locked by its hash', async () => {
   expect(await keysOf(() => crawler.crawl(url))).toEqual([expect.stringMatching(/^crawl:[\da-f]{64}$/)]);
 });
 
-it('keys.md: with a key for each operation, an order is shipped once and billed once', async () => {
-  const { FulfilmentService } = await load(example('keys', 'FulfilmentService'), {
-    'async ship(id: string) {}': "async ship(id: string) { console.log('shipped'); }",
-    'async bill(id: string) {}': "async bill(id: string) { console.log('billed'); }",
-  });
-  const instances = [await provided(FulfilmentService), await provided(FulfilmentService)];
+it('keys.md: a root folder has a key of its own', async () => {
+  const { FolderService } = await load(example('keys', 'FolderService'));
+  const folders = await provided(FolderService);
 
-  for (const fulfilment of instances) {
-    await fulfilment.ship('7');
-    await fulfilment.bill('7');
-  }
-
-  expect(printed).toEqual(['shipped', 'billed']);
+  expect(await keysOf(() => folders.addFolder(null, 'invoices'))).toEqual(['folder:root']);
+  expect(await keysOf(() => folders.addFolder(7, 'invoices'))).toEqual(['folder:7']);
 });
 
-it("keys.md: a refund needs the order's lock, and succeeds only once", async () => {
-  const { RefundService } = await load(example('keys', 'RefundService'), {
-    'async refund(id: string) {}': "async refund(id: string) { console.log('refunded'); }",
-  });
-  const refunds = await provided(RefundService, { waitTimeout: 0 });
+it('keys.md: an order without items is rejected', async () => {
+  const { OrderService } = await load(example('keys', 'OrderService'));
+  const orders = await provided(OrderService);
 
-  await service().run('order:7', () => expect(refunds.refund('7')).rejects.toThrow(LockTimeoutError));
-  await refunds.refund('7');
-  await refunds.refund('7');
+  await expect(orders.reserve({ id: '7', items: [] })).rejects.toThrow('If there is nothing to lock, skip the call.');
+});
 
-  expect(printed).toEqual(['refunded']);
+it('keys.md: the error for a computed key with null names the remedy', async () => {
+  await expect(service().run('folder:null', () => undefined)).rejects.toThrow("`folder:${parentId ?? 'root'}`");
 });
 
 describe('service.md', () => {
   const work = async () => 'done';
 
-  it.each(['tryRun', 'tryAcquire', 'locks.once', "mode: 'shared'", 'locks.detach'])('%s', async (text) => {
+  it.each(['tryRun', 'tryAcquire', "mode: 'shared'", 'locks.detach'])('%s', async (text) => {
     const locks = service();
     await load(example('service', text), {}, { context: { locks, work } });
     expect(printed).toEqual(text === 'tryRun' ? ['done'] : []);

@@ -4,7 +4,7 @@ import { DataSource } from 'typeorm';
 import { boot, closeLater, gate } from '../nest/support';
 import { startMariaDb } from '../support/servers/mariadb';
 import { startPostgres } from '../support/servers/postgres';
-import { blockWith } from './pages';
+import { example } from './pages';
 import { run } from './run';
 
 const LEASE = 'this.leases.run(`account:${id}`, () => this.depositInTransaction(id))';
@@ -53,7 +53,7 @@ describe.each([
   afterAll(() => server?.stop());
 
   async function startInstance(replace: Record<string, string>): Promise<{ deposit(id: number): Promise<void> }> {
-    const { AppModule } = await run(blockWith('docs/sql.md', 'class AppModule'), {
+    const { AppModule } = await run(example('transactions', 'class AppModule'), {
       replace: {
         'nestlock/postgres': `nestlock/${type}`,
         postgresBackend: `${type}Backend`,
@@ -64,7 +64,7 @@ describe.each([
       },
     });
     const placeholders: Record<string, string> = type === 'mysql' ? { $1: '?', $2: '?' } : {};
-    const block = blockWith('docs/sql.md', 'DepositService');
+    const block = example('sql-data', 'DepositService');
     const { DepositService } = await run(block, { replace: { ...replace, ...placeholders } });
 
     const source = await new DataSource({ type, url: server.url }).initialize();

@@ -230,7 +230,7 @@ describe('a section that writes through the transaction of its lock', () => {
   it.each(databases)('loses no update: $name', async ({ query, backend, replace }) => {
     await query(TABLE);
     await query("INSERT INTO account (id, balance) VALUES ('7', 100)");
-    const { AccountService } = await run(blockToRun('docs/sql.md', 'transaction'), { replace });
+    const { AccountService } = await run(blockToRun('docs/guide/lock-transaction.md', 'transaction'), { replace });
     @Module({ imports: [LockModule.forRoot({ instance: 'ledger', backend: backend() })], providers: [AccountService] })
     class AppModule {}
     const app = await NestFactory.createApplicationContext(AppModule, { logger: false });

@@ -3,27 +3,19 @@ import { ClsPluginTransactional, TransactionHost } from '@nestjs-cls/transaction
 import { TransactionalAdapterTypeOrm } from '@nestjs-cls/transactional-adapter-typeorm';
 import { getLockServiceToken, type LockService } from 'nestlock';
 import { ClsModule } from 'nestjs-cls';
-import { DataSource, EntitySchema } from 'typeorm';
+import { DataSource } from 'typeorm';
 import { boot } from '../nest/support';
+import { Account, balanceOf, openAccounts } from './accounts';
 import { keysOf, load, locked, postgres, toClose } from './examples';
-import { blockWith, example } from './pages';
+import { example } from './pages';
 import { expectAllToHaveRun } from './run';
 
-class Account {
-  id!: string;
-  balance!: number;
-}
-const columns = { id: { type: String, primary: true }, balance: { type: Number } } as const;
-const entity = new EntitySchema({ name: 'account', target: Account, columns });
 let dataSource: DataSource;
 
 beforeEach(async () => {
-  dataSource = new DataSource({ type: 'postgres', url: postgres.url, entities: [entity], synchronize: true });
-  await dataSource.initialize();
+  dataSource = await openAccounts('postgres', postgres.url);
   toClose.push(() => dataSource.destroy());
-  await dataSource.manager.save(Account, { id: '7', balance: 100 });
 });
-const balance = async () => (await dataSource.manager.findOneByOrFail(Account, { id: '7' })).balance;
 
 /** A minimal fake of Prisma's client. test/backends/sql/orms.test.ts uses the real client. */
 const prisma = {
@@ -42,7 +34,7 @@ const prisma = {
 
 /** Boots the module that the guide links to, and returns the service of its named module. */
 async function ledgerLocks(): Promise<LockService> {
-  const { AppModule } = await load(blockWith('docs/sql.md', 'class AppModule'));
+  const { AppModule } = await load(example('transactions', 'class AppModule'));
   const app = await boot(AppModule);
   return app.get<LockService>(getLockServiceToken('ledger'));
 }
@@ -53,26 +45,13 @@ function runExample(text: string, values: object): Promise<unknown> {
   return load(example('transactions', text), {}, { context });
 }
 
-it.each([
-  ['findOneByOrFail', 92],
-  ['prisma.$transaction', 92],
-  ['{ done }', 99], // this example runs only one of the eight calls
-])('%s: no update is lost', async (text, expected) => {
+it.each(['findOneByOrFail', 'prisma.$transaction'])('%s: no update is lost', async (text) => {
   const locks = await ledgerLocks();
-  const spend = (amount: number) => runExample(text, { locks, amount, paymentId: 'repeated' });
+  const spend = (amount: number) => runExample(text, { locks, amount });
   const openConnection = () => dataSource.query('SELECT pg_sleep(0.1)');
   await Promise.all(Array.from({ length: 8 }, openConnection)); // opens the pool's connections, so that the calls below really overlap
   await Promise.all([1, 1, 1, 1, 1, 1, 1, 1].map(spend));
-  expect(await balance()).toBe(expected);
-});
-
-it('exactly once: two different payments from one account are both debited', async () => {
-  const locks = await ledgerLocks();
-
-  await runExample('{ done }', { locks, amount: 1, paymentId: 'first' });
-  await runExample('{ done }', { locks, amount: 2, paymentId: 'second' });
-
-  expect(await balance()).toBe(97);
+  expect(await balanceOf(dataSource)).toBe(92);
 });
 
 it('lock and data are one transaction', async () => {

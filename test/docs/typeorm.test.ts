@@ -22,7 +22,7 @@ const TWO_MODULES = example('with a second LockModule');
 
 const WITHIN = { name: 'acquireWithin', service: example('this.locks.acquireWithin'), module: TWO_MODULES };
 const CHECKOUTS = [
-  { name: 'a lease', service: example('src/checkout.service.ts'), module: ONE_MODULE },
+  { name: 'a lease', service: example('with a lease'), module: ONE_MODULE },
   WITHIN,
   { name: "the lock's transaction", service: example('managerOf'), module: TWO_MODULES },
 ];

@@ -26,7 +26,7 @@ export interface ShopOptions {
   /** The keys of the cron jobs. */
   readonly jobs?: readonly string[];
   /** The guide whose services ship and bill the orders. */
-  readonly fulfilment?: 'messages' | 'keys';
+  readonly fulfilment?: 'messages' | 'once';
   readonly globalInterceptor?: boolean;
   readonly commandTimeout?: string;
 }

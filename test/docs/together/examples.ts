@@ -53,9 +53,9 @@ export async function loadConsumer(work: Work, operation: 'ship' | 'bill') {
   return { consumer: OrdersConsumer as Type, service: ShippingService as Type };
 }
 
-/** Loads the service of keys.md, which both ships and bills. */
+/** Loads the service of once.md, which both ships and bills. */
 export async function loadFulfilment(work: Work): Promise<Type> {
-  const { FulfilmentService } = await runWith(work, example('keys', 'FulfilmentService'), {
+  const { FulfilmentService } = await runWith(work, example('once', 'FulfilmentService'), {
     'ship(id: string) {}': "ship(id: string) { await work.fulfil('ship', id); }",
     'bill(id: string) {}': "bill(id: string) { await work.fulfil('bill', id); }",
   });

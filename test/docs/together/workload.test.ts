@@ -43,7 +43,7 @@ it('checkouts and readiness checks succeed during ten long jobs, and each tick r
   expect(log.errors).toEqual([]);
 });
 
-it.each(['messages', 'keys'] as const)(
+it.each(['messages', 'once'] as const)(
   'with the services of %s.md, each order is shipped once and billed once, however often it is delivered',
   async (fulfilment) => {
     const done = { ship: [] as string[], bill: [] as string[] };

@@ -1,0 +1,23 @@
+// The table of accounts that the SQL examples of the guides change.
+import { DataSource, EntitySchema } from 'typeorm';
+
+export class Account {
+  id!: string;
+  balance!: number;
+}
+
+const columns = { id: { type: String, primary: true }, balance: { type: Number } } as const;
+const entity = new EntitySchema({ name: 'account', target: Account, columns });
+
+/** Connects to the database, and sets the balance of account 7 to 100. */
+export async function openAccounts(type: 'postgres' | 'mysql', url: string): Promise<DataSource> {
+  const dataSource = await new DataSource({ type, url, entities: [entity], synchronize: true }).initialize();
+  await dataSource.manager.save(Account, { id: '7', balance: 100 });
+  return dataSource;
+}
+
+/** Returns the balance of account 7. */
+export async function balanceOf(dataSource: DataSource): Promise<number> {
+  const { balance } = await dataSource.manager.findOneByOrFail(Account, { id: '7' });
+  return balance;
+}

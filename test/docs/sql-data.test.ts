@@ -1,0 +1,185 @@
+// Tests what the table of sql-data.md says about a paused holder. fencing.test.ts tests the row for work outside the database.
+import type { Type } from '@nestjs/common';
+import { getLockServiceToken, LockLostError, LockService } from 'nestlock';
+import { DataSource, type QueryRunner } from 'typeorm';
+import { boot, closeLater, gate } from '../nest/support';
+import { startMariaDb } from '../support/servers/mariadb';
+import { startPostgres } from '../support/servers/postgres';
+import { until } from '../support/servers/until';
+import { Account, balanceOf, openAccounts } from './accounts';
+import { example } from './pages';
+import { expectAllToHaveRun, run } from './run';
+
+const ROW_LOCK = example('database-locks', 'pessimistic_write');
+const WITHIN = example('transactions', 'findOneByOrFail');
+
+const DATABASES = [
+  {
+    type: 'postgres',
+    start: startPostgres,
+    sessionId: 'SELECT pg_backend_pid() AS id',
+    endSession: (id: number) => `SELECT pg_terminate_backend(${id})`,
+    waiters: "SELECT 1 FROM pg_stat_activity WHERE wait_event_type = 'Lock'",
+  },
+  {
+    type: 'mysql',
+    start: startMariaDb,
+    sessionId: 'SELECT CONNECTION_ID() AS id',
+    endSession: (id: number) => `KILL ${id}`,
+    waiters: "SHOW GLOBAL STATUS WHERE variable_name = 'Innodb_row_lock_current_waits' AND value > 0",
+  },
+] as const;
+
+describe.each(DATABASES)('in $type', ({ type, start, sessionId, endSession, waiters }) => {
+  let server: { url: string; query(sql: string): Promise<object[]>; stop(): Promise<void> };
+
+  beforeAll(async () => {
+    server = await start();
+  });
+  afterAll(() => server?.stop());
+
+  /** Boots the modules of transactions.md and the service of sql-data.md, as one instance. */
+  async function startInstance() {
+    const { AppModule } = await run(example('transactions', 'class AppModule'), {
+      replace: {
+        'nestlock/postgres': `nestlock/${type}`,
+        postgresBackend: `${type}Backend`,
+        'postgres://user:password@db/app': server.url,
+        '(url)': '({ url })',
+        '{ url': "{ commandTimeout: '1m', url",
+        'backend:': "ttl: '3m', waitTimeout: '3m', backend:",
+      },
+    });
+    const { TopUpService } = await run(example('sql-data', 'TopUpService'), { context: { Account } });
+    const dataSource = await openAccounts(type, server.url);
+    const providers = [TopUpService as Type, { provide: DataSource, useValue: dataSource }];
+    const app = await boot({ imports: [AppModule], providers });
+    closeLater({ close: () => dataSource.destroy() });
+
+    const locks = app.get<LockService>(getLockServiceToken('ledger'));
+    const withdraw = (block: typeof WITHIN, amount: number) =>
+      run(block, { context: { dataSource, locks, Account, id: '7', amount } });
+    return { dataSource, withdraw, leases: app.get(LockService), topUps: app.get(TopUpService) };
+  }
+
+  /** Pauses the instance's next write of an account, after the read that precedes it. */
+  function pauseBeforeWrite(dataSource: DataSource) {
+    const resumed = gate();
+    const session = new Promise<number>((resolve) => {
+      const beforeUpdate = async ({ queryRunner }: { queryRunner: QueryRunner }) => {
+        const [{ id }] = await queryRunner.query(sessionId);
+        resolve(id);
+        await resumed.passed;
+      };
+      dataSource.subscribers.push({ beforeUpdate });
+    });
+    return { session, resume: resumed.open };
+  }
+
+  const untilOneWaits = () => until('a waiting caller', async () => (await server.query(waiters)).length > 0);
+
+  describe.each([
+    { name: 'SELECT … FOR UPDATE', block: ROW_LOCK },
+    { name: 'acquireWithin', block: WITHIN },
+  ])('a paused holder of $name', ({ block }) => {
+    /** Pauses a withdrawal of 30, and starts a withdrawal of 5 on another instance. */
+    async function withdrawTwice() {
+      const first = await startInstance();
+      const second = await startInstance();
+      const pause = pauseBeforeWrite(first.dataSource);
+      const paused = Promise.allSettled([first.withdraw(block, 30)]);
+      const session = await pause.session;
+
+      const next = second.withdraw(block, 5);
+      await untilOneWaits();
+      return { paused, next, session, resume: pause.resume, balance: () => balanceOf(second.dataSource) };
+    }
+
+    it('keeps the lock, and loses no update', async () => {
+      const { paused, next, resume, balance } = await withdrawTwice();
+
+      resume();
+      await Promise.all([paused, next]);
+
+      expect(await balance()).toBe(65);
+    });
+
+    it('writes nothing after the database has ended its transaction', async () => {
+      const { paused, next, session, resume, balance } = await withdrawTwice();
+
+      await server.query(endSession(session));
+      await next;
+      resume();
+
+      expect(await paused).toMatchObject([{ status: 'rejected' }]);
+      expect(await balance()).toBe(95);
+    });
+  });
+
+  it('a row lock does not wait for acquireWithin, so mixing them loses an update', async () => {
+    const first = await startInstance();
+    const second = await startInstance();
+    const pause = pauseBeforeWrite(first.dataSource);
+    const paused = first.withdraw(WITHIN, 30);
+    await pause.session;
+
+    await second.withdraw(ROW_LOCK, 5);
+    pause.resume();
+    await paused;
+
+    expect(await balanceOf(second.dataSource)).toBe(70);
+  });
+
+  describe('work inside and outside the database', () => {
+    it('charges and credits each payment once on two instances', async () => {
+      const instances = [await startInstance(), await startInstance()];
+      const chargeCard = jest.fn();
+      for (const { topUps } of instances) topUps.chargeCard = chargeCard;
+      const payments = ['a', 'b', 'c', 'd'];
+
+      await Promise.all(instances.flatMap(({ topUps }) => payments.map((payment) => topUps.topUp(payment, '7', 10))));
+
+      expect(chargeCard).toHaveBeenCalledTimes(4);
+      expect(await balanceOf(instances[0]!.dataSource)).toBe(140);
+    });
+
+    it('loses no concurrent withdrawal', async () => {
+      const first = await startInstance();
+      const second = await startInstance();
+      const pause = pauseBeforeWrite(first.dataSource);
+      const topUp = first.topUps.topUp('beside a withdrawal', '7', 10);
+      await pause.session;
+
+      const withdrawal = second.withdraw(WITHIN, 5);
+      await Promise.race([withdrawal, untilOneWaits()]);
+      pause.resume();
+      await Promise.all([topUp, withdrawal]);
+
+      expect(await balanceOf(second.dataSource)).toBe(105);
+    });
+
+    it('repeats the charge after a lost lease, but not the credit', async () => {
+      const first = await startInstance();
+      const second = await startInstance();
+      const charging = gate();
+      const resumed = gate();
+      first.topUps.chargeCard = async () => {
+        charging.open();
+        await resumed.passed;
+      };
+      second.topUps.chargeCard = jest.fn();
+      const paused = first.topUps.topUp('paused', '7', 10);
+      await charging.passed;
+
+      await second.leases.free('top-up:paused'); // as if the ttl had passed
+      await second.topUps.topUp('paused', '7', 10);
+      resumed.open();
+
+      await expect(paused).rejects.toThrow(LockLostError);
+      expect(second.topUps.chargeCard).toHaveBeenCalledTimes(1);
+      expect(await balanceOf(second.dataSource)).toBe(110);
+    });
+  });
+});
+
+expectAllToHaveRun('sql-data');
