@@ -1,12 +1,21 @@
 import { extname } from 'node:path';
-import { Controller, Get, Header, NotFoundException, Param, Redirect, StreamableFile } from '@nestjs/common';
-import { CONTENTS, FILES, isPage, MEDIA_TYPES, pagesIn, read, urlOf } from './manual/files';
+import { Controller, Get, Header, NotFoundException, Param, Query, Redirect, StreamableFile } from '@nestjs/common';
+import { CONTENTS, FILES, isPage, MEDIA_TYPES, pagesIn, read, readPages, urlOf } from './manual/files';
 import { renderFolder, renderPage } from './manual/page';
+import { SearchIndex } from './manual/search-index';
+import { renderSearchPage } from './manual/search-page';
 import { STYLE } from './manual/style';
+
+const CONTENT_SECURITY_POLICY = "default-src 'none'; style-src 'self' 'unsafe-inline'; img-src 'self' data:";
+
+const MAX_QUERY_LENGTH = 200;
 
 /** Serves the manual of this clone, which has no public address. */
 @Controller('manual')
 export class ManualController {
+  /** Built by the first search, so that it does not delay the server's start. */
+  #index?: SearchIndex;
+
   @Get(['', 'docs'])
   @Redirect(urlOf(CONTENTS))
   contents(): void {}
@@ -17,8 +26,18 @@ export class ManualController {
     return STYLE;
   }
 
+  @Get('search')
+  @Header('content-security-policy', CONTENT_SECURITY_POLICY)
+  search(@Query('q') parameter: unknown): string {
+    const first: unknown = Array.isArray(parameter) ? parameter[0] : parameter;
+    const query = typeof first === 'string' ? first.trim().slice(0, MAX_QUERY_LENGTH) : '';
+
+    this.#index ??= new SearchIndex(readPages());
+    return renderSearchPage(query, this.#index.search(query));
+  }
+
   @Get('*path')
-  @Header('content-security-policy', "default-src 'none'; style-src 'self' 'unsafe-inline'; img-src 'self' data:")
+  @Header('content-security-policy', CONTENT_SECURITY_POLICY)
   file(@Param('path') parts: string[]): StreamableFile | string {
     const path = parts.join('/').replace(/\/$/, '');
 

@@ -30,6 +30,12 @@ export const urlOf = (path: string): string => `/manual/${path}`;
 
 export const read = (path: string): Buffer => readFileSync(join(ROOT, path));
 
+/** Returns the Markdown text of each served page, by path. */
+export function readPages(): Map<string, string> {
+  const paths = [...FILES].filter(isPage);
+  return new Map(paths.map((path) => [path, read(path).toString()]));
+}
+
 /** Lists the served pages that are directly in a folder. */
 export function pagesIn(folder: string): string[] {
   return [...FILES].filter((path) => isPage(path) && posix.dirname(path) === folder).sort();

@@ -1,0 +1,63 @@
+import MiniSearch from 'minisearch';
+import { parse, titleOf } from './markdown';
+import { type PageSection, splitIntoSections } from './sections';
+
+interface IndexedSection extends PageSection {
+  readonly path: string;
+  /** The title of the section's page. */
+  readonly title: string;
+}
+
+export interface SearchResult extends IndexedSection {
+  /** The words of the section that match the query, in lower case. */
+  readonly terms: readonly string[];
+}
+
+/** The pages that are listed after the user documentation. */
+const BACKGROUND_PAGES = /^(docs\/internals\/|bench\/|CHANGELOG\.md|CONTRIBUTING\.md)/;
+
+const MIN_PREFIX_LENGTH = 3;
+const PHRASE_BOOST = 2;
+
+/** Matches a word. MiniSearch's own tokenizer does not split at symbols, so it would not find `Lock` in `Promise<Lock>`. */
+export const WORD = /[\p{L}\p{N}]+/gu;
+
+const wordsOf = (text: string): string[] => text.toLowerCase().match(WORD) ?? [];
+
+/** A full-text index with one entry for each section of a page. */
+export class SearchIndex {
+  readonly #sections: IndexedSection[];
+  readonly #index = new MiniSearch({ fields: ['title', 'heading', 'text'], tokenize: wordsOf });
+
+  /** @param pages The Markdown text of each page, by path. */
+  constructor(pages: ReadonlyMap<string, string>) {
+    this.#sections = [...pages].flatMap(([path, text]) => sectionsOfPage(path, text));
+    this.#index.addAll(this.#sections.map((section, id) => ({ ...section, id })));
+  }
+
+  /** Returns the sections that contain all words of the query, with the best match first. */
+  search(query: string): SearchResult[] {
+    const words = wordsOf(query);
+    const matches = this.#index.search([...new Set(words)].join(' '), {
+      combineWith: 'AND',
+      prefix: (term) => term.length >= MIN_PREFIX_LENGTH,
+      boost: { heading: 3 },
+      boostDocument: (id: number) => (hasPhrase(this.#sections[id]!, words) ? PHRASE_BOOST : 1),
+    });
+
+    const results = matches.map(({ id, terms }) => ({ ...this.#sections[id as number]!, terms }));
+    const documentation = results.filter(({ path }) => !BACKGROUND_PAGES.test(path));
+    const background = results.filter(({ path }) => BACKGROUND_PAGES.test(path));
+    return [...documentation, ...background];
+  }
+}
+
+function sectionsOfPage(path: string, text: string): IndexedSection[] {
+  const tokens = parse(text);
+  const title = titleOf(path, tokens);
+  return splitIntoSections(tokens).map((section) => ({ ...section, path, title }));
+}
+
+function hasPhrase({ heading, text }: PageSection, words: readonly string[]): boolean {
+  return `${heading} ${text}`.toLowerCase().includes(words.join(' '));
+}
