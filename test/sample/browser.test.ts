@@ -168,6 +168,64 @@ describe('the page of npm start, in a browser', () => {
     }
   });
 
+  describe('the manual', () => {
+    let manual: Page;
+
+    async function open(path: string, width: number): Promise<void> {
+      await manual.setViewportSize({ width, height: 800 });
+      await manual.goto(`${server.url}/manual/docs/${path}`);
+    }
+
+    beforeAll(async () => {
+      manual = await browser.newPage();
+    });
+
+    afterAll(() => manual?.close());
+
+    test.each(['reference.md', 'safety.md', 'choosing.md'])('on a phone, the tables of %s fit', async (path) => {
+      await open(path, 390);
+
+      const overflows = `[document.documentElement, ...document.querySelectorAll('table')].map((element) => element.scrollWidth - element.clientWidth)`;
+      expect(Math.max(...(await manual.evaluate<number[]>(overflows)))).toBe(0);
+    });
+
+    test.each([
+      [390, '"Description"', false],
+      [1280, 'none', true],
+    ])('at a width of %d px, the label of a description is %s', async (width, label, hasHeadingRow) => {
+      await open('reference.md', width);
+
+      const shownLabel = `getComputedStyle(document.querySelector('td:last-child'), '::before').content`;
+      expect(await manual.evaluate(shownLabel)).toBe(label);
+      expect(await manual.locator('thead').first().isVisible()).toBe(hasHeadingRow);
+    });
+
+    test.each([390, 1024, 1280])('at a width of %d px, "On this page" leads to a section', async (width) => {
+      await open('reference.md', width);
+      const summary = manual.locator('summary', { hasText: 'On this page' });
+      if (await summary.isVisible()) await summary.click();
+
+      const outline = manual.getByRole('navigation', { name: 'On this page' });
+      await outline.getByRole('link', { name: 'Call options' }).click();
+
+      const heading = (await manual.locator('#call-options').boundingBox())!;
+      expect(heading.y).toBeGreaterThanOrEqual(0);
+      expect(heading.y).toBeLessThan(100);
+    });
+
+    test.each([320, 390, 1280])('at a width of %d px, the search form leads to a section', async (width) => {
+      await open('README.md', width);
+
+      await manual.getByRole('searchbox').fill('maxHold');
+      await manual.keyboard.press('Enter');
+      await manual.waitForURL('**/manual/search?q=maxHold');
+      expect(await manual.evaluate('document.documentElement.scrollWidth')).toBe(width);
+
+      await manual.locator('.results a').first().click();
+      await manual.locator(':target').waitFor();
+    });
+  });
+
   test('a second one says that the port is taken', async () => {
     const second = new LiveServer(server.port);
     expect(await second.ended()).toBe(1);

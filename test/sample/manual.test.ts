@@ -154,6 +154,27 @@ describe('a rendered page', () => {
     ]);
   });
 
+  it('lists its second-level and third-level headings under "On this page"', () => {
+    const html = render('# Title\n\n## `<key>`\n\n### Limits\n\n#### Detail\n\n## Limits');
+    const outline = /<nav class="outline".*?<\/nav>/s.exec(html)?.[0] ?? '';
+    expect(capturesOf(/href="([^"]+)"/g, outline)).toEqual(['#key', '#limits', '#limits-1']);
+    expect(capturesOf(/">([^<]+)<\/a>/g, outline)).toEqual(['&lt;key&gt;', 'Limits', 'Limits']);
+  });
+
+  it('has no "On this page" list if it has only one section', () => {
+    expect(render('# Title\n\n## Only')).not.toContain('On this page');
+  });
+
+  it('stacks a wide table, with the column heading as the label of each cell', () => {
+    const html = render(`| | \`"a"\` |\n| - | - |\n| 1 | ${'long '.repeat(20)} |\n| 2 | short |`);
+    expect(html).toContain('<table class="stacked">');
+    expect(capturesOf(/<td data-label="([^"]*)"/g, html)).toEqual(['', '&quot;a&quot;', '', '&quot;a&quot;']);
+  });
+
+  it('does not stack a table that fits on a phone', () => {
+    expect(render('| a | b |\n| - | - |\n| 1 | 2 |')).toContain('<table>');
+  });
+
   it('highlights code, but not a block without a language', () => {
     expect(render('```ts\nconst a = 1;\n```')).toContain('<span class="hljs-keyword">const</span>');
     expect(render('```\nconst a = "<b>";\n```')).toContain('>const a = &quot;&lt;b&gt;&quot;;\n</code>');

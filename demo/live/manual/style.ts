@@ -14,11 +14,15 @@ a { color: var(--link); text-underline-offset: .15em; }
 :focus-visible { outline: 3px solid #4c8dff; outline-offset: -1px; }
 summary { cursor: pointer; }
 
-header { display: flex; align-items: center; justify-content: space-between; height: var(--header); padding: 0 1rem;
+header { display: flex; align-items: center; flex-wrap: wrap; gap: .5rem 1.25rem; min-height: var(--header); padding: .5rem 1rem;
   background: var(--paper); border-bottom: 1px solid var(--line); }
 header a, nav a { text-decoration: none; }
-.brand { color: inherit; font-size: 1.1rem; font-weight: 650; }
+.brand { margin-right: auto; color: inherit; font-size: 1.1rem; font-weight: 650; }
 .brand span { color: var(--faint); font-weight: 400; }
+header form { display: flex; gap: .4rem; }
+header :is(input, button) { padding: .3rem .6rem; background: var(--shade); border: 1px solid var(--line); border-radius: 6px;
+  color: inherit; font: inherit; line-height: 1.4; }
+header input { flex: 1; min-width: 0; }
 
 .menu { background: var(--shade); border-bottom: 1px solid var(--line); }
 .menu > summary { padding: .6rem 1rem; font-weight: 600; }
@@ -30,6 +34,19 @@ nav :is(a, summary):hover { background: var(--empty); }
 nav a { display: block; }
 nav > a, nav summary { font-weight: 600; }
 nav a[aria-current] { background: color-mix(in srgb, var(--link) 12%, transparent); color: var(--link); font-weight: 600; }
+
+.outline { display: none; }
+.outline-menu { margin-bottom: 1.5rem; background: var(--shade); border: 1px solid var(--line); border-radius: 8px; }
+.outline-menu > summary { padding: .5rem .75rem; font-weight: 600; }
+:is(.outline, .outline-menu) ul { margin: 0 0 .5rem; padding: 0; }
+:is(.outline, .outline-menu) li { margin: 0; overflow-wrap: anywhere; }
+.level-3 { padding-left: 1rem; }
+
+main .results { padding: 0; list-style: none; }
+.results h2 { margin: 1.5rem 0 0; padding: 0; border: 0; font-size: 1.05rem; }
+.results small { color: var(--faint); }
+.results p { margin: 0; }
+mark { background: light-dark(#fff1a8, #5c4a00); color: inherit; }
 
 main { min-width: 0; padding: 1.5rem 1rem 4rem; overflow-wrap: break-word; }
 main > :is(p, ul, ol, blockquote, .markdown-alert) { max-width: 48rem; }
@@ -72,10 +89,18 @@ blockquote, .markdown-alert { margin: 1rem 0; padding: .1rem 1rem; border-left: 
 .hljs-addition { color: var(--good); }
 .hljs-deletion { color: var(--bad); }
 
+@media (width < 40rem) {
+  header form { order: 1; width: 100%; }
+}
 @media (width < 60rem) {
-  /* Lets a table with three or more columns scroll, instead of squeezing its text to one word per line. */
-  tr:has(td:nth-child(3)) td { min-width: 9rem; }
-  tr:has(td:nth-child(3)) td:last-child { min-width: 14rem; }
+  .stacked thead { display: none; }
+  .stacked :is(tbody, tr) { display: block; }
+  .stacked tr { margin-bottom: .75rem; overflow: hidden; border: 1px solid var(--line); border-radius: 8px; }
+  /* The label is a float, because a grid would put each link and code span in its own cell. Markdown aligns columns with inline styles. */
+  .stacked td { display: flow-root; padding: .35rem .7rem .35rem 7.5rem; border: 0; overflow-wrap: anywhere; text-align: left !important; }
+  .stacked td::before { content: attr(data-label); float: left; width: 6.3rem; margin-left: -6.8rem; color: var(--faint); font-weight: 400; }
+  .stacked td:first-child { background: var(--shade); font-weight: 600; }
+  .stacked td[data-label=''] { padding-left: .7rem; }
 }
 @media (width >= 60rem) {
   html { scroll-padding-top: calc(var(--header) + 1rem); }
@@ -87,5 +112,15 @@ blockquote, .markdown-alert { margin: 1rem 0; padding: .1rem 1rem; border-left: 
     padding: 1.5rem .75rem; border-right: 1px solid var(--line); font-size: .92rem; }
   nav :is(a, summary) { padding-block: .35rem; }
   main { padding: 2rem 2rem 5rem 2.5rem; }
+}
+@media (width >= 80rem) {
+  body { grid-template-columns: 15rem minmax(0, 66rem) 12rem; }
+  main { padding-inline: 2rem 1rem; }
+  header { padding-inline: max(1.35rem, 50% - 45.15rem); }
+  .outline-menu { display: none; }
+  .outline { display: block; position: sticky; top: var(--header); max-height: calc(100vh - var(--header)); overflow-y: auto;
+    padding: 2rem .75rem 1rem 0; font-size: .85rem; }
+  .outline strong { display: block; padding: 0 .6rem .35rem; }
+  .outline a { padding-block: .25rem; }
 }
 `;
