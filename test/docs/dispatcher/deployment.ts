@@ -122,8 +122,9 @@ export function useDeployment(type: DatabaseType) {
 
   /** Returns the local time of the row's next run. */
   async function nextTimeOf(id: number): Promise<string> {
-    const { nextRunAt, timeZone } = await source.manager.findOneByOrFail(page['Schedule'], { id });
-    return (nextRunAt as Date).toLocaleTimeString('en-GB', { timeZone, timeStyle: 'short' });
+    const rows = source.getRepository<{ id: number; nextRunAt: Date; timeZone: string }>(page['Schedule']);
+    const { nextRunAt, timeZone } = await rows.findOneByOrFail({ id });
+    return nextRunAt.toLocaleTimeString('en-GB', { timeZone, timeStyle: 'short' });
   }
 
   return {
