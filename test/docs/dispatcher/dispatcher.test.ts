@@ -139,7 +139,7 @@ describe.each(DATABASES)('in $type', ({ type, blockedUpdate }) => {
   ])('after shutdownTimeout, $result a run that stops at its signal', async ({ repeats }) => {
     const stopped = await create(1, 'hang');
     await makeDue(stopped);
-    const old = await start({ repeats, shutdownTimeout: 0 });
+    const old = await start({ repeats, shutdownTimeout: 1_000 });
     await untilStarted(stopped);
     old.kill('SIGTERM');
     await until('the exit', () => hasExited(old));
