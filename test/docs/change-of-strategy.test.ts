@@ -4,6 +4,7 @@ import { DataSource } from 'typeorm';
 import { boot, closeLater, gate } from '../nest/support';
 import { startMariaDb } from '../support/servers/mariadb';
 import { startPostgres } from '../support/servers/postgres';
+import { loadLedgerModules } from './ledger-modules';
 import { example } from './pages';
 import { run } from './run';
 
@@ -53,16 +54,7 @@ describe.each([
   afterAll(() => server?.stop());
 
   async function startInstance(replace: Record<string, string>): Promise<{ deposit(id: number): Promise<void> }> {
-    const { AppModule } = await run(example('transactions', 'class AppModule'), {
-      replace: {
-        'nestlock/postgres': `nestlock/${type}`,
-        postgresBackend: `${type}Backend`,
-        'postgres://user:password@db/app': server.url,
-        '(url)': '({ url })',
-        '{ url': "{ commandTimeout: '1m', url",
-        'backend:': "ttl: '3m', waitTimeout: '3m', backend:",
-      },
-    });
+    const AppModule = await loadLedgerModules(type, server.url);
     const placeholders: Record<string, string> = type === 'mysql' ? { $1: '?', $2: '?' } : {};
     const block = example('sql-data', 'DepositService');
     const { DepositService } = await run(block, { replace: { ...replace, ...placeholders } });

@@ -7,6 +7,7 @@ import { startMariaDb } from '../support/servers/mariadb';
 import { startPostgres } from '../support/servers/postgres';
 import { until } from '../support/servers/until';
 import { Account, balanceOf, openAccounts } from './accounts';
+import { loadLedgerModules } from './ledger-modules';
 import { example } from './pages';
 import { expectAllToHaveRun, run } from './run';
 
@@ -40,16 +41,7 @@ describe.each(DATABASES)('in $type', ({ type, start, sessionId, endSession, wait
 
   /** Boots the modules of transactions.md and the service of sql-data.md, as one instance. */
   async function startInstance() {
-    const { AppModule } = await run(example('transactions', 'class AppModule'), {
-      replace: {
-        'nestlock/postgres': `nestlock/${type}`,
-        postgresBackend: `${type}Backend`,
-        'postgres://user:password@db/app': server.url,
-        '(url)': '({ url })',
-        '{ url': "{ commandTimeout: '1m', url",
-        'backend:': "ttl: '3m', waitTimeout: '3m', backend:",
-      },
-    });
+    const AppModule = await loadLedgerModules(type, server.url);
     const { TopUpService } = await run(example('sql-data', 'TopUpService'), { context: { Account } });
     const dataSource = await openAccounts(type, server.url);
     const providers = [TopUpService as Type, { provide: DataSource, useValue: dataSource }];
