@@ -8,11 +8,19 @@ import { startPostgres } from '../support/servers/postgres';
 import { until } from '../support/servers/until';
 import { Account, balanceOf, openAccounts } from './accounts';
 import { loadLedgerModules } from './ledger-modules';
-import { example } from './pages';
+import { type Block, example } from './pages';
 import { expectAllToHaveRun, run } from './run';
 
 const ROW_LOCK = example('database-locks', 'pessimistic_write');
 const WITHIN = example('transactions', 'findOneByOrFail');
+
+/** Turns the page's top-up into a payout, which the balance can refuse. With `commitsFirst`, it follows the page's warning. */
+function payout(commitsFirst: boolean): Record<string, string> {
+  const charge = 'await this.chargeCard(paymentId, amount);';
+  const check = "if (account.balance < amount) throw new Error('Too little money');";
+  const debit = { 'await tx.update': `${check} await tx.update`, 'balance + amount': 'balance - amount' };
+  return commitsFirst ? { ...debit, [charge]: '', '    });\n  }': `}); ${charge} }` } : debit;
+}
 
 const DATABASES = [
   {
@@ -40,16 +48,16 @@ describe.each(DATABASES)('in $type', ({ type, start, sessionId, endSession, wait
   afterAll(() => server?.stop());
 
   /** Boots the modules of transactions.md and the service of sql-data.md, as one instance. */
-  async function startInstance() {
+  async function startInstance(replace: Record<string, string> = {}) {
     const AppModule = await loadLedgerModules(type, server.url);
-    const { TopUpService } = await run(example('sql-data', 'TopUpService'), { context: { Account } });
+    const { TopUpService } = await run(example('sql-data', 'TopUpService'), { context: { Account }, replace });
     const dataSource = await openAccounts(type, server.url);
     const providers = [TopUpService as Type, { provide: DataSource, useValue: dataSource }];
     const app = await boot({ imports: [AppModule], providers });
     closeLater({ close: () => dataSource.destroy() });
 
     const locks = app.get<LockService>(getLockServiceToken('ledger'));
-    const withdraw = (block: typeof WITHIN, amount: number) =>
+    const withdraw = (block: Block, amount: number) =>
       run(block, { context: { dataSource, locks, Account, id: '7', amount } });
     return { dataSource, withdraw, leases: app.get(LockService), topUps: app.get(TopUpService) };
   }
@@ -133,6 +141,20 @@ describe.each(DATABASES)('in $type', ({ type, start, sessionId, endSession, wait
 
       expect(chargeCard).toHaveBeenCalledTimes(4);
       expect(await balanceOf(instances[0]!.dataSource)).toBe(140);
+    });
+
+    it.each([
+      { order: 'after', commitsFirst: true, payouts: 1 },
+      { order: 'before', commitsFirst: false, payouts: 4 },
+    ])('with the payout $order the commit, makes $payouts of four payouts of 60 from a balance of 100', async (row) => {
+      const instances = [await startInstance(payout(row.commitsFirst)), await startInstance(payout(row.commitsFirst))];
+      const payOut = jest.fn();
+      for (const { topUps } of instances) topUps.chargeCard = payOut;
+
+      await Promise.allSettled([0, 1, 2, 3].map((i) => instances[i % 2]!.topUps.topUp(`${row.order}-${i}`, '7', 60)));
+
+      expect(payOut).toHaveBeenCalledTimes(row.payouts);
+      expect(await balanceOf(instances[0]!.dataSource)).toBe(40);
     });
 
     it('loses no concurrent withdrawal', async () => {
