@@ -21,3 +21,8 @@ export async function balanceOf(dataSource: DataSource): Promise<number> {
   const { balance } = await dataSource.manager.findOneByOrFail(Account, { id: '7' });
   return balance;
 }
+
+/** Opens connections of the pool in advance, so that the same number of concurrent calls really overlap. PostgreSQL only. */
+export async function openConnections(dataSource: DataSource, count: number): Promise<void> {
+  await Promise.all(Array.from({ length: count }, () => dataSource.query('SELECT pg_sleep(0.1)')));
+}

@@ -1,6 +1,6 @@
 import { getLockServiceToken, type LockService, LockTimeoutError } from 'nestlock';
 import { boot } from '../nest/support';
-import { Account, balanceOf, openAccounts } from './accounts';
+import { Account, balanceOf, openAccounts, openConnections } from './accounts';
 import { load, postgres, printed, provided, service, toClose } from './examples';
 import { example } from './pages';
 import { expectAllToHaveRun } from './run';
@@ -59,8 +59,7 @@ describe('exactly once in a SQL transaction', () => {
 
   it('debits one of eight concurrent calls for a payment', async () => {
     const { dataSource, debit } = await startBank();
-    const openConnection = () => dataSource.query('SELECT pg_sleep(0.1)');
-    await Promise.all(Array.from({ length: 8 }, openConnection)); // so that the calls below really overlap
+    await openConnections(dataSource, 8);
 
     await Promise.all(Array.from({ length: 8 }, () => debit('repeated', 1)));
 

@@ -5,7 +5,7 @@ import { getLockServiceToken, type LockService } from 'nestlock';
 import { ClsModule } from 'nestjs-cls';
 import { DataSource } from 'typeorm';
 import { boot } from '../nest/support';
-import { Account, balanceOf, openAccounts } from './accounts';
+import { Account, balanceOf, openAccounts, openConnections } from './accounts';
 import { keysOf, load, locked, postgres, toClose } from './examples';
 import { example } from './pages';
 import { expectAllToHaveRun } from './run';
@@ -48,8 +48,7 @@ function runExample(text: string, values: object): Promise<unknown> {
 it.each(['findOneByOrFail', 'prisma.$transaction'])('%s: no update is lost', async (text) => {
   const locks = await ledgerLocks();
   const spend = (amount: number) => runExample(text, { locks, amount });
-  const openConnection = () => dataSource.query('SELECT pg_sleep(0.1)');
-  await Promise.all(Array.from({ length: 8 }, openConnection)); // opens the pool's connections, so that the calls below really overlap
+  await openConnections(dataSource, 8);
   await Promise.all([1, 1, 1, 1, 1, 1, 1, 1].map(spend));
   expect(await balanceOf(dataSource)).toBe(92);
 });

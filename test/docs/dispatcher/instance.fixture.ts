@@ -50,8 +50,7 @@ function delayTimer(registry: SchedulerRegistry, lag: number): void {
 
 async function main(type: DatabaseType, url: string, settings: Settings): Promise<void> {
   const { orm = ormOptions(type), shutdownTimeout = 180_000, lag = 0 } = settings;
-  const replace = { '*/10 *': '* *', ...settings.replace };
-  const { Schedule, ScheduleService, ScheduleDispatcher } = await loadPage(type, { ...settings, replace });
+  const { Schedule, ScheduleService, ScheduleDispatcher } = await loadPage(type, settings);
   const source = await new DataSource({ type, url, entities: [Schedule], ...orm }).initialize();
   ScheduleService.prototype.execute = ({ id }: { id: number }, signal: AbortSignal) => execute(source, id, signal);
 

@@ -13,8 +13,6 @@ export interface Variant {
   readonly repeats?: boolean;
   /** The current time for the page's code, as an ISO string. Default: the real time. */
   readonly now?: string;
-  /** Further replacements in the dispatcher. */
-  readonly replace?: Record<string, string>;
 }
 
 const file = (name: string): Block => blockWith(PAGE, `// src/${name}.ts`);
@@ -50,11 +48,11 @@ function dispatcherBlock({ repeats, now }: Variant): Block {
   return { ...block, text };
 }
 
-/** Loads the page's three files. */
+/** Loads the page's three files, with a dispatcher that fires every second. */
 export async function loadPage(type: DatabaseType, variant: Variant = {}) {
   const entity = await loadEntity(type, variant);
   const service = await run(file('schedule.service'), { modules: { './schedule.js': entity } });
   const modules = { nestlock, './schedule.js': entity, './schedule.service.js': service };
-  const dispatcher = await run(dispatcherBlock(variant), { modules, replace: variant.replace ?? {} });
+  const dispatcher = await run(dispatcherBlock(variant), { modules, replace: { '*/10 *': '* *' } });
   return { ...entity, ...service, ...dispatcher };
 }
