@@ -1,43 +1,44 @@
-import { mongoBackend, type MongoBackendOptions } from '../../../lib/backends/mongodb';
-import { redisBackend, type RedisBackendOptions } from '../../../lib/backends/redis';
-import type { MysqlBackendOptions } from '../../../lib/backends/sql/mysql';
+import * as mongodb from '../../../lib/backends/mongodb';
+import * as redis from '../../../lib/backends/redis';
 import * as mysql from '../../../lib/backends/sql/mysql';
-import type { PostgresBackendOptions } from '../../../lib/backends/sql/postgres';
 import * as postgres from '../../../lib/backends/sql/postgres';
-import { sqliteBackend, type SqliteBackendOptions } from '../../../lib/backends/sqlite';
-import { zookeeperBackend, type ZooKeeperBackendOptions } from '../../../lib/backends/zookeeper';
+import * as sqlite from '../../../lib/backends/sqlite';
+import * as zookeeper from '../../../lib/backends/zookeeper';
 import type { LockBackend } from '../../../lib/core/backend';
 import type { Lock } from '../../../lib/core/lock';
 import { forceBatches } from '../forced-batches';
 
 /** A serializable backend configuration, which can be sent to a child process. With `batchLog`, the process forces batches. */
 export type BackendChoice =
-  | ['redis', RedisBackendOptions]
-  | ['zookeeper', ZooKeeperBackendOptions]
-  | ['postgres', PostgresBackendOptions, batchLog?: string]
-  | ['mysql', MysqlBackendOptions, batchLog?: string]
-  | ['mongodb', MongoBackendOptions]
-  | ['sqlite', SqliteBackendOptions];
+  | ['redis', redis.RedisBackendOptions]
+  | ['zookeeper', zookeeper.ZooKeeperBackendOptions]
+  | ['postgres', postgres.PostgresBackendOptions, batchLog?: string]
+  | ['mysql', mysql.MysqlBackendOptions, batchLog?: string]
+  | ['mongodb', mongodb.MongoBackendOptions]
+  | ['sqlite', sqlite.SqliteBackendOptions];
 
 /** A longer timeout than the default, because tests share the machine and servers may reply slowly. */
 export const LONG_TIMEOUT_OPTIONS = { commandTimeout: '10s' } as const;
 
-export function makeBackend([kind, options, batchLog]: BackendChoice): LockBackend {
+/** The backends' entry points in the sources. */
+export const SOURCE_BACKENDS = { redis, zookeeper, postgres, mysql, mongodb, sqlite };
+
+export function makeBackend([kind, options, batchLog]: BackendChoice, backends = SOURCE_BACKENDS): LockBackend {
   if (batchLog) forceBatches(batchLog);
 
   switch (kind) {
     case 'redis':
-      return redisBackend({ ...LONG_TIMEOUT_OPTIONS, ...options });
+      return backends.redis.redisBackend({ ...LONG_TIMEOUT_OPTIONS, ...options });
     case 'zookeeper':
-      return zookeeperBackend({ ...LONG_TIMEOUT_OPTIONS, ...options });
+      return backends.zookeeper.zookeeperBackend({ ...LONG_TIMEOUT_OPTIONS, ...options });
     case 'postgres':
-      return postgres.postgresBackend({ ...LONG_TIMEOUT_OPTIONS, ...options });
+      return backends.postgres.postgresBackend({ ...LONG_TIMEOUT_OPTIONS, ...options });
     case 'mysql':
-      return mysql.mysqlBackend({ ...LONG_TIMEOUT_OPTIONS, ...options });
+      return backends.mysql.mysqlBackend({ ...LONG_TIMEOUT_OPTIONS, ...options });
     case 'mongodb':
-      return mongoBackend(options); // the default commandTimeout is longer already
+      return backends.mongodb.mongoBackend(options); // the default commandTimeout is longer already
     case 'sqlite':
-      return sqliteBackend({ ...LONG_TIMEOUT_OPTIONS, ...options });
+      return backends.sqlite.sqliteBackend({ ...LONG_TIMEOUT_OPTIONS, ...options });
   }
 }
 
@@ -46,6 +47,6 @@ export interface Transaction {
   query(sql: string): Promise<unknown>;
 }
 
-export function transactionOf([kind]: BackendChoice, lock: Lock): Transaction {
-  return kind === 'mysql' ? mysql.transactionOf(lock) : postgres.transactionOf(lock);
+export function transactionOf([kind]: BackendChoice, lock: Lock, backends = SOURCE_BACKENDS): Transaction {
+  return kind === 'mysql' ? backends.mysql.transactionOf(lock) : backends.postgres.transactionOf(lock);
 }

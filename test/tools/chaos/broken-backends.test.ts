@@ -1,5 +1,9 @@
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
 import { brokenDeployment } from './redis-deployments';
 import { type Report, run } from './run';
+import { sqliteDeployment } from './sqlite-deployments';
 
 async function reportOn(mistake: Parameters<typeof brokenDeployment>[0], seed = 1): Promise<Report> {
   const deployment = await brokenDeployment(mistake);
@@ -23,4 +27,18 @@ test.concurrent('the check detects a backend whose tokens begin again with each 
   const { violations } = await reportOn('restarts-tokens');
   expect(violations).toContainEqual(expect.stringContaining('not greater than all before'));
   expect(violations).not.toContainEqual(expect.stringContaining('held it at once'));
+});
+
+test.concurrent('a run with mixed versions fails if the release does not load', async () => {
+  const emptyProject = mkdtempSync(join(tmpdir(), 'nestlock-empty-'));
+  const release = { name: 'missing', project: () => Promise.resolve(emptyProject) };
+  const deployment = await sqliteDeployment();
+  try {
+    const { violations } = await run({ deployment, seed: 1, duration: 3_000, members: 2, membersOnly: true, release });
+    expect(violations).toContain('No critical section has succeeded on the release');
+    expect(violations).toContainEqual(expect.stringMatching(/^B1: .*Cannot find module 'nestlock'/));
+  } finally {
+    await deployment.stop();
+    rmSync(emptyProject, { recursive: true });
+  }
 });

@@ -1,6 +1,7 @@
 // `npm run chaos -- --backend <name> --minutes <number> --seed <number>`
 import { randomInt } from 'node:crypto';
 import { parseArgs } from 'node:util';
+import { releases } from '../../compat/versions';
 import { linesOf, runCommands } from './cli/run';
 import { DEPLOYMENTS } from './deployments';
 import { tableOf } from './report';
@@ -9,8 +10,10 @@ import { run } from './run';
 /** The backends that `--command` supports, each with its default ttl in s. With ZooKeeper, the session timeout is the ttl. */
 const TTLS = { redis: 3, sqlite: 3, zookeeper: 10, 'postgres-lease': 3, 'mysql-lease': 3 };
 
+const LAST_RELEASE = releases.at(-1)!;
+
 const USAGE = `npm run chaos -- --backend <name> [--minutes <number>] [--seed <number>] [--members <number>]
-                 [--ttl <number>] [--keep <folder>] [--command]
+                 [--ttl <number>] [--keep <folder>] [--mixed | --command]
 
 Several processes take locks on a real backend, which is started for it, while they and its servers suffer faults. What
 they have seen is checked in the end, and the exit code says whether a promise was broken.
@@ -23,6 +26,7 @@ they have seen is checked in the end, and the exit code says whether a promise w
   --ttl       only for Sentinel, MongoDB and --command: how long a lock outlives its holder, in s; default 2, and 3 with
               --command. Processes are paused for up to 2.5 times as long
   --keep      a folder for what each process has seen
+  --mixed     every second process uses the last release, ${LAST_RELEASE.name}, as during a deployment
   --command   the processes are those of "nestlock run", and also suffer signals and what people do in a terminal. Only with
               ${Object.keys(TTLS).join(', ')}`;
 
@@ -33,6 +37,7 @@ const OPTIONS = {
   members: { type: 'string', default: '4' },
   ttl: { type: 'string' },
   keep: { type: 'string' },
+  mixed: { type: 'boolean', default: false },
   command: { type: 'boolean', default: false },
   help: { type: 'boolean', default: false },
 } as const;
@@ -62,6 +67,8 @@ function read(): { values: ReturnType<typeof parseArgs<{ options: typeof OPTIONS
   if (!Number.isInteger(seed)) throw new Error(`Expected --seed to be a whole number, got "${values.seed}".`);
   if (!Number.isInteger(members) || members < 1 || members > 26)
     throw new Error(`Expected --members to be a whole number from 1 to 26, got "${values.members}".`);
+  if (values.mixed && values.command) throw new Error('Expected --mixed or --command, got both.');
+  if (values.mixed && members < 2) throw new Error(`Expected --mixed with at least 2 --members, got ${members}.`);
   return { values, numbers: [minutes, seed, members] };
 }
 
@@ -73,7 +80,7 @@ async function main(): Promise<number> {
     say(`${(error as Error).message}\n\n${USAGE}`);
     return 2;
   }
-  const { help, backend, keep, ttl, command } = options.values;
+  const { help, backend, keep, ttl, command, mixed } = options.values;
   if (help) {
     say(USAGE);
     return 0;
@@ -82,7 +89,8 @@ async function main(): Promise<number> {
   say(`${backend}, ${minutes} min, seed ${seed}, ${members} processes …`);
   const servers = await DEPLOYMENTS[backend!]!(ttl === undefined ? undefined : Number(ttl) * 1_000);
   try {
-    const options = { deployment: servers, seed, duration: minutes * 60_000, members, keep };
+    const release = mixed ? LAST_RELEASE : undefined;
+    const options = { deployment: servers, seed, duration: minutes * 60_000, members, keep, release };
     const seconds = Number(ttl ?? TTLS[backend as keyof typeof TTLS]);
     const report = command ? await runCommands({ ...options, ttl: seconds * 1_000 }) : await run(options);
     say('runs' in report ? linesOf(report) : tableOf(report));

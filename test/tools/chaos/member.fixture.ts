@@ -2,13 +2,12 @@
 import { openSync, writeSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { LockLostError } from '../../../lib/core/errors';
 import type { Lock } from '../../../lib/core/lock';
-import { LockService } from '../../../lib/core/lock-service';
 import type { AcquireOptions, TryAcquireOptions } from '../../../lib/core/options';
 import { type BackendChoice, makeBackend, transactionOf } from '../../support/processes/backend-choice';
 import { brokenBackend } from './broken-backends';
 import { type Entry, now, type Outcome } from './history';
+import { loadLibrary } from './library';
 import { type BrokenChoice, type Order, PERMITS, type Plan } from './plan';
 import { Random } from './random';
 import type { Access } from './registers';
@@ -16,8 +15,9 @@ import { onStall } from './stalls';
 
 const plan = JSON.parse(process.argv[2]!) as Plan;
 const { member, ttl, commandTimeout, hasHandles, table } = plan;
+const { LockService, LockLostError, backends } = loadLibrary(plan.project);
 const file = openSync(plan.history, 'a');
-const backend = isBroken(plan.backend) ? brokenBackend(plan.backend) : makeBackend(plan.backend);
+const backend = isBroken(plan.backend) ? brokenBackend(plan.backend) : makeBackend(plan.backend, backends);
 const locks = new LockService({ backend, ttl, prefix: 'chaos:' });
 const random = new Random(plan.seed);
 const answers = new Map<number, (value: number | undefined) => void>();
@@ -113,7 +113,7 @@ class HeldInterval {
   private async write(name: string): Promise<void> {
     const key = `'${this.lock.keys[0]!}'`;
     try {
-      const transaction = transactionOf(plan.backend as BackendChoice, this.lock);
+      const transaction = transactionOf(plan.backend as BackendChoice, this.lock, backends);
       const value = valueIn(await transaction.query(`SELECT value FROM ${name} WHERE id = ${key}`));
       await this.linger();
       await transaction.query(`UPDATE ${name} SET value = ${value + 1} WHERE id = ${key}`);

@@ -18,6 +18,8 @@ export interface Plan {
   readonly hasHandles: boolean;
   /** If set, critical sections write to this table through the transaction of their lock. */
   readonly table?: string | undefined;
+  /** If set, the member uses the release of nestlock that is installed in this folder, instead of the sources. */
+  readonly project?: string | undefined;
 }
 
 /** Deliberately broken backends, which the checker must detect. */

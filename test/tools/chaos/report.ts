@@ -25,6 +25,8 @@ export function tableOf(report: Report): string {
     ['most times passed by the same process', `${report.mostPasses}, of ${report.waits} who waited in peace`],
     ['broken promises', violations.length],
   ];
+  if (report.releaseSections > 0) rows.push(['sections on the release', report.releaseSections]);
+
   const width = Math.max(...rows.map(([name]) => name.length));
   const lines = rows.map(([name, value]) => `${name.padEnd(width)}  ${value}`);
   return [...lines, ...broken(violations)].join('\n');

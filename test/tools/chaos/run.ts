@@ -1,6 +1,7 @@
 import { cpSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import type { Version } from '../../compat/versions';
 import { check, type Verdict } from './checker';
 import { wrongWrites } from './committed';
 import { type Disturbance, type Entry, now, sectionsOf } from './history';
@@ -24,6 +25,8 @@ export interface RunOptions {
   readonly membersOnly?: boolean;
   /** A folder in which to keep the members' history files. Default: the files are deleted. */
   readonly keep?: string | undefined;
+  /** A release that every second member uses, as during a deployment. Default: all members use the sources. */
+  readonly release?: Version | undefined;
 }
 
 export interface Report extends Verdict {
@@ -35,6 +38,8 @@ export interface Report extends Verdict {
   readonly lostFenced: number;
   /** How many updates were lost without fencing tokens, although holders check `held` right before they write. */
   readonly lostOpen: number;
+  /** How many of the critical sections ran on `release`. */
+  readonly releaseSections: number;
 }
 
 const CALLERS = 6;
@@ -46,7 +51,8 @@ const CLEANUP_TIMEOUT = 1_000;
 const CLEANUP_TIMEOUT_AFTER_STALL = 10_000;
 
 /** Lets members acquire locks while faults are injected, and checks the recorded histories. */
-export async function run({ deployment, seed, duration, members = 4, membersOnly, keep }: RunOptions): Promise<Report> {
+export async function run(options: RunOptions): Promise<Report> {
+  const { deployment, seed, duration, members = 4, membersOnly, keep, release } = options;
   const folder = mkdtempSync(join(tmpdir(), 'nestlock-chaos-'));
   const registers = new Registers();
   const disturbances: Disturbance[] = [];
@@ -67,8 +73,10 @@ export async function run({ deployment, seed, duration, members = 4, membersOnly
     await injectFaults(plan, { deployment, members: supervisors, seed, duration, disturbances });
     await Promise.all(supervisors.map((supervisor) => supervisor.end()));
     await stopProbing();
-    const entries = supervisors.flatMap(({ histories }) => histories.flatMap(read));
+    const entries = entriesOf(supervisors);
     const sections = sectionsOf(entries);
+    const releaseSections = sectionsOf(entriesOf(supervisors.filter((_, i) => usesRelease(i))));
+    const sourceSections = sectionsOf(entriesOf(supervisors.filter((_, i) => !usesRelease(i))));
     for (const entry of entries) if (entry.what === 'stood') stalls.push({ kind: STALL, ...entry });
     const wasQuiet = stalls.every(({ to }) => to < now() - CLEANUP_TIMEOUT_AFTER_STALL);
     const left = await leftoversOf(deployment, wasQuiet ? CLEANUP_TIMEOUT : CLEANUP_TIMEOUT_AFTER_STALL);
@@ -76,15 +84,23 @@ export async function run({ deployment, seed, duration, members = 4, membersOnly
     const lostFenced = registers.lost('fenced');
     const violations = [
       ...verdict.violations,
-      ...missingWork(sections),
+      ...missingWork(sourceSections),
+      ...(release ? missingWork(releaseSections).map((text) => `${text} on the release`) : []),
       ...(deployment.missingWork?.() ?? []),
       ...supervisors.flatMap(({ complaints }) => complaints),
       ...left,
       ...(deployment.table ? wrongWrites(await deployment.table.values(), await deployment.table.log(), sections) : []),
       ...(lostFenced === 0 ? [] : [`${lostFenced} updates were lost though tokens were to see to that`]),
     ];
-    const lostOpen = registers.lost('open');
-    return { ...verdict, violations, faults: counted(disturbances), refused: registers.refused, lostFenced, lostOpen };
+    return {
+      ...verdict,
+      violations,
+      faults: counted(disturbances),
+      refused: registers.refused,
+      lostFenced,
+      lostOpen: registers.lost('open'),
+      releaseSections: releaseSections.filter(({ held }) => held.length > 0).length,
+    };
   } catch (error) {
     for (const supervisor of supervisors) supervisor.abandon();
     throw error;
@@ -98,6 +114,10 @@ export async function run({ deployment, seed, duration, members = 4, membersOnly
     rmSync(folder, { recursive: true, force: true });
   }
 
+  function usesRelease(i: number): boolean {
+    return release !== undefined && i % 2 === 1;
+  }
+
   async function supervisorOf(i: number): Promise<MemberSupervisor> {
     const { promises, commandTimeout, hasShared = true, hasHandles = true, table } = deployment;
     const sharedKeys = hasShared ? SHARED_KEYS : [];
@@ -108,6 +128,7 @@ export async function run({ deployment, seed, duration, members = 4, membersOnly
       sharedKeys,
       ttl: promises.ttl,
       commandTimeout,
+      project: usesRelease(i) ? await release!.project() : undefined,
     };
     const link = await deployment.link();
     const name = String.fromCharCode('A'.charCodeAt(0) + i);
@@ -122,6 +143,10 @@ export async function run({ deployment, seed, duration, members = 4, membersOnly
     if (i === SHIFTED_CLOCK_MEMBER) await supervisor.useClock();
     return supervisor;
   }
+}
+
+function entriesOf(supervisors: readonly MemberSupervisor[]): Entry[] {
+  return supervisors.flatMap(({ histories }) => histories.flatMap(read));
 }
 
 function read(history: string): Entry[] {

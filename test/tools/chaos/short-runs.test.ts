@@ -39,6 +39,13 @@ whereNetworksWork(test.concurrent).each(PARTITIONED)(NAME, keepsItsPromises);
 // Test only a standalone MongoDB server, because a replica set takes longer to elect a primary than these runs last.
 whereMongoRuns(test.concurrent).each(['mongodb'])(NAME, keepsItsPromises);
 
+test.concurrent('a transaction keeps its promises beside the last release', async () => {
+  const args = ['--backend', 'postgres-transaction', '--minutes', '0.3', '--seed', '47', '--members', '2', '--mixed'];
+  const { code, output } = await machine.run('machine', () => chaos(...args), { permits: PERMITS });
+  if (code !== 0) throw new Error(output);
+  expect(output).toMatch(/^sections on the release +[1-9]/m);
+});
+
 test.concurrent('"nestlock run" keeps its promises under random faults', async () => {
   const args = ['--command', '--backend', 'redis', '--minutes', '0.3', '--seed', '47'];
   const { code, output } = await machine.run('machine', () => chaos(...args), { permits: PERMITS });
@@ -52,6 +59,8 @@ test.concurrent.each([
   ['a duration of zero', ['--backend', 'redis', '--minutes', '0'], '--minutes'],
   ['an invalid seed', ['--backend', 'redis', '--seed', 'x'], '--seed'],
   ['a backend that the command does not know', ['--command', '--backend', 'redis-cluster'], '"redis-cluster"'],
+  ['mixed versions of the command', ['--command', '--backend', 'redis', '--mixed'], 'got both'],
+  ['mixed versions in one process', ['--backend', 'redis', '--members', '1', '--mixed'], 'at least 2'],
   ['an unknown option', ['--minuets', '3'], '--minuets'],
 ])('the command refuses %s, and explains its options', async (_, args, expected) => {
   const { code, output } = await chaos(...args);
