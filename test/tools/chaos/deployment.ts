@@ -38,6 +38,8 @@ export interface Deployment {
   readonly table?: SharedTable;
   /** Lists the lock data that remains in the store after all members have exited. */
   leftovers(): Promise<readonly string[]>;
+  /** Deletes the expired locks, if `leftovers` would otherwise list them. */
+  deleteExpired?(): Promise<void>;
   /** Lists the work that the deployment expects of the members, but that has not happened. */
   missingWork?(): readonly string[];
   stop(): Promise<void>;

@@ -1,4 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises';
+import { sqliteBackend } from '../../../lib/backends/sqlite';
+import { LockService } from '../../../lib/core/lock-service';
 import { LockDatabase } from '../../support/servers/lock-database';
 import { until } from '../../support/servers/until';
 import type { Deployment } from './deployment';
@@ -23,6 +25,12 @@ export async function sqliteDeployment(): Promise<Deployment> {
     link: async () => ({ backend: ['sqlite', { file: database.url, commandTimeout: 1_000 }], wires: [] }),
     ask: () => Promise.resolve(), // there is no server
     leftovers: async () => database.keys(),
+    // An expired row stays in the file until its key is used again, or until a process starts.
+    async deleteExpired() {
+      const locks = new LockService({ backend: sqliteBackend({ file: database.url }) });
+      await locks.open();
+      await locks.close();
+    },
     stop: () => database.stop(),
   };
 }

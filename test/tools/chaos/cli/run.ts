@@ -59,7 +59,7 @@ export async function runCommands(options: RunOptions & { readonly ttl: number }
       ...verdict.violations,
       ...complaints,
       ...left,
-      ...(await leftoversOf(deployment, CLEANUP_TIMEOUT)),
+      ...(await leftoversOf({ leftovers: unexpiredLocks }, CLEANUP_TIMEOUT)),
     ];
     return { ...verdict, violations, faults: counted(disturbances) };
   } finally {
@@ -69,6 +69,12 @@ export async function runCommands(options: RunOptions & { readonly ttl: number }
       cpSync(folder, keep, { recursive: true });
     }
     rmSync(folder, { recursive: true, force: true });
+  }
+
+  /** Ignores expired locks, because the last run on a key may have been killed. */
+  async function unexpiredLocks(): Promise<readonly string[]> {
+    await deployment.deleteExpired?.();
+    return deployment.leftovers();
   }
 
   async function runnerOf(index: number): Promise<Runner> {
