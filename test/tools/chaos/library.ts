@@ -11,7 +11,10 @@ export interface Library {
   readonly backends: typeof SOURCE_BACKENDS;
 }
 
-/** Loads the release that is installed in `project`. Without a project, returns the sources. */
+/**
+ * Loads the release that is installed in `project`. Without a project, returns the sources.
+ * Unlike `compat/load.ts`, this function is synchronous, because a member needs its library at the top level.
+ */
 export function loadLibrary(project: string | undefined): Library {
   if (project === undefined) return { LockService, LockLostError, backends: SOURCE_BACKENDS };
 

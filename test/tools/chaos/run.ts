@@ -73,10 +73,14 @@ export async function run(options: RunOptions): Promise<Report> {
     await injectFaults(plan, { deployment, members: supervisors, seed, duration, disturbances });
     await Promise.all(supervisors.map((supervisor) => supervisor.end()));
     await stopProbing();
-    const entries = entriesOf(supervisors);
-    const sections = sectionsOf(entries);
-    const releaseSections = sectionsOf(entriesOf(supervisors.filter((_, i) => usesRelease(i))));
-    const sourceSections = sectionsOf(entriesOf(supervisors.filter((_, i) => !usesRelease(i))));
+
+    const sourceEntries = entriesOf(supervisors.filter((_, i) => !usesRelease(i)));
+    const releaseEntries = entriesOf(supervisors.filter((_, i) => usesRelease(i)));
+    const entries = [...sourceEntries, ...releaseEntries];
+    const sourceSections = sectionsOf(sourceEntries);
+    const releaseSections = sectionsOf(releaseEntries);
+    const sections = [...sourceSections, ...releaseSections];
+
     for (const entry of entries) if (entry.what === 'stood') stalls.push({ kind: STALL, ...entry });
     const wasQuiet = stalls.every(({ to }) => to < now() - CLEANUP_TIMEOUT_AFTER_STALL);
     const left = await leftoversOf(deployment, wasQuiet ? CLEANUP_TIMEOUT : CLEANUP_TIMEOUT_AFTER_STALL);

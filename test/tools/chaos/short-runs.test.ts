@@ -20,11 +20,16 @@ async function chaos(...args: readonly string[]): Promise<{ readonly code: unkno
   return { code, output: await output };
 }
 
-/** Runs the chaos test with two members for 18 s. Use `npm run chaos` for longer runs. */
-async function keepsItsPromises(backend: string): Promise<void> {
-  const args = ['--backend', backend, '--minutes', '0.3', '--seed', '47', '--members', '2'];
+/** Runs the chaos test for 18 s, and returns its output. Throws if the run fails. Use `npm run chaos` for longer runs. */
+async function shortRun(backend: string, ...options: readonly string[]): Promise<string> {
+  const args = ['--backend', backend, '--minutes', '0.3', '--seed', '47', ...options];
   const { code, output } = await machine.run('machine', () => chaos(...args), { permits: PERMITS });
   if (code !== 0) throw new Error(output);
+  return output;
+}
+
+async function keepsItsPromises(backend: string): Promise<void> {
+  const output = await shortRun(backend, '--members', '2');
   expect(output).toMatch(/^broken promises +0$/m);
   expect(Number(/^sections +(\d+)$/m.exec(output)![1])).toBeGreaterThan(10);
   expect(/^faults +(.+)$/m.exec(output)![1]!.split(',').length).toBeGreaterThan(2);
@@ -40,16 +45,12 @@ whereNetworksWork(test.concurrent).each(PARTITIONED)(NAME, keepsItsPromises);
 whereMongoRuns(test.concurrent).each(['mongodb'])(NAME, keepsItsPromises);
 
 test.concurrent('a transaction keeps its promises beside the last release', async () => {
-  const args = ['--backend', 'postgres-transaction', '--minutes', '0.3', '--seed', '47', '--members', '2', '--mixed'];
-  const { code, output } = await machine.run('machine', () => chaos(...args), { permits: PERMITS });
-  if (code !== 0) throw new Error(output);
+  const output = await shortRun('postgres-transaction', '--members', '2', '--mixed');
   expect(output).toMatch(/^sections on the release +[1-9]/m);
 });
 
 test.concurrent('"nestlock run" keeps its promises under random faults', async () => {
-  const args = ['--command', '--backend', 'redis', '--minutes', '0.3', '--seed', '47'];
-  const { code, output } = await machine.run('machine', () => chaos(...args), { permits: PERMITS });
-  if (code !== 0) throw new Error(output);
+  const output = await shortRun('redis', '--command');
   expect(output).toMatch(/^[1-9]\d* runs, overlaps: 0,.* broken promises: 0, faults:(.*,){5}/m);
 });
 
