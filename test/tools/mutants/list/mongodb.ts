@@ -87,7 +87,7 @@ export const mongodb: readonly Mutant[] = [
     file: 'backends/mongodb/statements.ts',
     from: '({ _id: row, holder }, update)',
     to: '({ _id: row }, update)',
-    suspects: ['backends/mongodb/statements.test.ts'],
+    suspects: ['backends/mongodb/conformance.test.ts'],
   },
   {
     name: 'mongodb-overwrites-renewal',
