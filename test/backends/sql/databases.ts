@@ -76,7 +76,7 @@ export interface Database {
   readonly transactions: string[];
   /** Selects the connections that wait for a row lock. */
   readonly waiting: string;
-  /** Selects the connections that are blocked in a DELETE or DROP. */
+  /** Selects the statements that wait for a lock, as `query`. */
   readonly blocked: string;
   /** Selects the connection's settings as `name` and `value`, except those that change by themselves. */
   readonly settings: string;
@@ -132,7 +132,7 @@ const postgres: Database = {
   sessions: activity('true'),
   transactions: [activity('xact_start IS NOT NULL')],
   waiting: activity("wait_event_type = 'Lock' AND query LIKE '%FOR UPDATE%'"),
-  blocked: activity("wait_event_type = 'Lock' AND query ~ '^(DROP|DELETE)'"),
+  blocked: activity("wait_event_type = 'Lock'"),
   settings: 'SELECT name, setting AS value FROM pg_settings',
   leftovers:
     "SELECT locktype AS what FROM pg_locks WHERE pid = pg_backend_pid() AND locktype = 'advisory' " +
@@ -222,7 +222,7 @@ const mariadb: Database = {
   // Sleeps before the query, because InnoDB refreshes its cached INNODB_TRX table only after 100 ms without a read.
   transactions: ['DO SLEEP(0.12)', 'SELECT trx_mysql_thread_id AS id FROM information_schema.INNODB_TRX'],
   waiting: `SELECT ID AS id FROM information_schema.PROCESSLIST WHERE INFO REGEXP 'nestlock.*FOR UPDATE($|;)' AND ${IS_WAITING}`,
-  blocked: `SELECT ID AS id FROM information_schema.PROCESSLIST WHERE INFO REGEXP '^(DROP|DELETE)' AND ${IS_WAITING}`,
+  blocked: `SELECT INFO AS query FROM information_schema.PROCESSLIST WHERE INFO IS NOT NULL AND ${IS_WAITING}`,
   settings:
     'SELECT VARIABLE_NAME AS name, VARIABLE_VALUE AS value ' +
     `FROM ${IS_MYSQL ? 'performance_schema.session_variables' : 'information_schema.SESSION_VARIABLES'} ` +

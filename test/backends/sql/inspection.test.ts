@@ -39,7 +39,7 @@ describe.each(DATABASES)('$name', (database) => {
     const [holder, waiter] = [await on().service({ strategy }), await on().service({ strategy })];
     const lock = await holder.acquire('k');
     const deleted = on().query(...deleteRow);
-    await on().blocked();
+    await on().blocked(/^(DROP|DELETE)/);
     const waiting = waiter.acquire('k');
     await on().waiting();
     expect(lock.held).toBe(true);
@@ -59,7 +59,7 @@ describe.each(DATABASES)('$name', (database) => {
       const waiting = services[1]!.acquire('k');
       await on().waiting();
       const deleted = on().query(...deed);
-      await on().blocked();
+      await on().blocked(/^(DROP|DELETE)/);
       expect(lock.held).toBe(true);
       await lock.release();
       const next = await waiting;

@@ -147,20 +147,11 @@ describe.each(DATABASES)('work that is done once in $name', (database) => {
   it('is not remembered if another process takes the lease over at that moment', async () => {
     const locks = await at().service({ commandTimeout: '20s' });
     const thief = await at().pool(1).connect();
-    const isWaiting = ({ query, state }: Record<string, unknown>): boolean =>
-      /INSERT INTO.*FOR UPDATE|FOR UPDATE.*INSERT INTO/.test(String(query)) && /active|Query/.test(String(state));
     const taken = transactionOn(thief, database.begin, async () => {
-      let taking!: Promise<unknown>;
-      const losing = locks.once(
-        'taken',
-        async () => {
-          await thief.query("UPDATE nestlock SET holder = 'thief' WHERE holder IS NOT NULL");
-          taking = until('the wait for the row', async () => (await at().query(database.sessions)).some(isWaiting));
-        },
-        { remember: once },
-      );
+      const takeOver = () => thief.query("UPDATE nestlock SET holder = 'thief' WHERE holder IS NOT NULL");
+      const losing = locks.once('taken', takeOver, { remember: once });
       losing.catch(() => undefined);
-      await until('the work', () => taking);
+      await at().blocked(/INSERT INTO.*FOR UPDATE|FOR UPDATE.*INSERT INTO/);
       return { losing };
     });
     await expect((await taken).losing).rejects.toMatchObject({ name: 'LockLostError' });

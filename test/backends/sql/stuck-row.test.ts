@@ -1,5 +1,5 @@
 import { until, untilRenewed } from '../../support/servers/until';
-import { DATABASES, type Row } from './databases';
+import { DATABASES } from './databases';
 import { transactionOn, useDatabase } from './support';
 
 /** The TTL of the locks, in ms. */
@@ -10,12 +10,6 @@ describe.each(DATABASES)('$name', (database) => {
   const on = useDatabase(database);
   const key = database.name === 'PostgreSQL' ? 'key' : '`key`';
 
-  /** Waits until the server runs a statement that matches the pattern. */
-  async function untilRunning(pattern: RegExp): Promise<void> {
-    const isMatch = ({ query, state }: Row): boolean => /active|Query/.test(`${state}`) && pattern.test(`${query}`);
-    await until(`the statement ${pattern}`, async () => (await on().query(database.sessions)).some(isMatch));
-  }
-
   it('lease: a reader that has waited for the row sees the holder that has acquired it meanwhile', async () => {
     const locks = await on().service({ commandTimeout: '1m' });
     await locks.run('raced', () => undefined);
@@ -25,7 +19,7 @@ describe.each(DATABASES)('$name', (database) => {
         `UPDATE nestlock SET holder = 'other', expires_at = 4e15 WHERE ${key} = 'lease:nestlock:raced'`,
       );
       const reading = locks.tryAcquire('raced', { mode: 'shared' });
-      await untilRunning(/INSERT INTO .*shared/);
+      await on().blocked(/INSERT INTO .*shared/);
       return { reading };
     });
     expect(await reading).toBeNull();
@@ -66,7 +60,7 @@ describe.each(DATABASES)('$name', (database) => {
     const operator = await on().pool(1).connect();
     await transactionOn(operator, database.begin, async () => {
       await operator.query(`SELECT * FROM nestlock WHERE ${key} = 'lease:nestlock:read' FOR UPDATE`);
-      await Promise.all([untilRunning(/UPDATE .* SET used_at/), untilRenewed(other)]);
+      await Promise.all([on().blocked(/UPDATE .* SET used_at/), untilRenewed(other)]);
     });
     await untilRenewed(reader);
     await Promise.all([reader.release(), other.release()]);

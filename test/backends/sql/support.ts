@@ -124,9 +124,12 @@ export class Fixture {
     });
   }
 
-  /** Waits until a DELETE or DROP is blocked. */
-  async blocked(): Promise<void> {
-    await until('a deed that waits', async () => (await this.query(this.database.blocked)).length > 0);
+  /** Waits until a matching statement waits for a lock. A statement that is merely active may not have read any row yet. */
+  async blocked(pattern: RegExp): Promise<void> {
+    await until(`the blocked statement ${pattern}`, async () => {
+      const statements = await this.query(this.database.blocked);
+      return statements.some(({ query }) => pattern.test(String(query)));
+    });
   }
 
   /** Waits until no transaction is open. */
