@@ -26,7 +26,7 @@ it('a single copy works, without a warning', async () => {
 describe.each(['the present version', 'the release'])('if %s provides LockModule', (provider) => {
   const bootWith = (file: string) => (provider === 'the release' ? boot(file, SOURCES) : boot(SOURCES, file));
 
-  it.each(['0.3.0', '0.4.0', '0.4.1', '0.4.2'])(
+  it.each(['0.3.0', '0.4.0', '0.4.1', '0.4.2', '0.4.3'])(
     'a job runs once per tick on two instances, with %s',
     async (released) => {
       const release = releases.find(({ name }) => name === released)!;
