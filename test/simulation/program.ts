@@ -102,6 +102,8 @@ export interface Program {
   isMixed?: true;
   /** Whether a SQL backend sends every request in a batch. */
   forcesBatches?: true;
+  /** Whether MySQL's lock table has a trigger, so that an upsert never reports its grant. */
+  hasTrigger?: true;
   latency: number;
   /** The one-way latency of the first process, if that process is further from the store than the others. */
   distance?: number;
@@ -128,6 +130,7 @@ export function generate(seed: number): Program {
     (random.chance(percent) ? { [name]: true } : {}) as Partial<Record<K, true>>;
   const store = STORE_NAMES[seed % STORE_NAMES.length]!;
   const forcesBatches = (store === 'postgres' || store === 'mysql') && seed % 23 < 11;
+  const hasTrigger = store === 'mysql' && seed % 29 < 9;
   const [processes, permits] = [random.between(2, 4), pick(2, 3)];
   const [ttl, span] = [pick(1_000, 3_000, 3_000, 10_000, 30_000), pick(20, 300, 3_000, 10_000)];
   const by = (): number => random.between(0, processes - 1);
@@ -223,6 +226,7 @@ export function generate(seed: number): Program {
   const program = {
     ...{ seed, store, processes, latency, ...flag('isMixed', store === 'memory' ? 0 : 20) },
     ...(forcesBatches && { forcesBatches }),
+    ...(hasTrigger && { hasTrigger }),
     settings: { ttl, maxLocalHandoffs: pick(0, 2, 32, 32), reentry: pick('explicit', 'infer'), shutdownTimeout },
     ...{ ...(job && { job }), calls, faults: kinds.length === 0 ? [] : list(1, 6, () => (previous = fault())) },
   };

@@ -81,7 +81,10 @@ export class System {
     this.longestMinHold = Math.max(0, ...minHolds);
     this.longest = Math.max(settings.ttl, ...ttls, this.longestMinHold);
     this.store = STORES[program.store](world, this.longest);
-    if (this.store instanceof SqlStore) this.store.forcesBatches = program.forcesBatches ?? false;
+    if (this.store instanceof SqlStore) {
+      this.store.forcesBatches = program.forcesBatches ?? false;
+      this.store.hasTrigger = program.hasTrigger ?? false;
+    }
     this.isCalm = faults.every(({ kind }) => kind === 'close');
     this.hasOnlyExits = faults.every(({ kind }) => kind === 'close' || kind === 'kill');
     this.shutdownTimeout = settings.shutdownTimeout ?? 10_000;

@@ -83,9 +83,7 @@ export class Ticks {
     if (duty && (!found || !/scheduler|catch-up/.test(found.origin)))
       this.#duties.splice(this.#duties.indexOf(duty), 1);
     if (!found) return undefined;
-    const isRepeat = found.origin === 'repeat';
-    const flags = { isCatchUp: found.origin === 'catch-up', isRepeat, isManual: isRepeat }; // for the previous release
-    return { ...found, ...flags, takeover, catchUp, schedule: isInterval ? undefined : schedule };
+    return { ...found, takeover, catchUp, schedule: isInterval ? undefined : schedule };
   }
 
   get #schedule(): TickSchedule {

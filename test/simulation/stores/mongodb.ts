@@ -55,7 +55,7 @@ export class MongoStore extends Database<Document> {
 
   connect(owner: Process): LockBackend {
     // An earlier program may have forced batches in this copy of nestlock.
-    if (!owner.options.isOld) setBatchesForced(owner.copy.get('backends/kit/lease/batcher', 'Batcher'), false);
+    setBatchesForced(owner.copy.get('backends/kit/lease/batcher', 'Batcher'), false);
 
     const send = <T>(name: string, args: unknown[], run: (now: number, ...args: any[]) => T | Error): Promise<T> =>
       this.request(owner, [name, args.flat()[0]], (now) => run(now, ...plain(args, now)));
