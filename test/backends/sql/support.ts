@@ -4,7 +4,7 @@ import type { LockEvent } from '../../../lib/core/holding/events';
 import type { Lock } from '../../../lib/core/lock';
 import { LockService, type LockServiceInit } from '../../../lib/core/lock-service';
 import { Worker } from '../../support/processes/worker';
-import { startProxy, type TcpProxy } from '../../support/servers/proxy';
+import { type ProxyOptions, startProxy, type TcpProxy } from '../../support/servers/proxy';
 import { until } from '../../support/servers/until';
 import type { Database, Options, Row, SqlServer, UserConnection, UserPool } from './databases';
 
@@ -72,8 +72,8 @@ export class Fixture {
     return worker;
   }
 
-  async proxy(): Promise<TcpProxy> {
-    const proxy = await startProxy(this.server);
+  async proxy(options?: ProxyOptions): Promise<TcpProxy> {
+    const proxy = await startProxy(this.server, options);
     toClose.push(() => proxy.close());
     return proxy;
   }

@@ -51,8 +51,8 @@ const allConnections: Which = () => true;
 const MAX_RECORDED_BYTES = 64 * 1_024;
 
 /** Starts a TCP proxy with which a test can inject faults into the connections to a server. */
-export async function startProxy(target: Target): Promise<TcpProxy> {
-  const proxy = new TcpProxy(target, await freePort());
+export async function startProxy(target: Target, options?: ProxyOptions): Promise<TcpProxy> {
+  const proxy = new TcpProxy(target, await freePort(), options);
   await proxy.restore();
   return proxy;
 }
