@@ -45,7 +45,10 @@ const POSTGRES: Suite = {
 };
 const MYSQL_CONFORMANCE: Suite = {
   uses: ['MySQL', 'mysql2'],
-  files: [...sqlConformance('mysql'), 'backends/sql/mysql/server-settings'],
+  files: [
+    ...sqlConformance('mysql'),
+    ...['server-settings', 'conformance-altered', 'altered-tables'].map((name) => `backends/sql/mysql/${name}`),
+  ],
 };
 const MYSQL_FAULTS: Suite = { uses: ['MySQL', 'mysql2'], files: sqlFaults('mysql') };
 const bothDatabases = (file: string): Suite => ({ uses: ['PostgreSQL', 'pg', 'MySQL', 'mysql2'], files: [file] });
@@ -54,7 +57,8 @@ const SQL_BATCHES = [
   ...['postgres', 'mysql'].flatMap((backend) => [`${backend}/conformance-batches`, `${backend}/faults-batches`]),
   'mysql/renewal',
 ].map((file) => bothDatabases(`backends/sql/${file}`));
-const SQL = [POSTGRES, MYSQL_CONFORMANCE, MYSQL_FAULTS, ...SQL_BATCHES];
+const TABLE_REPAIR = bothDatabases('backends/sql/table-repair');
+const SQL = [POSTGRES, MYSQL_CONFORMANCE, MYSQL_FAULTS, TABLE_REPAIR, ...SQL_BATCHES];
 const SQL_POOLS = bothDatabases('backends/sql/application-pool');
 const LATE_STATEMENTS = ['outcome', 'property', 'slow'].map((name) =>
   bothDatabases(`backends/sql/late-statements/${name}`),
@@ -216,6 +220,7 @@ export const ROWS: readonly Row[] = [
     suites: [
       'backends/sql/orms',
       'backends/sql/within',
+      'backends/sql/within-shared-object',
       'backends/sql/late-statements/property',
       'backends/sql/mysql/implicit-commits',
       'backends/sql/transactions/failed-statement',

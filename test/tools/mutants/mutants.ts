@@ -10,6 +10,7 @@ import { sqliteAndCli } from './list/sqlite-and-cli';
 import { redis } from './list/redis';
 import { simulated } from './list/simulated';
 import { sql } from './list/sql';
+import { sqlIntegration } from './list/sql-integration';
 import { transactions } from './list/transactions';
 import { zookeeper } from './list/zookeeper';
 import type { Mutant } from './mutant';
@@ -20,6 +21,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...jobs,
   ...redis,
   ...sql,
+  ...sqlIntegration,
   ...transactions,
   ...mongodb,
   ...zookeeper,

@@ -1,4 +1,4 @@
-import { earlierMarks, limitOf, markIdOf, positionOf, type Reader, sharedBy } from './row';
+import { earlierMarks, firstToken, hasJoined, limitOf, markIdOf, positionOf, type Reader, sharedBy } from './row';
 import type { LeaseRows, ReadRow } from './rows';
 
 /** A shared claim that asks for its lease. */
@@ -8,6 +8,10 @@ export interface Joiner extends Reader {
    * did (`blocked`).
    */
   readonly turn: 'unknown' | 'next' | 'blocked';
+  /** Returns whether the claim was cancelled or has failed. */
+  hasEnded(): boolean;
+  /** Called when the statement `share` has not granted the lease. */
+  onRefused(): void;
 }
 
 /** The first fencing token of a granted claim and when its request was sent, or else the row that refused the claim. */
@@ -31,16 +35,26 @@ export class SharedHolders {
 
   constructor(private readonly rows: LeaseRows) {}
 
-  /** Renews the entries for `ttl` ms, or removes them if `ttl` is undefined. Resolves with the IDs that the row had. */
+  /**
+   * Renews the entries for `ttl` ms, or removes them if `ttl` is undefined. Resolves with the IDs that the row had.
+   *
+   * @throws if the store refuses to change existing entries for `commandTimeout`
+   */
   async amend(name: string, ids: readonly string[], ttl?: number, onUnknownOutcome?: () => void): Promise<Set<string>> {
     const { rows } = this;
+    const { clock, commandTimeout } = rows.context;
+    const deadline = clock.now() + commandTimeout;
+
     let present = [...new Set(ids)];
     while (present.length > 0) {
       const isAmended = await rows.send((statements, db) => statements.amend(db, name, present, ttl), onUnknownOutcome);
       if (isAmended) break;
 
       const { shared } = await rows.read(name);
-      present = present.filter((id) => id in shared);
+      const remaining = present.filter((id) => id in shared);
+      const isStuck = remaining.length === present.length && clock.now() >= deadline;
+      if (isStuck) throw new Error('Updates of the lock keep having no effect');
+      present = remaining;
     }
     return new Set(present);
   }
@@ -55,25 +69,39 @@ export class SharedHolders {
       if (granted) return granted;
     }
 
+    let row = await rows.read(name);
     for (;;) {
-      const row = await rows.read(name);
-      const { row: after, results } = sharedBy(row, joiners);
-      const admitted = joiners.filter((_, i) => results[i] !== undefined);
+      const before = row;
+      const active = joiners.filter((joiner) => !joiner.hasEnded());
+      const { row: after, results } = sharedBy(before, active);
+      const admitted = active.filter((_, i) => results[i] !== undefined);
       const [first] = admitted;
-      if (!first) return joiners.map(() => row);
+      if (!first) return joiners.map(() => before);
 
-      const markId = markIdOf(first.claim);
-      const position = positionOf(row, markId, first.waited);
-      const reserved = earlierMarks(row, markId, position).length;
-      const granted = await this.#share(admitted, reserved, onUnknownOutcome);
-      if (granted) {
-        granted.reverse(); // `pop` then returns the grants in the order of `admitted`
-        return results.map((fence) => (fence === undefined ? row : granted.pop()!));
-      }
+      const grantWith = (fence: bigint): Joined => ({ fence, sentAt: before.readAt });
+      const answersWith = (grants: readonly Joined[]): Joined[] => {
+        const grantOf = new Map(admitted.map((joiner, i) => [joiner, grants[i]]));
+        return joiners.map((joiner) => grantOf.get(joiner) ?? before);
+      };
+
+      const granted = await this.#share(admitted, reservedBefore(first, before), onUnknownOutcome);
+      if (granted) return answersWith(granted);
 
       // The statement is stricter than `sharedBy`, and some MongoDB servers do not support it.
-      const isReplaced = await rows.replace(row, after, onUnknownOutcome);
-      if (isReplaced) return results.map((fence) => (fence === undefined ? row : { fence, sentAt: row.readAt }));
+      const isReplaced = await rows.replace(before, after, onUnknownOutcome);
+      if (isReplaced) {
+        const fences = results.filter((fence) => fence !== undefined);
+        return answersWith(fences.map(grantWith));
+      }
+
+      row = await rows.read(name);
+      const { mayHideGrants } = rows.context.statements;
+      const wasHidden = mayHideGrants && admitted.every(({ claim }) => hasJoined(claim, before, row));
+      if (wasHidden) {
+        // The row's token may be that of a later shared holder. It still lies between the tokens of exclusive holders.
+        const fences = admitted.map(({ claim }) => firstToken(claim, row));
+        return answersWith(fences.map(grantWith));
+      }
     }
   }
 
@@ -91,7 +119,10 @@ export class SharedHolders {
 
     const sentAt = this.rows.context.clock.now();
     const first = await this.rows.send((statements, db) => statements.share(db, share), onUnknownOutcome);
-    if (first === undefined) return undefined;
+    if (first === undefined) {
+      for (const joiner of joiners) joiner.onRefused();
+      return undefined;
+    }
 
     let next = first;
     return claims.map(({ fences }) => {
@@ -100,6 +131,13 @@ export class SharedHolders {
       return { fence, sentAt };
     });
   }
+}
+
+/** Counts the permits that are reserved for waiters ahead of the joiner. */
+function reservedBefore({ claim, waited }: Joiner, row: ReadRow): number {
+  const markId = markIdOf(claim);
+  const position = positionOf(row, markId, waited);
+  return earlierMarks(row, markId, position).length;
 }
 
 /**

@@ -3,7 +3,7 @@ import type { Share } from '../../kit/lease/statements';
 import type { Database } from '../database/database';
 import { literal } from '../database/names';
 import { sql } from '../database/sql-template';
-import { NOW } from './sql';
+import { NOW, reportedBy } from './sql';
 import { truncateLabel } from './table';
 
 /**
@@ -106,7 +106,8 @@ export class MysqlShared {
         shared = IF(${admits}, (${shared}), shared),
         expires_at = IF(${admits}, GREATEST(expires_at, ${end}), expires_at) -- held until the last shared lease ends
     `);
-    return result!.insertId ? result!.insertId - BigInt(fences - 1) : undefined;
+    const lastToken = reportedBy(result!);
+    return lastToken && lastToken - BigInt(fences - 1);
   }
 
   async amend(database: Database, row: string, ids: readonly string[], ttl?: number): Promise<boolean> {

@@ -1,11 +1,28 @@
+import type { Result } from '../database/database';
+
 /**
  * The statement's start time, in µs since 1970 on the server's clock.
  * Uses UTC, because daylight saving sets local time back.
  */
 export const NOW = "TIMESTAMPDIFF(MICROSECOND, '1970-01-01', UTC_TIMESTAMP(6))";
 
+/** Less than every fencing token and row version, which are times in µs since 1970. */
+const MIN_TIME = 10n ** 14n;
+
+/**
+ * Returns the token or version that a statement has passed to `LAST_INSERT_ID(…)`, or `undefined` if the server has not
+ * reported it. The insert id is 0 if a trigger has run, and the counter of an AUTO_INCREMENT column if one exists.
+ */
+export function reportedBy({ insertId = 0n }: Result): bigint | undefined {
+  return insertId > MIN_TIME ? insertId : undefined;
+}
+
 export function textOf(value: unknown): string {
   return String(value);
+}
+
+export function quoted(name: string): string {
+  return `\`${name.replaceAll('`', '``')}\``;
 }
 
 /** Returns a hexadecimal string literal, because some clients treat a question mark in a string as a placeholder. */

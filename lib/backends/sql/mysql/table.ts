@@ -1,27 +1,16 @@
 import { warnOfExtraArguments } from '../../../core/input/checks';
 import { LockConfigError } from '../../../core/errors';
 import { adviceText } from '../../kit/advice';
+import { definitionOf } from '../database/columns';
 import type { Connection, Database, Result } from '../database/database';
 import type { TableStatements } from '../database/dialect';
 import { literal, PURGE_ROW, TABLE_EXAMPLE } from '../database/names';
 import { tableName } from '../database/options';
 import { sql } from '../database/sql-template';
 import type { RowRange } from '../database/batches';
+import { COLUMNS, findMismatch, LABEL_LENGTH, readColumns, repairOf } from './columns';
 import { diagnoseMysql, hasCode, Code, OtherShapeError } from './errors';
-import { NOW, serverOf, textOf } from './sql';
-
-const COLUMNS: Readonly<Record<string, readonly string[]>> = {
-  key: ['varchar'],
-  holder: ['varchar'],
-  shared: ['json', 'longtext'],
-  expires_at: ['bigint'],
-  fence: ['bigint'],
-  version: ['bigint'],
-  label: ['varchar'],
-  used_at: ['bigint'],
-};
-
-const LABEL_LENGTH = 255;
+import { NOW, quoted, reportedBy, serverOf, textOf } from './sql';
 
 export function truncateLabel(label: string | null): string | null {
   return label && label.slice(0, LABEL_LENGTH);
@@ -47,10 +36,6 @@ export class MysqlNames {
   }
 }
 
-function quoted(name: string): string {
-  return `\`${name.replaceAll('`', '``')}\``;
-}
-
 /**
  * Returns the DDL that creates the lock table of `mysqlBackend()`, for use in a migration. The DDL has no effect if the
  * table exists. The table stores times as microseconds since the Unix epoch, on the server's clock.
@@ -65,23 +50,21 @@ export function mysqlTable(table = 'nestlock'): string {
 }
 
 function ddlOf({ table }: MysqlNames): string {
+  const columns = [...COLUMNS].map(([name, column]) =>
+    name === 'key' ? `\`key\` ${definitionOf(column)} PRIMARY KEY` : `${name} ${definitionOf(column)}`,
+  );
   return `CREATE TABLE IF NOT EXISTS ${table} (
-  \`key\` VARCHAR(255) CHARACTER SET ascii COLLATE ascii_bin NOT NULL PRIMARY KEY,
-  holder VARCHAR(36) CHARACTER SET ascii COLLATE ascii_bin,
-  shared JSON,
-  expires_at BIGINT NOT NULL DEFAULT 0,
-  fence BIGINT NOT NULL DEFAULT 0,
-  version BIGINT NOT NULL DEFAULT 0,
-  label VARCHAR(${LABEL_LENGTH}) CHARACTER SET ascii COLLATE ascii_bin,
-  used_at BIGINT NOT NULL
+  ${columns.join(',\n  ')}
 ) ENGINE = InnoDB;
 `;
 }
 
 export class MysqlTables implements TableStatements {
+  readonly ddlFunction = 'mysqlTable';
+
   constructor(private readonly names: MysqlNames) {}
 
-  async check(database: Database): Promise<void> {
+  async check(database: Database): Promise<undefined> {
     if (this.names.schema === undefined) {
       const [result] = await database.query('SELECT DATABASE() AS name');
       const { name } = result!.rows[0]!;
@@ -89,12 +72,20 @@ export class MysqlTables implements TableStatements {
       this.names.locate(textOf(name));
     }
 
-    const columns = Object.keys(COLUMNS).map((column) => `\`${column}\``);
-    await database.query(`SELECT ${columns.join(', ')} FROM ${this.names.table} LIMIT 0`);
-    await this.#checkShape(database);
+    const names = [...COLUMNS.keys()].map(quoted);
+    await database.query(`SELECT ${names.join(', ')} FROM ${this.names.table} LIMIT 0`);
+
+    const columns = await readColumns(database, this.names.schema!, this.names.name);
+    const mismatch = findMismatch(columns);
+    if (mismatch !== undefined) throw new OtherShapeError(mismatch);
 
     // Changes nothing, but fails on a read-only server.
     await database.query(`UPDATE ${this.names.table} SET used_at = used_at WHERE \`key\` = ''`);
+  }
+
+  async findRepair(database: Database): Promise<string | undefined> {
+    const { schema, name, table } = this.names;
+    return repairOf(table, await readColumns(database, schema!, name));
   }
 
   async create(database: Database): Promise<void> {
@@ -117,7 +108,8 @@ export class MysqlTables implements TableStatements {
       const [inserted] = await database.query(
         `INSERT INTO ${this.names.table} ${NEW_COLUMNS} VALUES (${newValues(row)})`,
       );
-      return textOf(inserted!.insertId);
+      const version = reportedBy(inserted!);
+      if (version !== undefined) return textOf(version);
     } catch (error) {
       if (!hasCode(error, Code.duplicateKey) && diagnoseMysql(error) !== 'locked') throw error;
     }
@@ -195,27 +187,6 @@ export class MysqlTables implements TableStatements {
 
     await query('COMMIT');
   }
-
-  async #checkShape(database: Database): Promise<void> {
-    const { name, schema } = this.names;
-    const escapedSchema = schema!.replaceAll("'", "''");
-    // Name the table for both views. With a join condition instead, MariaDB would open every table on the server.
-    const [result] = await database.query(sql`
-      SELECT
-        c.COLUMN_NAME AS name,
-        c.COLUMN_TYPE AS type,
-        c.COLUMN_KEY AS part,
-        c.COLLATION_NAME AS collation_name,
-        t.ENGINE AS engine
-      FROM information_schema.COLUMNS c
-      CROSS JOIN information_schema.TABLES t
-      WHERE c.TABLE_SCHEMA = '${escapedSchema}' AND c.TABLE_NAME = ${literal(name)}
-        AND t.TABLE_SCHEMA = '${escapedSchema}' AND t.TABLE_NAME = ${literal(name)}
-    `);
-
-    const mismatch = findMismatch(result!.rows);
-    if (mismatch !== undefined) throw new OtherShapeError(mismatch);
-  }
 }
 
 export const NEW_COLUMNS = '(`key`, fence, version, used_at)';
@@ -234,22 +205,6 @@ export function within({ from, to }: RowRange): string {
 }
 
 const NO_DATABASE = 'The connection to MySQL selects no database for the lock table. Set one in the URL or with ';
-
-function findMismatch(columns: Result['rows']): string | undefined {
-  for (const { name, type, part, collation_name, engine } of columns) {
-    if (textOf(engine).toLowerCase() !== 'innodb') return `its engine is ${textOf(engine)}, not InnoDB`;
-
-    const allowed = COLUMNS[textOf(name)];
-    const kind = textOf(type).replace(/\(.*\)/, '');
-    if (allowed && !allowed.includes(kind)) return `its column "${textOf(name)}" is ${textOf(type)}, not ${allowed[0]}`;
-
-    const isKey = name === 'key';
-    const isInPrimaryKey = part === 'PRI';
-    if (isKey !== isInPrimaryKey) return 'its primary key is not "key"';
-    if (isKey && !textOf(collation_name).endsWith('_bin')) return 'its column "key" is not case-sensitive';
-  }
-  return undefined;
-}
 
 function keysOf({ rows }: Result): string {
   return rows.map(({ key }) => literal(textOf(key))).join(', ');

@@ -3,7 +3,7 @@ import type { RowClaim } from '../../kit/row-names';
 import type { Connection, Database, Result } from '../database/database';
 import { Code, diagnoseMysql, hasCode } from './errors';
 import { IMPLICIT_COMMITS } from './implicit-commits';
-import { block, type MysqlServer, NOW, serverOf, textOf } from './sql';
+import { block, type MysqlServer, NOW, reportedBy, serverOf, textOf } from './sql';
 import { type MysqlResult, Status } from './statement';
 import { NEW_COLUMNS, newValues } from './table';
 import { literal } from '../database/names';
@@ -139,7 +139,7 @@ export class MysqlTransaction implements TransactionStatements {
     let version = found;
     if (version === null || version === undefined) {
       const inserted = await this.#insert(connection, `VALUES (${newValues(claim.row)})`);
-      version = inserted?.insertId;
+      version = inserted && reportedBy(inserted); // without a version, the next attempt reads the row
     }
     if (version === undefined) return undefined;
 
@@ -343,7 +343,11 @@ export class MysqlTransaction implements TransactionStatements {
 
   async #nextFence({ query }: Connection, row: string): Promise<bigint> {
     const [result] = await query(this.#updateFence(row));
-    return result!.insertId!;
+    const fence = reportedBy(result!);
+    if (fence !== undefined) return fence;
+
+    const [written] = await query(`SELECT fence FROM ${this.names.table} WHERE \`key\` = ${literal(row)}`);
+    return BigInt(textOf(written!.rows[0]!['fence']));
   }
 
   #updateFence(row: string): string {

@@ -41,6 +41,7 @@ const FAULTS: Readonly<Record<string, Fault>> = {
   '53300': 'full',
   '26000': 'unprepared', // no such statement
   '42P05': 'unprepared', // another client of the pooler has already prepared a statement with this name
+  '0A000': 'unprepared', // a column of the statement's result was altered after the statement was prepared
 };
 
 /** Poolers use the same code for a rejected login and an unavailable server: PgBouncer 08P01, Supavisor XX000. */

@@ -1,12 +1,14 @@
 import { warnOfExtraArguments } from '../../../core/input/checks';
 import { LockConfigError } from '../../../core/errors';
 import { adviceText } from '../../kit/advice';
+import { definitionOf } from '../database/columns';
 import type { Database } from '../database/database';
 import type { TableStatements } from '../database/dialect';
 import { literal, PURGE_ROW, TABLE_EXAMPLE } from '../database/names';
 import type { RowRange } from '../database/batches';
 import { tableName } from '../database/options';
 import { sql } from '../database/sql-template';
+import { COLUMNS, findCollationRepair, findRepair } from './columns';
 import { BY_INDEX, NOW, textOf } from './sql';
 
 /** The oldest supported `server_version_num`: PostgreSQL 10. */
@@ -73,18 +75,14 @@ function ddlOf({ schema, givenSchema, name, table, sequence }: PostgresNames): s
   END IF;
   `;
 
+  const columns = [...COLUMNS].map(([column, definition]) =>
+    column === 'key' ? `key ${definitionOf(definition)} PRIMARY KEY` : `${column} ${definitionOf(definition)}`,
+  );
+
   return `DO $nestlock$ BEGIN
   ${schema === undefined ? '' : createSchema}IF to_regclass('${table}') IS NULL${isElsewhere} THEN
     CREATE TABLE ${table} (
-      key text COLLATE "C" PRIMARY KEY,
-      holder text,
-      shared jsonb,
-      expires_at bigint NOT NULL DEFAULT 0,
-      fence bigint NOT NULL DEFAULT 0,
-      version bigint NOT NULL DEFAULT 0,
-      awaited boolean NOT NULL DEFAULT false,
-      label text,
-      used_at bigint NOT NULL
+      ${columns.join(',\n      ')}
     );
   END IF;
   IF to_regclass('${table}') IS NOT NULL AND to_regclass('${sequence}') IS NULL THEN
@@ -133,6 +131,8 @@ function ownTable(name: string): string {
 }
 
 export class PostgresTables implements TableStatements {
+  readonly ddlFunction = 'postgresTable';
+
   /**
    * @param mayCreate - the option `createTable`
    * @param hasListeners - whether the application's pool has `connect` listeners, which may set a search path
@@ -143,7 +143,7 @@ export class PostgresTables implements TableStatements {
     private readonly hasListeners: () => boolean,
   ) {}
 
-  async check(database: Database): Promise<void> {
+  async check(database: Database): Promise<string | undefined> {
     const { names } = this;
     if (names.givenSchema === undefined) {
       const { schema: before } = names;
@@ -152,7 +152,7 @@ export class PostgresTables implements TableStatements {
       if (wasMoved && this.mayCreate) await this.#leaveView(database, before);
     }
 
-    await database.query(sql`
+    const results = await database.query(sql`
       -- The expressions fail for columns of another type.
       SELECT length(key) + length(holder) + length(label)
       FROM ${names.table}
@@ -163,8 +163,17 @@ export class PostgresTables implements TableStatements {
 
       -- These two statements change nothing, but fail without write privileges.
       UPDATE ${names.table} SET used_at = used_at WHERE false;
-      INSERT INTO ${names.table} (key, used_at) SELECT key, used_at FROM ${names.table} WHERE false
+      INSERT INTO ${names.table} (key, used_at) SELECT key, used_at FROM ${names.table} WHERE false;
+
+      SELECT pg_collation_for((SELECT key::text FROM ${names.table} LIMIT 0)) AS name
     `);
+
+    const collation = results.at(-1)!.rows[0]!['name'];
+    return collation === '"C"' ? undefined : this.#collationWarning(database);
+  }
+
+  findRepair(database: Database): Promise<string | undefined> {
+    return findRepair(database, this.#oid);
   }
 
   async create(database: Database): Promise<void> {
@@ -265,6 +274,24 @@ export class PostgresTables implements TableStatements {
     );
   }
 
+  async #collationWarning(database: Database): Promise<string> {
+    const problem =
+      `The column "key" of the lock table "${this.names.given}" lacks the collation "C", as when an ORM has created ` +
+      'the table. list() can miss locks, unused rows may never be deleted, and once() reads the whole table.';
+
+    // Locks work with this table, so a failure must not stop the application.
+    const repair = await findCollationRepair(database, this.#oid).catch(() => undefined);
+    if (repair === undefined) return problem;
+    return `${problem} ${REPAIR_ADVICE} ${repair}`;
+  }
+
+  /** A SQL expression for the table's OID. `names.table` may be the view of a table in the schema `nestlock`. */
+  get #oid(): string {
+    const { table, name } = this.names;
+    const withoutView = `CASE relkind WHEN 'v' THEN ${ownTable(name)} ELSE oid END`;
+    return `(SELECT ${withoutView} FROM pg_class WHERE oid = to_regclass('${table}'))`;
+  }
+
   /**
    * Creates a view of the moved table in its previous schema. Older versions of nestlock look only there, and would
    * create a second table. A failure is harmless: a user who may not create the view may not create that table either.
@@ -320,6 +347,11 @@ export class PostgresTables implements TableStatements {
 export function within({ from, to }: RowRange): string {
   return `key >= ${literal(from)} AND key < ${literal(to)}`;
 }
+
+const REPAIR_ADVICE =
+  'The repair blocks all locks for up to 6 seconds, so choose a quiet time. ' +
+  'First upgrade all instances that run nestlock 0.4.3 or older. Repeat the repair after a lock timeout. ' +
+  'As the owner of the table, run:';
 
 const NO_SCHEMA =
   'No schema in the search path of this PostgreSQL user exists, and several others have a lock table. ' +

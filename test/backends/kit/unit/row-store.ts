@@ -29,6 +29,10 @@ export class Store {
   readonly log: { readonly kind: keyof LeaseStatements; readonly at: number }[] = [];
   /** The additional time that a kind of request takes to reach the store, in ms. */
   readonly delays: Partial<Record<keyof LeaseStatements, number>> = {};
+  /** Whether `take` and `share` never report a grant to processes that start now, as in a MySQL table with a trigger. */
+  hidesGrants = false;
+  /** The kinds of request that have no effect, and resolve as if they were refused. */
+  readonly ignored = new Set<'share' | 'replace' | 'amend'>();
   onContended = (): void => undefined;
   #row: Omit<LeaseRow, 'now'> = EMPTY;
 
@@ -42,15 +46,16 @@ export class Store {
 
   /** Returns the strategy of a process whose messages take `latency` ms in each direction. */
   strategy(latency: number, wakeups = noWakeups): LeaseStrategy {
-    const { clock } = this;
+    const { clock, hidesGrants } = this;
     const statement =
       <Args extends unknown[], T>(kind: keyof LeaseStatements, run: (...args: Args) => T) =>
       async (_: unknown, ...args: Args): Promise<T> => {
         await sleep(clock, latency + (this.delays[kind] ?? 0));
         this.log.push({ kind, at: clock.now() });
-        const result = run(...args);
+        const result = this.ignored.has(kind as never) ? undefined : run(...args);
         await sleep(clock, latency);
-        return result;
+        const isHidden = hidesGrants && (kind === 'take' || kind === 'share');
+        return (isHidden ? undefined : result) as T;
       };
     const take = (claim: Parameters<typeof acquiredBy>[0]): bigint | undefined => {
       if (this.row.expiresAt > 0 || Object.keys(this.row.shared).length > 0) return undefined;
@@ -58,6 +63,7 @@ export class Store {
       return firstToken(claim, this.row);
     };
     const statements: Omit<LeaseStatements, 'renew'> = {
+      mayHideGrants: hidesGrants,
       take: statement('take', take),
       takeReleased: statement('takeReleased', (before, taken) => {
         const after = afterTakeReleased(this.row, before, taken);

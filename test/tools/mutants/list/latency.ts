@@ -86,7 +86,7 @@ export const latency: readonly Mutant[] = [
     name: 'lease-waiter-joins-by-replacing',
     breaks: 'A distant waiter gets its permit from a busy row.',
     file: 'backends/kit/lease/shared-holders.ts',
-    from: 'this.#share(admitted, reserved,',
+    from: 'this.#share(admitted, reservedBefore(first, before),',
     to: 'this.#share(admitted, Infinity,',
     suspects: ['backends/kit/unit/lease-waiting.test.ts'],
   },
