@@ -166,40 +166,32 @@ describe.each(DATABASES)('one object for all transactions in $name', (database) 
       return isSkipped ? undefined : query(sql);
     };
 
-    await request(() => Promise.all(['a', 'b', 'c'].map((key) => locks.acquireWithin(tx, key))));
+    const holder = await locks.acquire('b');
+    const acquire = (key: string) => locks.acquireWithin(tx, key, { waitTimeout: '1s' });
+    const calls = await request(() => Promise.allSettled(['a', 'b', 'c'].map(acquire)));
+    await holder.release();
+    expect(calls.map(({ status }) => status)).toEqual(['fulfilled', 'rejected', 'fulfilled']);
     expect(log.mostRunning).toBe(1);
   });
 
   it('the question for the session shares a round trip with the lookup of the row', async () => {
-    let requests = '';
+    const events: string[] = [];
     const rewrite = (request: Buffer): Buffer => {
-      requests += request.toString('latin1');
+      if (request.includes('round-trip')) events.push('lookup');
       return request;
     };
-    const proxy = await at().proxy({ rewrite });
-    const locks = await at().service({ url: proxy.url, strategy: 'transaction', commandTimeout: '1m' });
+    const { url } = await at().proxy({ rewrite });
+    const locks = await at().service({ url, strategy: 'transaction' });
     const { tx: query, request } = await recorded();
-    await request(() => locks.acquireWithin(query, 'k'));
 
-    // Neither request is answered until the other one was sent.
-    const answer = gate();
-    let hasAsked = false;
+    // The question must be sent before the lookup is answered, and is answered only after the lookup was sent.
     const tx = async (sql: string): Promise<unknown> => {
-      hasAsked = true;
-      await answer.opened;
+      events.push('question');
+      await until('the lookup of the row', () => events.includes('lookup'));
       return query(sql);
     };
-    proxy.hold('replies');
-    const acquiring = request(() => locks.acquireWithin(tx, 'round-trip'));
-    try {
-      await until('the question', () => hasAsked);
-      await until('the lookup of the row', () => requests.includes('round-trip'));
-    } finally {
-      answer.open();
-      await proxy.restore();
-      await acquiring;
-    }
-    expect(hasAsked).toBe(true);
+    await request(() => locks.acquireWithin(tx, 'round-trip'));
+    expect(events.slice(0, 2)).toEqual(['question', 'lookup']);
   });
 
   it.each([

@@ -30,8 +30,8 @@ export const sqlIntegration: readonly Mutant[] = [
     name: 'shared-object-asks-first',
     breaks: 'The question for the session costs no round trip.',
     file: 'backends/sql/within/within.ts',
-    from: 'adding = addRows(); //',
-    to: 'adding = sessionOf(run, statements).then(addRows); //',
+    from: 'adding = addRows(); // beside the question, which saves a round trip\n    const finding = sessionOf(run, statements);',
+    to: 'const finding = sessionOf(run, statements);\n    adding = finding.then(addRows);',
     suspects: ['backends/sql/within-shared-object.test.ts'],
   },
   {
