@@ -10,6 +10,9 @@ const POSTGRES_CHANGES = {
   'a column of another type': 'ALTER shared TYPE json',
   'a column of another type with a default':
     'ALTER awaited DROP DEFAULT, ALTER awaited TYPE int USING awaited::int, ALTER awaited SET DEFAULT 0',
+  'varchar instead of text': 'ALTER key TYPE varchar(255), ALTER holder TYPE varchar(255)',
+  'a column that is too short': 'ALTER label TYPE varchar(1)',
+  'integer instead of bigint': 'ALTER fence TYPE int USING 0',
   'missing columns': 'DROP label, DROP awaited',
   'a column without its default': 'ALTER version DROP DEFAULT',
   'a required column of a tool': `ADD "Tenant" text NOT NULL DEFAULT ''; ALTER TABLE %s ALTER "Tenant" DROP DEFAULT`,

@@ -78,6 +78,7 @@ const FAULTS: Readonly<Record<string | number, Fault>> = {
   9001: 'ended', // ProxySQL has no connection to the server
   9002: 'ended',
   1243: 'unprepared',
+  1267: 'unprepared', // after ALTER TABLE, a parameter still has its column's earlier collation
   1295: 'unprepared',
   1461: 'unprepared',
   1615: 'unprepared',

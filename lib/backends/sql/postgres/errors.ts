@@ -25,6 +25,9 @@ const FAULTS: Readonly<Record<string, Fault>> = {
   '42804': 'otherShape', // a column of another type
   '42883': 'otherShape', // no such operator for these types
   '22P02': 'otherShape', // text where a number was expected
+  '42P08': 'otherShape', // varchar instead of text
+  '22001': 'otherShape', // a column that is too short
+  '22003': 'otherShape', // integer instead of bigint
   '23502': 'otherShape', // the table has an extra column that requires a value
   '42P10': 'otherShape', // the key is not unique
   '23505': 'exists', // a duplicate key in the system catalogue

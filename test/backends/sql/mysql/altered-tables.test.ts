@@ -1,6 +1,7 @@
 import type { Lock } from '../../../../lib/core/lock';
 import { untilRenewed } from '../../../support/servers/until';
 import { DATABASES } from '../databases';
+import { repairIn, runScript } from '../repairs';
 import { EXCLUSIVE, transactionOn, useDatabase } from '../support';
 import { type Alteration, ALTERATIONS, alteredTable } from './altered-tables';
 
@@ -9,6 +10,18 @@ const at = useDatabase(database);
 const TABLES = Object.keys(ALTERATIONS).map((name, i) => ({ name: name as Alteration, table: `altered${i}` }));
 
 const tokenOf = (lock: Lock): bigint => lock.fencingToken;
+
+it('a running instance keeps working after the repair of a table that was converted to a case-insensitive collation', async () => {
+  const table = 'converted';
+  const running = await at().service({ table, options: database.sized(1) }); // keeps its prepared statements
+  await at().query(`ALTER TABLE ${table} CONVERT TO CHARACTER SET utf8mb4 COLLATE utf8mb4_unicode_ci`);
+  expect(await running.run('k', () => 'ran')).toBe('ran');
+
+  const starting = at().service({ table });
+  const message = await starting.then(String, (error: Error) => error.message);
+  await runScript(at().server.url, repairIn(message));
+  expect(await running.run('k', () => 'ran')).toBe('ran');
+});
 
 describe.each(TABLES)(`${database.name}, a table $name`, ({ name, table }) => {
   beforeAll(() => at().query(...alteredTable(table, name)));

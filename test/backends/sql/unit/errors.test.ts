@@ -1,4 +1,6 @@
 import { asUnavailable } from '../../../../lib/backends/kit/requests';
+import type { MysqlConnection } from '../../../../lib/backends/sql/mysql/connection';
+import { MysqlPools } from '../../../../lib/backends/sql/mysql/pool';
 
 test.each([
   'Connection terminated due to connection timeout', // pg
@@ -15,4 +17,14 @@ test('other errors name no option', () => {
   expect(asUnavailable('MySQL', new Error('Too many connections')).message).toBe(
     'MySQL could not be used: Too many connections.',
   );
+});
+
+// Only MySQL has this fault, so `mysql/altered-tables.test.ts` shows it only in the matrix.
+test('a prepared statement whose parameters have an obsolete collation is sent again as text', async () => {
+  const error = Object.assign(new Error("Illegal mix of collations for operation 'if'"), { errno: 1267 });
+  const query = jest.fn(async () => []);
+  const connection = { execute: () => Promise.reject(error), query } as unknown as MysqlConnection;
+
+  await new MysqlPools({} as never).run(connection, 'SELECT ?', 0, { values: ['k'] });
+  expect(query).toHaveBeenCalledWith("SELECT 'k'");
 });

@@ -195,6 +195,22 @@ export const sqlIntegration: readonly Mutant[] = [
     suspects: ['backends/sql/postgres/collation.test.ts'],
   },
   {
+    name: 'altered-table-stale-parameter',
+    breaks: "Running instances keep working after the repair of MySQL's table.",
+    file: 'backends/sql/mysql/errors.ts',
+    from: "1267: 'unprepared',",
+    to: '',
+    suspects: ['backends/sql/unit/errors.test.ts'],
+  },
+  {
+    name: 'altered-table-varchar-without-repair',
+    breaks: 'The error for a varchar column in PostgreSQL prints a repair.',
+    file: 'backends/sql/postgres/errors.ts',
+    from: "'42P08': 'otherShape',",
+    to: '',
+    suspects: ['backends/sql/table-repair.test.ts'],
+  },
+  {
     name: 'altered-table-view-loses-grants',
     breaks: 'The repair keeps the privileges on the view.',
     file: 'backends/sql/postgres/columns.ts',
