@@ -11,11 +11,10 @@ import type { Database } from '../database/database';
 import { sql } from '../database/sql-template';
 import { textOf } from './sql';
 
-const KEY: Column = { type: 'text COLLATE "C"' };
 const COUNTER: Column = { type: 'bigint', isNotNull: true, defaultValue: '0' };
 
 export const COLUMNS: ReadonlyMap<string, Column> = new Map([
-  ['key', KEY],
+  ['key', { type: 'text COLLATE "C"' }],
   ['holder', { type: 'text' }],
   ['shared', { type: 'jsonb' }],
   ['expires_at', COUNTER],
@@ -35,11 +34,6 @@ const LIMITS = ["SET LOCAL lock_timeout = '500ms'", "SET LOCAL statement_timeout
 interface FoundPostgresColumn extends FoundColumn {
   /** The name of the table's primary key, quoted if necessary. */
   readonly primaryKey: string | null;
-}
-
-/** Resolves with the statements that restore the collation of the keys. */
-export function findCollationRepair(database: Database, oid: string): Promise<string | undefined> {
-  return alterTable(database, oid, [`ALTER key TYPE ${KEY.type}`]);
 }
 
 /** Resolves with the statements that restore the lock table and keep its rows, unless it needs or allows none. */

@@ -8,7 +8,7 @@ import { literal, PURGE_ROW, TABLE_EXAMPLE } from '../database/names';
 import type { RowRange } from '../database/batches';
 import { tableName } from '../database/options';
 import { sql } from '../database/sql-template';
-import { COLUMNS, findCollationRepair, findRepair } from './columns';
+import { COLUMNS, findRepair } from './columns';
 import { BY_INDEX, NOW, textOf } from './sql';
 
 /** The oldest supported `server_version_num`: PostgreSQL 10. */
@@ -279,8 +279,8 @@ export class PostgresTables implements TableStatements {
       `The column "key" of the lock table "${this.names.given}" lacks the collation "C", as when an ORM has created ` +
       'the table. list() can miss locks, unused rows may never be deleted, and once() reads the whole table.';
 
-    // Locks work with this table, so a failure must not stop the application.
-    const repair = await findCollationRepair(database, this.#oid).catch(() => undefined);
+    // Locks may work with this table, so a failure must not stop the application.
+    const repair = await this.findRepair(database).catch(() => undefined);
     if (repair === undefined) return problem;
     return `${problem} ${REPAIR_ADVICE} ${repair}`;
   }

@@ -40,6 +40,15 @@ it.each(['recreated', 'app.recreated'])('the startup warns about %s, and the pri
   expect((await start({ table })).warnings).toEqual([]);
 });
 
+it('the printed repair also restores the other columns that an ORM has changed', async () => {
+  const table = 'from_entity';
+  await at().query(postgresTable(table).replace(' COLLATE "C"', '').replaceAll(' text', ' varchar(255)'));
+  const { locks, warnings } = await start({ table });
+
+  await runScript(at().server.url, repairIn(warnings[0]!));
+  expect(await listWhileHeld(locks)).toEqual(['report']);
+});
+
 it('running instances can still wait for locks after the repair', async () => {
   const options = { table: 'running', options: { max: 1 } }; // one connection, which keeps its prepared statements
   await recreate(options.table);
