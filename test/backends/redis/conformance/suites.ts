@@ -2,6 +2,7 @@ import type { LockBackendCase } from '../../../../lib/testing';
 import { type RedisCluster, startCluster } from '../../../support/servers/cluster';
 import { startRedis } from '../../../support/servers/redis';
 import { type SentinelGroup, startSentinel } from '../../../support/servers/sentinel';
+import { until } from '../../../support/servers/until';
 import { expectSafeFailover } from './failover';
 import { expectNothingLeft, onCluster, onOneServer, onSentinel, runCaseOn, type RedisDeployment } from './harness';
 
@@ -37,9 +38,21 @@ export function describeSentinel(cases: Cases, on = onSentinel): void {
   test('during a failover, a holder keeps its lock or is told that it is lost', () =>
     expectSafeFailover(place(), () => group.failover()));
   describe('on the next primary', () => testEachCase(cases.slice(half), place));
-  testNothingLeft(place);
+  test('no key and no connection is left after the failover', async () => {
+    await untilOnePrimary(group);
+    await expectNothingLeft(place());
+  });
   test('when the primary is killed, a holder keeps its lock or is told that it is lost', () =>
     expectSafeFailover(place(), () => group.killPrimary()));
+}
+
+/** Waits until the previous primary follows the new one. Until then, it keeps the keys that it had at the failover. */
+async function untilOnePrimary({ nodes }: SentinelGroup): Promise<void> {
+  await until('the previous primary to become a replica', async () => {
+    const infos = await Promise.all(nodes.map((node) => node.command('info', 'replication')));
+    const replicas = infos.filter((info) => String(info).includes('master_link_status:up'));
+    return replicas.length === nodes.length - 1;
+  });
 }
 
 function testOnNewServers<S extends { stop(): Promise<unknown> }>(
