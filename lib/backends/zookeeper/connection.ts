@@ -16,6 +16,8 @@ export interface ConnectionHandlers {
   onDisconnected(code: number | undefined): void;
   /** Called when a watched node was changed or deleted, or when its children changed. */
   onNodeEvent(path: string): void;
+  /** Called after each reply to a request. */
+  onReply(): void;
 }
 
 /**
@@ -42,9 +44,10 @@ export class Connection {
   ) {
     const client = new Driver(config);
     this.#client = client;
-    this.requests = new Requests(client, () => {
+    const onSent = (): void => {
       if (this.#isConnected && client.state !== CONNECTED) this.#lose(); // the request found the connection broken
-    });
+    };
+    this.requests = new Requests(client, onSent, () => handlers.onReply());
 
     client.on('connect', () => {
       this.#isConnected = true;

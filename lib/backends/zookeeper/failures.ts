@@ -78,6 +78,17 @@ export function notConnected(connect: string, ms: number, problem: unknown): Loc
   return describe(`There was no connection to ZooKeeper within ${ms} ms (${connect})`, problem, advice);
 }
 
+/**
+ * Creates the error for a claim that has waited for `ms` while the backlog was moving.
+ *
+ * @param strain - why the claim got no more time, unless its own time was over
+ */
+export function overloaded(ms: number, strain: string | undefined): LockUnavailableError {
+  const what = `The request waited for ${Math.round(ms)} ms in this process's backlog of ZooKeeper requests`;
+  const advice = 'If ZooKeeper is healthy, start fewer locked calls at a time, for example 50';
+  return describe(strain === undefined ? what : `${what}, and ${strain}`, undefined, advice);
+}
+
 /** Creates the error for a lock whose node has used up its sequence numbers. */
 export function counterFull(path: string): LockUnavailableError {
   const advice = 'Delete that node when it has no children, which resets the counter';

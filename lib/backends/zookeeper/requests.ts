@@ -21,22 +21,29 @@ type Start<V extends readonly unknown[]> = (done: (code: number, message: string
 export class Requests {
   /** The number of requests that have ended. Read-only outside this class. */
   replies = 0;
+  /** The number of requests that await their replies. Read-only outside this class. */
+  unanswered = 0;
+  /** Whether the connection is closed. Read-only outside this class. */
+  isOver = false;
   /** Lists the children like `children`, but concurrent callers may share a request. */
   readonly sharedChildren = sharedInBursts((path) => this.children(path));
   readonly #requests: ClientRequests;
   readonly #listings = new Map<string, Promise<Listing>>();
-  #isOver = false;
 
-  /** @param onSent - called after each request */
+  /**
+   * @param onSent - called after each request
+   * @param onReply - called after each reply, unless the connection is closed
+   */
   constructor(
     private readonly client: ZooKeeperClient,
     private readonly onSent: () => void,
+    private readonly onReply: () => void,
   ) {
     this.#requests = client.native ?? client;
   }
 
   end(): void {
-    this.#isOver = true;
+    this.isOver = true;
   }
 
   /** Resolves with the path of the new node. If the node is sequential, the path ends with its number. */
@@ -145,7 +152,7 @@ export class Requests {
   ): Promise<T> {
     return new Promise((resolve, reject) => {
       const fail = (code: number, message?: string): void => reject(new ZooKeeperError(code, operation, path, message));
-      if (this.#isOver) {
+      if (this.isOver) {
         fail(Code.invalidState);
         return;
       }
@@ -155,9 +162,13 @@ export class Requests {
         defer(() => {
           if (answer === Code.ok) resolve(read(...values));
           else fail(answer, message);
+
+          this.unanswered--;
+          if (!this.isOver) this.onReply();
         });
       });
-      if (code !== Code.ok) fail(code);
+      if (code === Code.ok) this.unanswered++;
+      else fail(code);
       this.onSent();
     });
   }

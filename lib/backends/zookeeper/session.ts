@@ -2,6 +2,7 @@ import type { Loss } from '../../core/backend';
 import { Alarm } from '../../core/runtime/alarm';
 import type { Clock } from '../../core/runtime/clock';
 import { Addresses } from './addresses';
+import { Backlog } from './backlog';
 import { Code } from './client';
 import { Connection, type Credentials } from './connection';
 import type { Driver } from './driver';
@@ -45,6 +46,9 @@ export interface SessionGrant {
 export class Session {
   readonly watches = new Watches((path) => this.requests.watch(path));
   readonly grants = new Set<SessionGrant>();
+  /** How many claims have a node, and wait for another holder. The attempts count themselves. */
+  waiters = 0;
+  readonly backlog: Backlog;
   /** Why the session cannot be used, if that is known. */
   problem: Error | undefined;
   /** The session timeout that the server granted, in ms. */
@@ -56,10 +60,12 @@ export class Session {
   readonly #lease = new SessionLease();
   /**
    * Whether the session is connected and its last heartbeat was accepted.
-   * Like `isOver`, it is read-only outside this class.
+   * Like `isOver` and `isHeartbeatSlow`, it is read-only outside this class.
    */
   isUsable = false;
   isOver = false;
+  /** Whether the latest heartbeat takes longer than the interval between heartbeats. If that lasts, locks expire. */
+  isHeartbeatSlow = false;
   #isConnected = false;
   /** When the last connection attempt began. */
   #connectingSince!: number;
@@ -81,6 +87,7 @@ export class Session {
     private readonly onChange: () => void,
   ) {
     this.timeout = settings.sessionTimeout;
+    this.backlog = new Backlog(this, settings.commandTimeout, clock);
     this.#addresses = new Addresses(settings, clock);
     this.#alarm = new Alarm(clock).unref();
     void this.#connect();
@@ -138,6 +145,7 @@ export class Session {
       onConnected: () => this.#connected(connection),
       onDisconnected: (code) => this.#disconnected(code),
       onNodeEvent: (path) => this.watches.notify(path),
+      onReply: () => this.backlog.onReply(),
     });
     this.#connection = connection;
     // A failure closes the client.
@@ -271,6 +279,7 @@ export class Session {
         return;
       }
 
+      this.isHeartbeatSlow = true;
       this.#scheduleHeartbeat(lastSentAt);
       const isOverdue = isSilent() && this.clock.now() - lastSentAt > this.#tolerance;
       if (isOverdue) this.#addresses.selectResponsive(this.timeout / HEARTBEATS).then(move, () => undefined);
@@ -286,8 +295,11 @@ export class Session {
       await this.requests.writeEphemeral(path, this.settings);
       if (connection !== this.#connection) throw new ZooKeeperError(Code.connectionLoss, 'set', path);
 
-      this.#lease.written(sentAt, this.clock.now());
-      this.#tolerance = Math.max(2 * (this.clock.now() - sentAt), 0.8 * this.#tolerance);
+      const answeredAt = this.clock.now();
+      const duration = answeredAt - sentAt;
+      this.#lease.written(sentAt, answeredAt);
+      this.isHeartbeatSlow = duration > this.timeout / HEARTBEATS;
+      this.#tolerance = Math.max(2 * duration, 0.8 * this.#tolerance);
       this.#setUsable(true, undefined);
       for (const grant of this.grants) grant.onRenewed();
     } catch (error) {
