@@ -2,13 +2,14 @@
 //
 // 1. While `MAX_UNANSWERED` requests await their replies, new claims wait in the backlog. Each reply admits the oldest.
 //    Heartbeats, releases and queued waiters bypass the backlog, so they wait for no more than those requests.
+//    Inspections bypass it too, and do not count: a steady stream of them would otherwise keep all claims out.
 // 2. A claim is overdue after `commandTimeout`. It then gets extra time, for as long as replies move the backlog.
 // 3. It must be admitted within its `waitTimeout`, or twice `commandTimeout` if that is longer. The replies to its own
 //    requests can take another `commandTimeout`.
 // 4. All extra time ends while the latest heartbeat is slow, or the session has `MAX_NODES` holders and waiters.
 
-import { type Linked, LinkedList } from '../../core/runtime/linked-list';
 import type { Clock } from '../../core/runtime/clock';
+import { type Linked, LinkedList } from '../../core/runtime/linked-list';
 import { Timeouts } from '../kit/timeouts';
 import { overloaded } from './failures';
 

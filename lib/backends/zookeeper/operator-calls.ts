@@ -32,7 +32,7 @@ export class OperatorCalls {
 
   async *list(prefix: string): ReturnType<NonNullable<LockBackend['list']>> {
     const { root } = this.settings;
-    const nodes = await this.#run((requests) => requests.children(root).catch(ignoreNoNode));
+    const nodes = await this.#run((requests) => requests.inspectChildren(root).catch(ignoreNoNode));
     const names = nodes?.names ?? [];
     const keys = names.map(keyOf).filter((key): key is string => key?.startsWith(prefix) === true);
 
@@ -111,13 +111,13 @@ export class OperatorCalls {
 }
 
 async function contendersAt(path: string, requests: Requests): Promise<Contenders> {
-  const listing = await requests.children(path).catch(ignoreNoNode);
+  const listing = await requests.inspectChildren(path).catch(ignoreNoNode);
   return contendersIn(listing?.names ?? []);
 }
 
 /** Reads a node's data. `data` is `undefined` if the node's ACL denies access. */
 async function dataAt(path: string, requests: Requests): Promise<{ readonly data?: string | undefined }> {
-  return { data: await requests.read(path).catch(ignoreNoAuth) };
+  return { data: await requests.inspectData(path).catch(ignoreNoAuth) };
 }
 
 function ignoreNoNode(error: unknown): undefined {

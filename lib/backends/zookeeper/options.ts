@@ -43,7 +43,10 @@ export interface ZooKeeperBackendOptions {
    * `'mutex'` for `InterProcessMutex`, which supports only exclusive locks. Default: `'readWrite'`.
    */
   curator?: 'readWrite' | 'mutex';
-  /** How long to wait for a response before the call rejects with `LockUnavailableError`. Default: `'2s'`. */
+  /**
+   * How long to wait for a response before the call rejects with `LockUnavailableError`. Default: `'2s'`.
+   * While ZooKeeper answers, a call behind a burst can wait for twice as long, or for its `waitTimeout`.
+   */
   commandTimeout?: Duration;
   /** Additional options for the ZooKeeper client, such as `host_order_deterministic` or `debug_level`. */
   options?: object;

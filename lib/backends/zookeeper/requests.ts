@@ -21,7 +21,7 @@ type Start<V extends readonly unknown[]> = (done: (code: number, message: string
 export class Requests {
   /** The number of requests that have ended. Read-only outside this class. */
   replies = 0;
-  /** The number of requests that await their replies. Read-only outside this class. */
+  /** The number of requests that await their replies, except for inspections. Read-only outside this class. */
   unanswered = 0;
   /** Whether the connection is closed. Read-only outside this class. */
   isOver = false;
@@ -81,9 +81,16 @@ export class Requests {
     return this.#send('get', path, (done) => this.#requests.a_get(path, true, done), nothing);
   }
 
-  read(path: string): Promise<string> {
+  /** Reads the node's data, for an inspection. */
+  inspectData(path: string): Promise<string> {
     const start: Start<[Stat, Buffer | null]> = (done) => this.#requests.a_get(path, false, done);
-    return this.#send('get', path, start, (_, data) => String(data ?? ''));
+    return this.#send('get', path, start, (_, data) => String(data ?? ''), { isInspection: true });
+  }
+
+  /** Lists the children like `children`, for an inspection. */
+  inspectChildren(path: string): Promise<Listing> {
+    const start: Start<[string[], Stat]> = (done) => this.#requests.a_get_children2(path, false, done);
+    return this.#send('list', path, start, listingOf, { isInspection: true });
   }
 
   ownerOf(path: string): Promise<string> {
@@ -100,7 +107,7 @@ export class Requests {
 
   children(path: string, watch = false): Promise<Listing> {
     const start: Start<[string[], Stat]> = (done) => this.#requests.a_get_children2(path, watch, done);
-    return this.#send('list', path, start, (names, { pzxid }) => ({ names, zxid: pzxid, grants: 0 }));
+    return this.#send('list', path, start, listingOf);
   }
 
   /**
@@ -149,6 +156,7 @@ export class Requests {
     path: string,
     start: Start<V>,
     read: (...values: V) => T,
+    { isInspection = false } = {},
   ): Promise<T> {
     return new Promise((resolve, reject) => {
       const fail = (code: number, message?: string): void => reject(new ZooKeeperError(code, operation, path, message));
@@ -163,15 +171,19 @@ export class Requests {
           if (answer === Code.ok) resolve(read(...values));
           else fail(answer, message);
 
-          this.unanswered--;
+          if (!isInspection) this.unanswered--;
           if (!this.isOver) this.onReply();
         });
       });
-      if (code === Code.ok) this.unanswered++;
-      else fail(code);
+      if (code !== Code.ok) fail(code);
+      else if (!isInspection) this.unanswered++;
       this.onSent();
     });
   }
 }
 
 const nothing = (): void => undefined;
+
+function listingOf(names: string[], { pzxid }: Stat): Listing {
+  return { names, zxid: pzxid, grants: 0 };
+}

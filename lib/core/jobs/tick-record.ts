@@ -13,6 +13,12 @@ import { isoTime, isWatched, MAX_SKEW, type Tick, tickAfter } from './tick';
 /** The longest time for which a short run keeps its lock, in ms. */
 const MAX_MIN_HOLD = 5_000;
 
+/**
+ * The shortest time for which a marker outlasts the next tick, in ms. It covers the three requests of a call that has
+ * to wait behind a burst in ZooKeeper, with the default `commandTimeout`.
+ */
+const MIN_MARKER_MARGIN = 15_000;
+
 /** How long the record of a watched job outlives its next tick, in ms, as evidence of missed ticks: 31 days. */
 const EVIDENCE_RETENTION = 31 * 86_400_000;
 
@@ -140,7 +146,8 @@ export function markerCall(key: string, { time, next, period }: Tick, markers: M
 
   // A late timer belongs to this tick until the next one, so the marker must outlast that tick.
   const untilNext = next - time;
-  const margin = period || Math.min(untilNext, MAX_SKEW);
+  const skew = period || Math.min(untilNext, MAX_SKEW);
+  const margin = Math.max(skew, MIN_MARKER_MARGIN);
   const minHold = Math.min(untilNext + margin, MAX_TIMER_MS);
 
   return {

@@ -9,7 +9,7 @@ afterEach(() => jest.restoreAllMocks());
 /** Runs the action. Returns its requests for locks, grouped into round trips: a group ends when the first of its replies arrives. */
 async function roundTripsOf(action: () => Promise<unknown>): Promise<string[][]> {
   const trips: string[][] = [[]];
-  for (const name of ['create', 'children', 'remove'] as const) {
+  for (const name of ['create', 'children', 'inspectChildren', 'remove'] as const) {
     const send = Requests.prototype[name] as (...args: unknown[]) => Promise<never>;
     jest.spyOn(Requests.prototype, name).mockImplementation(function (this: Requests, ...args: unknown[]) {
       const trip = trips.at(-1)!;

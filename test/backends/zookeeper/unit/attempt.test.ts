@@ -1,4 +1,5 @@
 import { Attempt, type AttemptContext } from '../../../../lib/backends/zookeeper/attempt';
+import { Backlog } from '../../../../lib/backends/zookeeper/backlog';
 import { resolveZooKeeperOptions } from '../../../../lib/backends/zookeeper/options';
 import { Timeouts } from '../../../../lib/backends/kit/timeouts';
 import type { Claim } from '../../../../lib/core/backend';
@@ -16,6 +17,8 @@ function scene(heartbeats: number, { zxid = 7, fences = 1, grants = 0 } = {}) {
       created.push(`${path.split('/').at(-1)}0000000001`);
       return `/nestlock/k/${created[0]}`;
     },
+    unanswered: 0,
+    isOver: false,
     sharedChildren: async () => ({ names: created, zxid, grants }),
   };
   let renewals = 0;
@@ -24,6 +27,8 @@ function scene(heartbeats: number, { zxid = 7, fences = 1, grants = 0 } = {}) {
     isOver: false,
     timeout: SESSION,
     grants: new Set(),
+    waiters: 0,
+    isHeartbeatSlow: false,
     requests,
     validUntil: -1,
     async renew() {
@@ -31,6 +36,7 @@ function scene(heartbeats: number, { zxid = 7, fences = 1, grants = 0 } = {}) {
       return session.validUntil;
     },
   };
+  Object.assign(session, { backlog: new Backlog(session, 2_000, clock) });
   const context = {
     clock,
     timeouts: new Timeouts(clock),
