@@ -15,7 +15,7 @@ const PROCESS = { title: 'hot key, 1 process × 50', processes: 1, waiters: 50, 
 const PROCESSES = { title: 'hot key, 4 processes × 25', processes: 4, waiters: 25, bursts: true };
 const HANDOVER = { title: 'hot key, 8 processes × 1', processes: 8, waiters: 1, bursts: false };
 
-/** The hot-key cases and the uncontended `lease` cases of SQL, with the release as the only other contender. */
+/** The hot-key cases and the uncontended cases of SQL and ZooKeeper, with the release as the only other contender. */
 export const releaseCases = casePerStore('release', compareOn);
 
 async function compareOn(bench, store) {
@@ -25,7 +25,7 @@ async function compareOn(bench, store) {
     results.push(await hotKey(bench, { ...workload, title: `${store.title}, ${workload.title}` }));
   }
 
-  if (store.strategy === 'lease') {
+  if (store.strategy === 'lease' || store === stores.zookeeper) {
     const comparison = { against: { library: RELEASE, name: `${RELEASE}:` }, goal: GOAL };
     const paired = { ...bench, plan: { ...bench.plan, pairs: bench.plan.releasePairs } };
     results.push(

@@ -222,6 +222,16 @@ describe('nestlock:job', () => {
     expect(onError).not.toHaveBeenCalled();
   });
 
+  it("keeps a frequent job's marker for 15 s after the next tick, for an instance behind a burst", async () => {
+    const backend = withMarkers();
+    const acquire = jest.spyOn(backend, 'acquire');
+    const jobs = fleet(Cron('* * * * * *'), {}, backend);
+    await (await jobs.start()).get(jobs.Job).at(0);
+
+    const marker = acquire.mock.calls.find(([{ key }]) => key.includes('@'));
+    expect(marker?.[0].minHold).toBe(16_000);
+  });
+
   it('reports a skip if the winner records the tick late', async () => {
     const backend = faultyBackend(memoryBackend(), {});
     const [remember, recorded] = [backend.remember!.bind(backend), gate()];

@@ -1,8 +1,5 @@
 // Most SQL batches start only behind a long backlog, which ordinary tests never cause.
-import { randomUUID } from 'node:crypto';
-import { appendFileSync, existsSync, readFileSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { appendFileSync } from 'node:fs';
 import { Batcher } from '../../lib/backends/kit/lease/batcher';
 import { MysqlDone } from '../../lib/backends/sql/mysql/done';
 import { MysqlLease } from '../../lib/backends/sql/mysql/lease';
@@ -25,24 +22,9 @@ export function setBatchesForced({ prototype }: { readonly prototype: object }, 
   Object.defineProperties(prototype, isForced ? forced : original);
 }
 
-/** A file in which processes record the kinds of batches that have succeeded. */
-export class BatchLog {
-  readonly file = join(tmpdir(), `nestlock-batches-${randomUUID()}`);
-
-  /** Returns the expected kinds that no process has recorded. */
-  missing(expected: readonly string[]): string[] {
-    const recorded = existsSync(this.file) ? readFileSync(this.file, 'utf8').split('\n') : [];
-    return expected.filter((name) => !recorded.includes(name));
-  }
-
-  delete(): void {
-    rmSync(this.file, { force: true });
-  }
-}
-
 const logFiles = new Set<string>();
 
-/** Forces batches in this process, and records those of backends that open later. @param logFile - see `BatchLog` */
+/** Forces batches in this process, and records those of backends that open later. @param logFile - see `WorkLog` */
 export function forceBatches(logFile: string): void {
   if (logFiles.has(logFile)) return;
   logFiles.add(logFile);

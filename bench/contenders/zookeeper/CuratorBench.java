@@ -1,5 +1,7 @@
 // Runs the tasks of tasks.mjs with Apache Curator. Started by java.mjs. Each input line contains a task name and `name=value`
 // pairs, separated by tabs. Each reply is one line of JSON.
+import java.nio.file.Files;
+import java.nio.file.Path;
 import java.util.ArrayList;
 import java.util.HashMap;
 import java.util.List;
@@ -13,6 +15,7 @@ import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.ConcurrentLinkedQueue;
 import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.ExecutorService;
+import java.util.concurrent.ExecutionException;
 import java.util.concurrent.Executors;
 import java.util.concurrent.Future;
 import java.util.concurrent.TimeUnit;
@@ -55,7 +58,12 @@ public final class CuratorBench {
                 String[] param = words[i].split("=", 2);
                 params.put(param[0], param[1]);
             }
-            System.out.println("{\"result\":" + (words[0].equals("cycle") ? bench.cycle(params) : bench.contend(params)) + "}");
+            String result = switch (words[0]) {
+                case "cycle" -> bench.cycle(params);
+                case "burstOfKeys" -> bench.burstOfKeys(params);
+                default -> bench.contend(params);
+            };
+            System.out.println("{\"result\":" + result + "}");
         }
         System.exit(0);
     }
@@ -91,6 +99,55 @@ public final class CuratorBench {
         int cycles = 0;
         for (Future<Integer> loop : threads.invokeAll(loops)) cycles += loop.get();
         return String.format("{\"cycles\":%d,\"rate\":%f}", cycles, cycles / (now() - started) * 1e3);
+    }
+
+    /** Locks new keys at once, with one thread for each key, while another lock is held. A lost session counts as one lost lock. */
+    private String burstOfKeys(Map<String, String> params) throws Exception {
+        String prefix = "bench:burst:" + UUID.randomUUID();
+        List<Callable<Void>> calls = new ArrayList<>();
+        for (int i = 0; i < Integer.parseInt(params.get("calls")); i++) {
+            String key = prefix + ":" + i;
+            calls.add(() -> {
+                Lock lock = lockOn(key);
+                lock.acquire();
+                lock.release();
+                return null;
+            });
+        }
+
+        Lock other = lockOn(prefix);
+        other.acquire();
+        long session = sessionId();
+        double memoryBefore = memory("VmRSS");
+
+        double started = now();
+        List<Future<Void>> outcomes = threads.invokeAll(calls);
+        double ms = now() - started;
+
+        int failed = 0;
+        for (Future<Void> outcome : outcomes) {
+            try {
+                outcome.get();
+            } catch (ExecutionException error) {
+                failed++;
+            }
+        }
+        int lost = sessionId() == session ? 0 : 1;
+        other.release();
+        return String.format("{\"ms\":%f,\"failed\":%d,\"lost\":%d,\"memory\":%f,\"memoryBefore\":%f}",
+                ms, failed, lost, memory("VmHWM"), memoryBefore);
+    }
+
+    private long sessionId() throws Exception {
+        return client.getZookeeperClient().getZooKeeper().getSessionId();
+    }
+
+    /** Returns a figure of Linux about this process, in MB: `VmRSS` is the resident set, and `VmHWM` is its peak. */
+    private static double memory(String name) throws Exception {
+        for (String line : Files.readAllLines(Path.of("/proc/self/status"))) {
+            if (line.startsWith(name + ":")) return Double.parseDouble(line.replaceAll("\\D", "")) / 1024;
+        }
+        throw new IllegalStateException("Found no " + name + " in /proc/self/status");
     }
 
     /** Lets the waiters compete for one lock, with one thread for each waiter. */

@@ -1,33 +1,5 @@
 import { lockBackendCases } from '../../../lib/testing';
-import { startZooKeeper, type ZooKeeperServer } from '../../support/servers/zookeeper';
-import { expectNothingLeft, connectInspector, runCaseOn, SESSIONS, type ZooKeeperDeployment } from './harness';
+import { describeConformance } from './conformance';
+import { SESSIONS } from './harness';
 
-/**
- * The case that sends hundreds of requests at once, and therefore runs alone. The driver reads one reply per iteration of the event
- * loop, so concurrent cases on a busy machine would delay this case's heartbeat beyond the session timeout.
- */
-const BURST_CASE = 'many are renewed together and answered in their order';
-
-describe('zookeeper', () => {
-  let server: ZooKeeperServer;
-  let place: ZooKeeperDeployment;
-
-  beforeAll(async () => {
-    server = await startZooKeeper();
-    place = await connectInspector([server]);
-  });
-  afterAll(async () => {
-    place?.inspector.close();
-    await server?.stop();
-  });
-
-  const cases = lockBackendCases(SESSIONS);
-  const burst = cases.find(({ name }) => name === BURST_CASE)!;
-  const others = cases.filter((each) => each !== burst);
-
-  for (const { name, run } of others) test.concurrent(name, () => runCaseOn(place, run));
-
-  test(BURST_CASE, () => runCaseOn(place, burst.run));
-
-  test('no session and no node is left', () => expectNothingLeft(place));
-});
+describeConformance('zookeeper', lockBackendCases(SESSIONS));

@@ -1,4 +1,5 @@
-import { BatchLog, LEASE_BATCHES } from '../forced-batches';
+import { LEASE_BATCHES } from '../forced-batches';
+import { WorkLog } from '../work-log';
 import type { BackendChoice } from '../processes/backend-choice';
 import { whereInstalled } from '../servers/left-out';
 import { IS_MAIN_RUN } from '../tier';
@@ -35,7 +36,7 @@ export function describeFaults(name: keyof typeof STORES, store: Store = STORES[
 
 /** Works like `describeFaults`, but all processes send every request in a batch. */
 export function describeFaultsWithBatches(name: 'postgres-lease' | 'mysql-lease'): void {
-  const log = new BatchLog();
+  const log = new WorkLog();
   const connect: Store['connect'] = (at, terms) => {
     const [kind, options] = STORES[name].connect(at, terms);
     return [kind, options, log.file] as BackendChoice;

@@ -6,14 +6,18 @@ import * as sqlite from '../../../lib/backends/sqlite';
 import * as zookeeper from '../../../lib/backends/zookeeper';
 import type { LockBackend } from '../../../lib/core/backend';
 import type { Lock } from '../../../lib/core/lock';
+import { forceBacklog } from '../forced-backlog';
 import { forceBatches } from '../forced-batches';
 
-/** A serializable backend configuration, which can be sent to a child process. With `batchLog`, the process forces batches. */
+/**
+ * A serializable backend configuration, which can be sent to a child process.
+ * With `workLog`, the process forces SQL batches or ZooKeeper's backlog.
+ */
 export type BackendChoice =
   | ['redis', redis.RedisBackendOptions]
-  | ['zookeeper', zookeeper.ZooKeeperBackendOptions]
-  | ['postgres', postgres.PostgresBackendOptions, batchLog?: string]
-  | ['mysql', mysql.MysqlBackendOptions, batchLog?: string]
+  | ['zookeeper', zookeeper.ZooKeeperBackendOptions, workLog?: string]
+  | ['postgres', postgres.PostgresBackendOptions, workLog?: string]
+  | ['mysql', mysql.MysqlBackendOptions, workLog?: string]
   | ['mongodb', mongodb.MongoBackendOptions]
   | ['sqlite', sqlite.SqliteBackendOptions];
 
@@ -23,8 +27,9 @@ export const LONG_TIMEOUT_OPTIONS = { commandTimeout: '10s' } as const;
 /** The backends' entry points in the sources. */
 export const SOURCE_BACKENDS = { redis, zookeeper, postgres, mysql, mongodb, sqlite };
 
-export function makeBackend([kind, options, batchLog]: BackendChoice, backends = SOURCE_BACKENDS): LockBackend {
-  if (batchLog) forceBatches(batchLog);
+export function makeBackend([kind, options, workLog]: BackendChoice, backends = SOURCE_BACKENDS): LockBackend {
+  const force = kind === 'zookeeper' ? forceBacklog : forceBatches;
+  if (workLog) force(workLog);
 
   switch (kind) {
     case 'redis':

@@ -1,3 +1,6 @@
+import { ADMISSION } from '../../support/forced-backlog';
+import { LEASE_BATCHES } from '../../support/forced-batches';
+import { withForcedWork } from './forced-work';
 import { mongoDeployment, partitionedMongoDeployment } from './mongodb-deployments';
 import type { Deployment } from './deployment';
 import {
@@ -6,14 +9,12 @@ import {
   redisDeployment,
   sentinelDeployment,
 } from './redis-deployments';
-import {
-  mariadbDeployment,
-  partitionedPostgresDeployment,
-  postgresDeployment,
-  withForcedBatches,
-} from './sql-deployments';
+import { mariadbDeployment, partitionedPostgresDeployment, postgresDeployment } from './sql-deployments';
 import { sqliteDeployment } from './sqlite-deployments';
 import { partitionedZookeeperDeployment, zookeeperDeployment } from './zookeeper-deployments';
+
+const withForcedBatches = (deployment: Deployment) => withForcedWork(deployment, LEASE_BATCHES);
+const withForcedBacklog = (deployment: Deployment) => withForcedWork(deployment, [ADMISSION]);
 
 /** The deployments that `--backend` can select. */
 export const DEPLOYMENTS: Readonly<Record<string, (ttl?: number) => Promise<Deployment>>> = {
@@ -24,7 +25,9 @@ export const DEPLOYMENTS: Readonly<Record<string, (ttl?: number) => Promise<Depl
   'redis-cluster': clusterDeployment,
   sqlite: sqliteDeployment,
   zookeeper: () => zookeeperDeployment(),
+  'zookeeper-backlog': () => zookeeperDeployment().then(withForcedBacklog),
   'zookeeper-parted': partitionedZookeeperDeployment,
+  'zookeeper-backlog-parted': () => partitionedZookeeperDeployment().then(withForcedBacklog),
   'postgres-lease': () => postgresDeployment('lease'),
   'postgres-lease-batches': () => postgresDeployment('lease').then(withForcedBatches),
   'postgres-lease-parted': () => partitionedPostgresDeployment('lease'),

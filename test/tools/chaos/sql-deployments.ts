@@ -1,5 +1,4 @@
 import type { SqlStrategy } from '../../../lib/backends/sql/database/options';
-import { BatchLog, LEASE_BATCHES } from '../../support/forced-batches';
 import type { BackendChoice } from '../../support/processes/backend-choice';
 import { type MariaDbServer, startMariaDb } from '../../support/servers/mariadb';
 import { type PostgresServer, startPostgres } from '../../support/servers/postgres';
@@ -76,24 +75,6 @@ export async function mariadbDeployment(strategy: SqlStrategy): Promise<Deployme
       return [...rows, ...open].map(({ name }) => name);
     },
   });
-}
-
-/** Makes the members of a `lease` deployment send every request in a batch. */
-export function withForcedBatches(deployment: Deployment): Deployment {
-  const log = new BatchLog();
-  return {
-    ...deployment,
-    async link() {
-      const link = await deployment.link();
-      const [kind, options] = link.backend;
-      return { ...link, backend: [kind, options, log.file] as BackendChoice };
-    },
-    missingWork: () => log.missing(LEASE_BATCHES).map((name) => `no batch of ${name} has succeeded`),
-    stop() {
-      log.delete();
-      return deployment.stop();
-    },
-  };
 }
 
 function deploymentOn(

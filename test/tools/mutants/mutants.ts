@@ -13,6 +13,7 @@ import { sql } from './list/sql';
 import { sqlIntegration } from './list/sql-integration';
 import { transactions } from './list/transactions';
 import { zookeeper } from './list/zookeeper';
+import { zookeeperBacklog } from './list/zookeeper-backlog';
 import type { Mutant } from './mutant';
 
 export const MUTANTS: readonly Mutant[] = [
@@ -25,6 +26,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...transactions,
   ...mongodb,
   ...zookeeper,
+  ...zookeeperBacklog,
   ...latency,
   ...fleets,
   ...bursts,

@@ -1,11 +1,12 @@
 import { lockBackendCases } from '../../../../lib/testing';
-import { BatchLog, forceBatches, LEASE_BATCHES, ONCE_BATCHES } from '../../../support/forced-batches';
+import { forceBatches, LEASE_BATCHES, ONCE_BATCHES } from '../../../support/forced-batches';
+import { WorkLog } from '../../../support/work-log';
 import { expectNothingLeft, runCaseOn, type SqlKind, type SqlServer } from '../harness';
 
 /** Runs the conformance cases of the strategy `lease`, and sends every request in a batch. */
 export function describeConformanceWithBatches(kind: SqlKind): void {
   describe('strategy lease, with batches forced', () => {
-    const log = new BatchLog();
+    const log = new WorkLog();
     let server: SqlServer;
 
     beforeAll(async () => {

@@ -1,5 +1,6 @@
 // The timing rules of the backlog, with the default options: 2 s for a command, and a heartbeat every 1.67 s.
 // ../many-keys.test.ts uses real servers.
+import { setMaxListeners } from 'node:events';
 import { Timeouts } from '../../../../lib/backends/kit/timeouts';
 import { Addresses } from '../../../../lib/backends/zookeeper/addresses';
 import { Attempt, type AttemptContext } from '../../../../lib/backends/zookeeper/attempt';
@@ -125,6 +126,20 @@ describe('a burst that needs four times commandTimeout', () => {
     await clock.advance(10_000);
 
     expect(served().map(({ key }) => Number(key))).toEqual([...Array(2_000).keys()]);
+  });
+
+  it('is served although many of its calls are cancelled', async () => {
+    const { clock, start, served } = await open();
+    const controller = new AbortController();
+    setMaxListeners(0, controller.signal);
+    start(1_000, { signal: controller.signal });
+    start(2_000);
+    await clock.advance(0);
+
+    controller.abort();
+    await clock.advance(10_000);
+
+    expect(served()).toHaveLength(2_000);
   });
 
   it('is served through a backend that copies the claims', async () => {

@@ -61,7 +61,7 @@ export const zookeeper: readonly Mutant[] = [
     name: 'zookeeper-moves-at-each-slow-write',
     breaks: 'Slow writes cause no repeated reconnections.',
     file: 'backends/zookeeper/session.ts',
-    from: '2 * (this.clock.now() - sentAt)',
+    from: '2 * duration',
     to: '0',
     suspects: ['backends/zookeeper/unit/session.test.ts'],
   },
