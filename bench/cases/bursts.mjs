@@ -66,7 +66,7 @@ async function besideCurator(bench, store) {
   const title = titleOf(store, large);
   const ratio = large.ms / curator.ms;
   const curatorRow = {
-    title: `${title}: duration`,
+    title: `${title}: duration, compared with Curator`,
     nestlock: `${number(large.ms)} ms`,
     against: `Curator: ${number(curator.ms)} ms`,
     result: `${number(ratio)} ×`,
