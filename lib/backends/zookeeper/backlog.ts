@@ -49,7 +49,7 @@ interface Entry extends Linked<Entry> {
 export class Backlog {
   readonly #entries = new LinkedList<Entry>();
   readonly #overdue = new Set<OverdueClaim>();
-  /** When a reply last arrived while claims were waiting. */
+  /** When a reply last arrived while claims were in the backlog, or overdue. */
   #movedAt = -Infinity;
   /** Unlike a plain timer, it lets the driver read its replies after the event loop was blocked. */
   readonly #timeouts: Timeouts;
@@ -86,10 +86,10 @@ export class Backlog {
   /** Admits the oldest claim, if the reply has made room. */
   onReply(): void {
     const { first } = this.#entries;
-    if (!first) return;
-
-    this.#movedAt = this.clock.now();
-    if (this.isFull) return;
+    // The last claims of a burst have left the backlog, but still wait behind its requests.
+    const isInBurst = first !== undefined || this.#overdue.size > 0;
+    if (isInBurst) this.#movedAt = this.clock.now();
+    if (!first || this.isFull) return;
 
     this.#entries.delete(first);
     first.send();

@@ -27,10 +27,10 @@ interface Outcome {
 }
 
 /** Opens a service on a server that needs 1 ms for a request, and thus 4 ms for a lock. */
-async function open(wrap = (claim: Claim): Claim => claim) {
+async function open({ wrap = (claim: Claim): Claim => claim, sessionTimeout = 10_000 } = {}) {
   const clock = new FakeClock();
   const server = new SlowServer(clock);
-  const settings = resolveZooKeeperOptions('zk1');
+  const settings = resolveZooKeeperOptions({ connect: 'zk1', sessionTimeout });
   const sessions = new Sessions(server.Driver, settings, clock);
   const timeouts = new Timeouts(clock);
   const remove = (path: string) => sessions.current.requests.remove(path).catch(() => undefined);
@@ -143,7 +143,7 @@ describe('a burst that needs four times commandTimeout', () => {
   });
 
   it('is served through a backend that copies the claims', async () => {
-    const { clock, start, served } = await open((claim) => ({ ...claim, signal: claim.signal }));
+    const { clock, start, served } = await open({ wrap: (claim) => ({ ...claim, signal: claim.signal }) });
     start(2_000);
     await clock.advance(10_000);
 
@@ -216,6 +216,15 @@ describe('extra time', () => {
     await clock.advance(2_000);
 
     expect(failed()).toMatchObject([{ took: 2_000, error: { message: expect.stringContaining('did not answer') } }]);
+  });
+
+  it('lasts until the replies to the last claims, although the backlog is empty by then', async () => {
+    const { clock, server, start, served } = await open({ sessionTimeout: 40_000 });
+    server.requestTime = 6; // 500 requests take 3 s
+    start(300);
+    await clock.advance(10_000);
+
+    expect(served()).toHaveLength(300);
   });
 
   it('survives a blocked event loop', async () => {
