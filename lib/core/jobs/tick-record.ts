@@ -146,8 +146,8 @@ export function markerCall(key: string, { time, next, period }: Tick, markers: M
 
   // A late timer belongs to this tick until the next one, so the marker must outlast that tick.
   const untilNext = next - time;
-  const skew = period || Math.min(untilNext, MAX_SKEW);
-  const margin = Math.max(skew, MIN_MARKER_MARGIN);
+  const skewMargin = period || Math.min(untilNext, MAX_SKEW);
+  const margin = Math.max(skewMargin, MIN_MARKER_MARGIN);
   const minHold = Math.min(untilNext + margin, MAX_TIMER_MS);
 
   return {

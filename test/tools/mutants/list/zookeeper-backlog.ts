@@ -157,8 +157,8 @@ export const zookeeperBacklog: readonly Mutant[] = [
     name: 'marker-expires-behind-burst',
     breaks: 'The marker of a frequent job outlasts the requests of an instance behind a burst.',
     file: 'core/jobs/tick-record.ts',
-    from: 'Math.max(skew, MIN_MARKER_MARGIN)',
-    to: 'skew',
+    from: 'Math.max(skewMargin, MIN_MARKER_MARGIN)',
+    to: 'skewMargin',
     suspects: ['nest/job-outcomes.test.ts'],
   },
 ];
