@@ -19,7 +19,8 @@ Several processes take locks on a real backend, which is started for it, while t
 they have seen is checked in the end, and the exit code says whether a promise was broken.
 
   --backend   ${Object.keys(DEPLOYMENTS).join(', ')}.
-              Those with -parted cut the network, which takes Linux and root
+              Those with -parted cut the network, which takes Linux and root.
+              Those with -batches or -backlog treat every request as part of a burst
   --minutes   how long; default 1
   --seed      of the faults; default: any
   --members   how many processes; default 4
