@@ -16,7 +16,7 @@ export interface ConnectionHandlers {
   onDisconnected(code: number | undefined): void;
   /** Called when a watched node was changed or deleted, or when its children changed. */
   onNodeEvent(path: string): void;
-  /** Called after each reply to a request. */
+  /** Called after each reply of the server. */
   onReply(): void;
 }
 

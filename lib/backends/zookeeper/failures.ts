@@ -46,8 +46,13 @@ export class ZooKeeperError extends Error {
 
   /** Whether the connection or session was lost, so that the request may or may not have been executed. */
   get isConnectionLoss(): boolean {
-    return ERROR_CODES[this.code] === 'lost';
+    return meansConnectionLoss(this.code);
   }
+}
+
+/** Checks whether the code reports a lost connection or session, instead of the result of a request. */
+export function meansConnectionLoss(code: number): boolean {
+  return ERROR_CODES[code] === 'lost';
 }
 
 export function hasCode(error: unknown, code: number): boolean {

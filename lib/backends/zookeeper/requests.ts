@@ -1,5 +1,5 @@
 import { type ClientRequests, Code, defer, Flags, type Stat, type ZooKeeperClient } from './client';
-import { hasCode, ZooKeeperError } from './failures';
+import { hasCode, meansConnectionLoss, ZooKeeperError } from './failures';
 import { type Listing, sharedInBursts } from './listings';
 import type { ZooKeeperSettings } from './options';
 import { isBelow, parentOf } from './paths';
@@ -32,7 +32,7 @@ export class Requests {
 
   /**
    * @param onSent - called after each request
-   * @param onReply - called after each reply, unless the connection is closed
+   * @param onReply - called after each reply of the server
    */
   constructor(
     private readonly client: ZooKeeperClient,
@@ -172,7 +172,9 @@ export class Requests {
           else fail(answer, message);
 
           if (!isInspection) this.unanswered--;
-          if (!this.isOver) this.onReply();
+          // A client that cannot connect fails its requests by itself.
+          const isFromServer = !meansConnectionLoss(answer);
+          if (isFromServer) this.onReply();
         });
       });
       if (code !== Code.ok) fail(code);

@@ -4,6 +4,7 @@ import { setMaxListeners } from 'node:events';
 import { Timeouts } from '../../../../lib/backends/kit/timeouts';
 import { Addresses } from '../../../../lib/backends/zookeeper/addresses';
 import { Attempt, type AttemptContext } from '../../../../lib/backends/zookeeper/attempt';
+import { Code } from '../../../../lib/backends/zookeeper/client';
 import { OperatorCalls } from '../../../../lib/backends/zookeeper/operator-calls';
 import { resolveZooKeeperOptions } from '../../../../lib/backends/zookeeper/options';
 import { Sessions } from '../../../../lib/backends/zookeeper/sessions';
@@ -207,6 +208,18 @@ describe('extra time', () => {
 
     expect(failed().length).toBeGreaterThan(1_500);
     expect(messagesOf(failed())).toEqual(['The lock could not be acquired: ZooKeeper did not answer within 2000 ms.']);
+  });
+
+  it('is not prolonged by requests that the client fails by itself', async () => {
+    const { clock, server, start, served, failed } = await open();
+    start(3_000, { waitTimeout: '1m' });
+    await clock.advance(3_000);
+
+    server.code = Code.connectionLoss;
+    await clock.advance(2_200);
+
+    expect(served().length + failed().length).toBe(3_000);
+    expect(messagesOf(failed())).toEqual([expect.not.stringContaining(IN_BACKLOG)]);
   });
 
   it('is not given without a backlog', async () => {

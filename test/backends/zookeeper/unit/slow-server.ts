@@ -14,6 +14,8 @@ export class SlowServer {
   requestTime = 1;
   /** Whether the next request finds its connection broken. */
   isBroken = false;
+  /** The status code of each request. */
+  code: number = Code.ok;
   /** The greatest number of requests that have awaited their replies on one connection. */
   mostUnanswered = 0;
   /** How many heartbeats the server has received. */
@@ -127,7 +129,7 @@ class Client extends EventEmitter {
     while (this.#requests.length > 0 && this.#spent >= requestTime) {
       this.#spent -= requestTime;
       const { done, execute } = this.#requests.shift()!;
-      done(Code.ok, '', ...(execute() as never[]));
+      done(this.server.code, '', ...(execute() as never[]));
     }
 
     if (requestTime === Infinity || this.#requests.length === 0) this.#spent = 0;

@@ -58,6 +58,14 @@ export const zookeeperBacklog: readonly Mutant[] = [
     suspects: ['backends/zookeeper/unit/backlog.test.ts'],
   },
   {
+    name: 'backlog-moved-by-lost-requests',
+    breaks: 'A dead server fails the backlog after commandTimeout.',
+    file: 'backends/zookeeper/requests.ts',
+    from: 'if (isFromServer) ',
+    to: '',
+    suspects: ['backends/zookeeper/unit/backlog.test.ts'],
+  },
+  {
     name: 'backlog-without-deadline',
     breaks: 'A claim waits in the backlog for a limited time.',
     file: 'backends/zookeeper/backlog.ts',
