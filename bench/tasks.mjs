@@ -138,7 +138,9 @@ export async function burstOfKeys(lock, { method, calls, heldTtl }) {
   Logger.overrideLogger(['error']);
 
   const prefix = `bench:burst:${randomUUID()}`;
-  const options = method === 'once' ? { remember: '1h' } : {};
+  // The contenders wait without a limit elsewhere. A burst uses the default, which also limits the wait in ZooKeeper's backlog.
+  const waitTimeout = '10s';
+  const options = method === 'once' ? { waitTimeout, remember: '1h' } : { waitTimeout };
   const call = (_, i) => lock[method](`${prefix}:${i}`, tick, options);
   const other = await lock.acquire(prefix, { ttl: heldTtl });
   const memoryBefore = process.memoryUsage.rss() / 2 ** 20;
