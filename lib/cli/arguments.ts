@@ -32,6 +32,8 @@ export interface CliOptions {
   readonly json: boolean;
   readonly prefix: string | undefined;
   readonly table: string | undefined;
+  /** Whether `--url` names the store, instead of the environment. */
+  readonly hasUrlOption: boolean;
   readonly backend: CliBackend;
 }
 
@@ -69,6 +71,7 @@ export function readArguments(args: readonly string[], env: NodeJS.ProcessEnv): 
     table,
     command: commandOf(command, values.command, name),
     ...lockOptionsOf(values),
+    hasUrlOption: values.url !== undefined,
     backend: storeOf(values.url ?? env['NESTLOCK_URL'], { table, createTable: name === 'run' }),
   };
 }

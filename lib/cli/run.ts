@@ -130,7 +130,7 @@ class Run {
   }
 
   async #run(waitTimeout: number): Promise<number> {
-    const { key, command, once, ttl, mode, permits, prefix, table } = this.args;
+    const { key, command, once, ttl, mode, permits, prefix, table, hasUrlOption } = this.args;
     const program = command.isScript ? 'sh' : command.words[0]!;
     const label = `${hostname()}/${process.pid}/${program}`.slice(0, 256);
     const options = { waitTimeout, ttl, label, signal: signals.waiting };
@@ -142,9 +142,10 @@ class Run {
     }
 
     const { ran } = await this.locks.once(key, work, { ...options, remember: once });
-    const again = forgetCommand(key, { prefix, table });
     if (!ran) {
-      this.#info('done before', `not run, since it was done before: ${this.#quotedKey}. To run it again: ${again}`);
+      const withUrl = hasUrlOption ? ', with the same --url' : ''; // the URL may contain a password
+      const again = `To run it again${withUrl}: ${forgetCommand(key, { prefix, table })}`;
+      this.#info('done before', `not run, since it was done before: ${this.#quotedKey}. ${again}`);
     }
     return 0;
   }

@@ -1,5 +1,6 @@
 import { visible } from './runtime/visible';
 import { sameInAllCopies } from './runtime/copies';
+import { manualPage } from './runtime/manual';
 
 /** The `code` of a `LockError`, which identifies the type of error. */
 export type LockErrorCode =
@@ -92,8 +93,8 @@ export class LockTimeoutError extends LockHttpError {
   ) {
     const why = waited < 1 ? 'the call did not wait' : `the call timed out after ${Math.round(waited)} ms`;
     const message = isInside
-      ? `The lock is held by the critical section that made this call: ${why}. If that section awaits the call, pass ` +
-        '{ reentrant: true } to join its lock. Otherwise raise "waitTimeout".'
+      ? `The lock is held by the critical section that made this call: ${why}. If that section does not await the ` +
+        `call, raise "waitTimeout". Otherwise, pass { reentrant: true } to join its lock. ${JOINED_CALLS}`
       : `The lock is held by another caller: ${why}. Try again later, or raise "waitTimeout".`;
 
     super(message, { key, status });
@@ -214,13 +215,17 @@ export class LockReentryError extends LockError {
   }
 }
 
+const JOINED_CALLS =
+  "Joined calls can overlap and lose updates, unless you set the module option reentry: 'explicit', " +
+  `which runs them one at a time. See ${manualPage('guide/decorator.md#reentrancy')}.`;
+
 const REENTRY = {
   again:
     'is held by the critical section that awaits this call, which would be a deadlock. ' +
-    'Pass { reentrant: true } to join its lock.',
+    `Pass { reentrant: true } to join its lock. ${JOINED_CALLS}`,
   handle:
     'is held by the critical section that awaits this call, which would be a deadlock. ' +
-    'Use run() with { reentrant: true } to join its lock.',
+    `Use run() with { reentrant: true } to join its lock. ${JOINED_CALLS}`,
   upgrade:
     'is held shared by the critical section that awaits this call, and cannot become exclusive. ' +
     'Acquire it exclusively from the start.',

@@ -265,7 +265,7 @@ describe('with a database', () => {
     const once = ['run', 'again', '--once', '1h', '--url', postgres.url, '--table', 'own', ...node('')];
     const env = { NESTLOCK_PREFIX: 'app:' };
     await new Command(once, env).ended;
-    const advice = 'To run it again: nestlock forget --prefix="app:" --table="own" "again"\n';
+    const advice = 'To run it again, with the same --url: nestlock forget --prefix="app:" --table="own" "again"\n';
     await expect(new Command(once, env).ended).resolves.toMatchObject({ stderr: expect.stringContaining(advice) });
     const forget = ['forget', '--prefix=app:', '--table=own', 'again'];
     await expect(new Command(forget, { NESTLOCK_URL: postgres.url }).ended).resolves.toMatchObject({

@@ -1,4 +1,4 @@
-import { existsSync } from 'node:fs';
+import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { join, posix } from 'node:path';
 import { nonEmpty } from '../support/non-empty';
 import { type Page, allPages, parsePage, readPage, root } from './pages';
@@ -39,6 +39,17 @@ it.each(pages.map((page) => [page.path, page] as const))('%s: every link leads t
 it('links to missing files and headings are found', () => {
   const text = '# One heading\n\n[a](b.md) [c](#one-heading) [d](#another) [e](README.md#nestlock) [f](README.md#no)\n';
   expect(faults(parsePage('x.md', text), pages)).toEqual(['x.md:3: b.md', 'x.md:3: #another', 'x.md:3: README.md#no']);
+});
+
+it('every page that a message names exists, with its heading', () => {
+  const targets = readdirSync(join(root, 'lib'), { recursive: true, encoding: 'utf8' })
+    .filter((name) => name.endsWith('.ts'))
+    .map((name) => readFileSync(join(root, 'lib', name), 'utf8'))
+    .flatMap((source) => [...source.matchAll(/manualPage\('(.+?)'\)/g)].map(([, target]) => target!));
+  const index = readPage('docs/README.md');
+  expect(nonEmpty(targets, 'a page in a message').filter((target) => !leadsSomewhere(target, index, pages))).toEqual(
+    [],
+  );
 });
 
 it('every page of docs/ can be reached from the README', () => {

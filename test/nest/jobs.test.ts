@@ -106,7 +106,7 @@ describe('a scheduled method', () => {
   }
 
   it.each(POSITIONS)('with a bare lock %s causes one warning at boot, with the line to write', async (position) => {
-    const warning = /^Job\.send is scheduled.* @OncePerTick\('report'\)/;
+    const warning = /^Job\.send is scheduled.* add @OncePerTick\('report:Job\.send'.*\) above/;
     expect(await warningsFor(Cron('0 3 * * *'), {}, position)).toEqual([expect.stringMatching(warning)]);
     expect(await warningsFor(Interval(60_000), { ttl: '1m' }, position)).toEqual([expect.stringMatching(warning)]);
   });
@@ -114,7 +114,7 @@ describe('a scheduled method', () => {
   const [DAILY, IRREGULAR, MINUTELY] = [Cron('0 3 * * *'), Cron('0 3,4 * * *'), Interval(60_000)];
 
   it.each<[DistributedLockOptions, MethodDecorator, RegExp]>([
-    [{ onBusy: 'skip' }, DAILY, /a short run is repeated .*@OncePerTick\('report'\).* minHold: 0/],
+    [{ onBusy: 'skip' }, DAILY, /a short run is repeated .*@OncePerTick\('report:Job\.send'\).* minHold: 0/],
     [{ onBusy: 'skip', waitTimeout: '0s' }, MINUTELY, /a short run is repeated/],
     [{ onBusy: () => undefined }, DAILY, /a short run is repeated/],
     [{ once: '1d' }, DAILY, /ticks are dropped, because "once" \(86400000 ms\)/],
@@ -122,12 +122,16 @@ describe('a scheduled method', () => {
     [{ onBusy: 'skip', minHold: '1m' }, MINUTELY, /ticks are dropped, because "minHold"/],
     [{ once: '30s' }, MINUTELY, /more than once per interval/],
     [{ onBusy: 'skip', minHold: '5s' }, MINUTELY, /more than once per interval/],
-    [{ once: '12h', waitTimeout: Infinity }, DAILY, /queue up.*@OncePerTick\('report', \{ takeover: true \}\)/],
-    [{ instance: 'other' }, DAILY, /@OncePerTick\('report', \{ instance: 'other' \}\)/],
+    [
+      { once: '12h', waitTimeout: Infinity },
+      DAILY,
+      /queue up.*@OncePerTick\('report:Job\.send', \{ takeover: true \}\)/,
+    ],
+    [{ instance: 'other' }, DAILY, /@OncePerTick\('report:Job\.send', \{ instance: 'other' \}\)/],
   ])('with %p causes one warning that recommends @OncePerTick', async (options, schedule, text) => {
     const warnings = await warningsFor(schedule, options);
     expect(warnings).toEqual([expect.stringMatching(text)]);
-    expect(warnings[0]).toMatch(/^Job\.send is scheduled.*@OncePerTick\('report'/);
+    expect(warnings[0]).toMatch(/^Job\.send is scheduled.*@OncePerTick\('report:Job\.send'/);
   });
 
   it.each<[DistributedLockOptions, MethodDecorator]>([
@@ -178,7 +182,7 @@ describe('an option that the backend does not support', () => {
 
   it('recommends @OncePerTick only for the scheduled method', async () => {
     const warnings = await warningsFor({ minHold: '5s' }, {});
-    expect(warnings.map((text) => text.includes("@OncePerTick('report')"))).toEqual([true, false]);
+    expect(warnings.map((text) => text.includes('add @OncePerTick('))).toEqual([true, false]);
   });
 
   it('does not include a shared lock on MariaDB', async () => {

@@ -74,7 +74,7 @@ describe.each(['a microservice', 'a hybrid application'])('in %s', (kind) => {
     async function expectErrors(cause: string): Promise<void> {
       await until(() => log.errors.length >= 3);
       await settle();
-      const line = new RegExp(`^${where} did not handle a message \\(lock "k"\\)\\. .*${cause}.* requeue the message`);
+      const line = new RegExp(`^${where} did not handle a message \\(lock "k"\\)\\. .*${cause}.* To retry it, see`);
       expect(log.errors).toEqual(Array(3).fill(expect.stringMatching(line)));
     }
 

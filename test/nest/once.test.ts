@@ -2,6 +2,7 @@ import { Controller, Get, Injectable, Scope } from '@nestjs/common';
 import { Cron } from '@nestjs/schedule';
 import { DistributedLock, LockConfigError, LockModule, LockService } from 'nestlock';
 import { of } from 'rxjs';
+import { MOVE_WHOLE_KEY } from '../../lib/core/runtime/manual';
 import { boot, gate, log, moduleOf, serve, settle, SpyBackend, thrownBy, until, withBackend } from './support';
 
 interface Event {
@@ -59,7 +60,8 @@ test('the log says once for each key how to do the work again, and that works', 
   for (const id of ['7', '7', '7', '8', '8']) await service.receive({ id });
   const skipped = (key: string): string => `Webhook.receive was skipped: it was done before, for "${key}".`;
   const again = (key: string): string =>
-    ` To do it again, first call locks.forget("${key}"), or run: nestlock forget "${key}"`;
+    ` To do it again, first call locks.forget("${key}"). Or give the CLI the application's store and table ` +
+    `(see node_modules/nestlock/docs/guide/command.md), and run: nestlock forget "${key}"`;
   expect(log.messages.filter((message) => message.includes('skipped'))).toEqual([
     skipped('webhook:7') + again('webhook:7'),
     `debug: ${skipped('webhook:7')}`,
@@ -74,7 +76,7 @@ test('the command that the log names has the prefix of the application', async (
   const service = (await boot({ imports: [locks], providers: [Webhook] })).get(Webhook);
   service.next.open();
   for (const id of ['7', '7']) await service.receive({ id });
-  expect(log.messages.at(-1)).toMatch(/or run: nestlock forget --prefix="shop:" "webhook:7"$/);
+  expect(log.messages.at(-1)).toMatch(/and run: nestlock forget --prefix="shop:" "webhook:7"$/);
 });
 
 test('what has failed is run again', async () => {
@@ -193,7 +195,8 @@ test('an application whose backend remembers nothing boots, with one warning tha
   const app = await boot({ imports: [forgetful, other, moduleOf({ providers })], providers });
   expect(log.warnings).toEqual([
     'Webhook.receive and Webhook.streams and Jobs.nightly cannot run: "once" needs a backend that remembers what was done, and "spy" ' +
-      "does not. Use Redis, MongoDB, SQLite, or a SQL backend with the strategy 'lease' or 'transaction'.",
+      "does not. Use Redis, MongoDB, SQLite, or a SQL backend with the strategy 'lease' or 'transaction'. " +
+      MOVE_WHOLE_KEY,
   ]);
   await expect(app.get(Webhook).receive({ id: '7' })).rejects.toThrow(LockConfigError);
 });

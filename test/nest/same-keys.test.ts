@@ -15,8 +15,9 @@ async function warningsOf(...providers: Provider[]): Promise<string[]> {
 }
 
 const shared = (names: string, key: string) => [
-  `${names} have the same key "${key}" with "once", so when one of them has run, the others do not. Use different keys, or call all ` +
-    'from one method.',
+  expect.stringContaining(
+    `${names} have the same key "${key}" with "once", so when one of them has run, the others do not.`,
+  ),
 ];
 
 @Injectable()
@@ -61,7 +62,8 @@ it('a method with the key of a leader causes a warning, since it can never run',
     lead() {}
   }
   expect(await warningsOf(Reports, Relay)).toEqual([
-    'Relay.lead holds the lock "nightly-report" while it is the leader, so Reports.sales cannot run. Use different keys.',
+    'Relay.lead holds the lock "nightly-report" while it is the leader, so Reports.sales cannot run. ' +
+      "Give Reports.sales another key, so that it can run beside the leader's work.",
   ]);
 });
 

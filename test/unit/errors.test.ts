@@ -1,4 +1,5 @@
 import { transformFileSync } from '@swc/core';
+import { manualPage } from '../../lib/core/runtime/manual';
 import { visible } from '../../lib/core/runtime/visible';
 import * as copies from '../../lib/core/runtime/copies';
 import type * as errors from '../../lib/core/errors';
@@ -113,7 +114,7 @@ test('errors keep their names in minified code', () => {
   });
   expect(code).not.toMatch(/class LockTimeoutError/);
   const minified = {} as typeof errors;
-  new Function('exports', 'require', code)(minified, () => ({ ...copies, visible }));
+  new Function('exports', 'require', code)(minified, () => ({ ...copies, manualPage, visible }));
   const error = new minified.LockTimeoutError('k', { waited: 0 });
   expect([error.name, String(error)]).toEqual(['LockTimeoutError', `LockTimeoutError: ${error.message}`]);
   expect(error.stack).toMatch(/^LockTimeoutError: /);

@@ -77,7 +77,11 @@ function* warningsFor(info: string, client: RedisClient, { replicas, grace }: Re
 
   const policy = field('maxmemory_policy');
   if (policy !== undefined && policy !== 'noeviction') {
-    yield `Redis may evict locks when its memory is full: "maxmemory-policy" is ${policy}. Set it to noeviction.`;
+    yield (
+      `Redis may evict locks when its memory is full: "maxmemory-policy" is ${policy}. If this server holds a cache, ` +
+      'first move the cache to another server, and delete only its keys: FLUSHDB would delete the locks too. ' +
+      'Then set the policy to noeviction. A full server then refuses all writes, including locks.'
+    );
   }
 
   const connected = Number(field('connected_slaves') ?? 0);
@@ -93,7 +97,8 @@ function* warningsFor(info: string, client: RedisClient, { replicas, grace }: Re
   if (replicas && connected < replicas.atLeast) {
     yield (
       `Expected at least ${replicas.atLeast} connected replicas, got ${connected}: ` +
-      'until that changes, every lock fails with LockUnavailableError. Add replicas, or lower "replicas.atLeast".'
+      'until that changes, every lock fails with LockUnavailableError. ' +
+      'Restore or add replicas. With a lower "replicas.atLeast", a failover is more likely to lose a lock.'
     );
   }
 }

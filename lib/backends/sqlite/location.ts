@@ -1,6 +1,7 @@
 import { existsSync, lstatSync, readFileSync, readlinkSync, realpathSync, statfsSync, statSync } from 'node:fs';
 import { basename, dirname, isAbsolute, join, resolve } from 'node:path';
 import { LockConfigError } from '../../core/errors';
+import { STOP_ALL_INSTANCES } from '../../core/runtime/manual';
 import { adviceText } from '../kit/advice';
 
 // File system types, as statfs(2) reports them on Linux.
@@ -79,7 +80,8 @@ export function checkLocation(file: string): void {
 export function locationWarning(path: string, file: string): string | undefined {
   const type = fileSystemOf(file);
   const optOut = adviceText({ inCode: ' If the location is intended, set "locationWarning" to false.', inCommand: '' });
-  const warning = (problem: string, advice: string): string => `The lock file ${file} ${problem}. ${advice}.${optOut}`;
+  const warning = (problem: string, advice: string): string =>
+    `The lock file ${file} ${problem}. ${advice}. ${STOP_ALL_INSTANCES}${optOut}`;
 
   if (isOn(CONTAINER, file) || isInEmptyDir(file)) {
     const advice = 'On one machine, put the file on a shared volume. For several machines or pods, use another backend';

@@ -32,8 +32,12 @@ const CHECK_EVERY = 100;
  * Permanent errors persist until the user follows the advice; transient errors may clear up.
  */
 const PERMANENT_ERRORS: readonly (readonly [RegExp, string])[] = [
-  [/not a database/, 'Give the locks a file of their own'],
-  [/malformed|JSON/, 'It is damaged. End all processes that use it, and delete it together with its "-wal" and "-shm"'],
+  [/not a database/, 'Give the locks a file of their own. If this was their file, its records of "once" are lost'],
+  [
+    /malformed|JSON/,
+    'It is damaged. End all processes that use it, and move it away together with its "-wal" and "-shm". ' +
+      'The new file has none of the records of "once"',
+  ],
   [
     /EACCES|EROFS|readonly|unable to open/,
     'All processes need write access to the file, to its "-wal" and "-shm" files, and to its folder',

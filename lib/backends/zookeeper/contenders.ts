@@ -61,7 +61,9 @@ export function tagOf(recipe: Recipe, { mode, permits }: Pick<Contender, 'mode' 
   if (tag === undefined) {
     throw new LockConfigError(
       `Locks with { curator: '${recipe.name}' } are exclusive. ` +
-        "For shared locks and permits, use { curator: 'readWrite' }.",
+        "Shared locks and permits need { curator: 'readWrite' }, which applies to all keys of the backend. " +
+        'First stop all clients of those keys, and change each InterProcessMutex to InterProcessReadWriteLock, ' +
+        'because InterProcessMutex would ignore the new locks.',
     );
   }
 
@@ -171,7 +173,8 @@ function parse(name: string, recipe: Recipe): Contender {
   const setting = adviceText({ inCode: `{ curator: '${recipe.name}' }`, inCommand: `"curator=${recipe.name}"` });
   throw new LockConfigError(
     `The node of this lock has a child "${name}", but ${setting} only supports ${known.join(' and ')}. The ` +
-      'client that created it would ignore this lock. Use the same recipe everywhere, or another "root".',
+      'client that created it would ignore this lock. Use the same recipe everywhere. ' +
+      'Choose another "root" only if that client protects other data.',
   );
 }
 

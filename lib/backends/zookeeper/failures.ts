@@ -26,7 +26,11 @@ const ERROR_CODES: Readonly<Record<number, 'lost' | { readonly advice: Advice }>
       inCommand: 'Check that the path (chroot) after the addresses exists: you must create it',
     },
   },
-  [Code.noAuth]: { advice: 'The ACL of this node does not allow it: check "auth", or choose another "root"' },
+  [Code.noAuth]: {
+    advice:
+      'The ACL of this node does not allow it: check "auth". ' +
+      'Choose another "root" only if the node belongs to another application',
+  },
   [Code.authFailed]: { advice: 'Check "auth"' },
   [Code.invalidAcl]: { advice: 'Check "auth"' },
 };

@@ -103,11 +103,10 @@ export function warnOfLazyResult(result: unknown): void {
   if (!isObservable && !types.isGeneratorObject(result)) return;
 
   const what = isObservable ? 'an Observable' : 'a generator';
-  const remedy = isObservable ? 'firstValueFrom(…)' : 'a promise';
-  warnOfMistake(
-    'RESULT',
-    `A function that runs under a lock returned ${what}, which runs without it. Return ${remedy}.`,
-  );
+  const remedy = isObservable
+    ? 'Return lastValueFrom(…), or firstValueFrom(…) if it never completes'
+    : 'Consume it inside the function';
+  warnOfMistake('RESULT', `A function that runs under a lock returned ${what}, which runs without it. ${remedy}.`);
 }
 
 /** How often each kind of warning has been emitted. */

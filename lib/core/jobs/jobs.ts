@@ -49,7 +49,7 @@ export class Jobs {
     private readonly leased: LeaseSections,
     readonly engine: LockEngine,
     readonly backend: LockBackend,
-    private readonly settings: Settings,
+    readonly settings: Settings,
     readonly warn: (message: string) => void,
   ) {}
 

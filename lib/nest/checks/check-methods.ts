@@ -6,12 +6,14 @@ import { canRemember, checkCall, ONCE_ADVICE } from '../../core/capabilities';
 import { defaultsOf } from '../../core/input/checks';
 import { resolveCall, SERVICE_OPTIONS } from '../../core/input/options';
 import { LockConfigError } from '../../core/errors';
+import { MOVE_WHOLE_KEY } from '../../core/runtime/manual';
 import { isRepeated } from '../methods/called-by-nest';
-import { adviceForJob, checkJob, useOncePerTick } from './check-jobs';
+import { checkJob } from './check-jobs';
+import { adviceForJob, adviceForMinHold } from './job-advice';
 import { LockInterceptor } from '../handlers/lock.interceptor';
 import type { LockServiceRef } from '../container/lock-service-ref';
 import { getLockBackendToken } from '../container/lock.tokens';
-import { outlastingLocks } from '../handlers/locked-request';
+import { outlastingLocks, USE_METHOD_SCOPE } from '../handlers/locked-request';
 import type { LockedMethod } from '../methods/locked-method';
 import { lockedMethodsOf, type MethodLocks } from '../methods/method-locks';
 import { loggerOf } from '../container/nest-copies';
@@ -44,7 +46,7 @@ export function checkMethods(modules: ModulesContainer, config: ApplicationConfi
       const own = locks.filter(({ instance }) => instance === ref.instance);
       for (const locked of own) checkJob(method, locked, where, backend);
 
-      const advice = adviceForMethod(each, own, backend);
+      const advice = adviceForMethod(each, own, backend, ref);
       if (advice) logger.warn(`${where} ${advice}`);
     }
   }
@@ -66,7 +68,7 @@ function checkScope(outlasting: readonly LockedMethod[], where: string, ref: Loc
   if (scope && ref.service?.canRetain === false) {
     throw new LockConfigError(
       `${where} cannot have scope: '${scope}', because its lock is a transaction, which ends with the method. ` +
-        'Remove "scope", or use a backend with leases, such as Redis or the SQL strategy \'lease\'.',
+        'Move the reads and writes of its pipes and interceptors into the method, and remove "scope".',
     );
   }
 }
@@ -76,16 +78,17 @@ function adviceForMethod(
   methodLocks: MethodLocks,
   own: readonly LockedMethod[],
   backend: LockBackend | undefined,
+  ref: LockServiceRef,
 ): string | undefined {
   const { method, locks } = methodLocks;
   if (backend) {
-    const unsupported = own.map((locked) => adviceForBackend(method, locked, backend)).find(Boolean);
+    const unsupported = own.map((locked) => adviceForBackend(method, locked, backend, ref)).find(Boolean);
     if (unsupported) return unsupported;
   }
 
   // Only the module of the outermost lock gives the remaining advice, so that it is logged once.
   if (own[0] !== locks[0]) return undefined;
-  return adviceForJob(methodLocks) ?? adviceForClientStream(methodLocks);
+  return adviceForJob(methodLocks, ref) ?? adviceForClientStream(methodLocks);
 }
 
 /** Returns the warning about the handlers whose locks do not cover the global interceptors. */
@@ -97,7 +100,7 @@ function adviceForUncovered(uncovered: readonly string[], globals: readonly Nest
   const remedy = isRegistered ? '' : 'remove the option or ';
   return (
     `${cause}, the locks of ${uncovered.join(', ')} do not cover the global interceptors. If one of those commits ` +
-    `a transaction, ${remedy}move that interceptor to the controller. Otherwise, set scope: 'method' on these locks.`
+    `a transaction, ${remedy}move that interceptor to each controller that needs it. ${USE_METHOD_SCOPE}`
   );
 }
 
@@ -129,7 +132,12 @@ function backendOf(modules: ModulesContainer, ref: LockServiceRef): LockBackend 
 }
 
 /** Returns a warning if every call would fail, because the backend does not support an option. */
-function adviceForBackend(method: object, locked: LockedMethod, backend: LockBackend): string | undefined {
+function adviceForBackend(
+  method: object,
+  locked: LockedMethod,
+  backend: LockBackend,
+  ref: LockServiceRef,
+): string | undefined {
   try {
     const options = resolveCall('run', locked.options, defaultsOf(SERVICE_OPTIONS));
     checkCall(backend, [], options);
@@ -139,11 +147,12 @@ function adviceForBackend(method: object, locked: LockedMethod, backend: LockBac
     if (options.mode === 'exclusive' || !backend.transactional || mayShare) return undefined;
     return (
       `cannot run: the backend "${backend.name}" does not support this shared lock with its strategy. ` +
-      "Use the strategy 'lease'."
+      `Use the strategy 'lease'. ${MOVE_WHOLE_KEY}`
     );
   } catch (error) {
     const problem = `cannot run: ${(error as Error).message}`;
-    return isRepeated(method) ? `${problem} ${useOncePerTick(locked)}` : problem;
+    const isJobWithMinHold = isRepeated(method) && locked.options.minHold;
+    return isJobWithMinHold ? `${problem} ${adviceForMinHold(locked, ref)}` : problem;
   }
 }
 

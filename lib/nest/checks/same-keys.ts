@@ -1,5 +1,6 @@
 import type { ModulesContainer } from '@nestjs/core';
 import { LockConfigError } from '../../core/errors';
+import { JOB_WITH_LOCK_PAGE, ONCE_KEYS_PAGE } from '../../core/runtime/manual';
 import { leaderMethodsOf } from '../decorators/leader.decorator';
 import type { LockServiceRef } from '../container/lock-service-ref';
 import type { LockedMethod } from '../methods/locked-method';
@@ -42,7 +43,7 @@ export function warnOfSameKeys(modules: ModulesContainer, ref: LockServiceRef): 
     }
   }
 
-  logSharedKeys(methods, leaders);
+  logSharedKeys(methods, leaders, ref);
 }
 
 /** Adds a method to the users of its key. @throws LockConfigError if it is the second job with that key */
@@ -51,7 +52,8 @@ function addKeyUser(methods: Map<string, KeyUsers>, { template, options, job }: 
   const same = methods.get(shape) ?? { template, names: [], waiting: [] };
   if (job && same.job) {
     throw new LockConfigError(
-      `${same.job} and ${name} have the same key "${template}" for @OncePerTick. Use different keys.`,
+      `${same.job} and ${name} have the same key "${template}" for @OncePerTick. Give each a new key. ` +
+        `If they must not overlap, ${addLowerLock(JOB_WITH_LOCK_PAGE)}`,
     );
   }
 
@@ -62,13 +64,19 @@ function addKeyUser(methods: Map<string, KeyUsers>, { template, options, job }: 
 }
 
 /** Warns about each key that several methods use. `leaders` maps a key to the name of its `@Leader` method. */
-function logSharedKeys(methods: ReadonlyMap<string, KeyUsers>, leaders: ReadonlyMap<string, string>): void {
+function logSharedKeys(
+  methods: ReadonlyMap<string, KeyUsers>,
+  leaders: ReadonlyMap<string, string>,
+  ref: LockServiceRef,
+): void {
   const logger = loggerOf('LockModule');
   for (const [shape, { template, names, waiting }] of methods) {
     if (names.length > 1) {
       logger.warn(
         `${names.join(' and ')} have the same key "${template}" with "once", so when one of them has run, ` +
-          'the others do not. Use different keys, or call all from one method.',
+          'the others do not. If they do the same work, move it to one method. ' +
+          'Otherwise, give each a new key that names its operation. Work that is done can then run once more. ' +
+          `If they must not overlap, ${keepExclusion(ref)}`,
       );
     }
 
@@ -76,10 +84,25 @@ function logSharedKeys(methods: ReadonlyMap<string, KeyUsers>, leaders: Readonly
     if (leader !== undefined && waiting.length > 0) {
       logger.warn(
         `${leader} holds the lock "${template}" while it is the leader, so ${waiting.join(' and ')} cannot run. ` +
-          'Use different keys.',
+          `Give ${waiting.join(' and ')} another key, so that it can run beside the leader's work.`,
       );
     }
   }
+}
+
+/** Returns the advice that keeps methods from overlapping after they have got different keys. */
+function keepExclusion(ref: LockServiceRef): string {
+  // Two decorators would begin two transactions, and concurrent calls would exhaust the connections.
+  const isTransaction = ref.service?.canRetain === false;
+  if (isTransaction) return `take the old key too, in the same transaction: see ${ONCE_KEYS_PAGE}.`;
+  return addLowerLock(ONCE_KEYS_PAGE);
+}
+
+function addLowerLock(page: string): string {
+  return (
+    'add a @DistributedLock with the old key below each. ' +
+    `For the "waitTimeout", "maxHold" and "instance" of both locks, see ${page}.`
+  );
 }
 
 /** Removes the placeholder names, so that templates that can produce the same key compare equal. */

@@ -4,6 +4,7 @@ import { Observable } from 'rxjs';
 import { LockConfigError } from '../../core/errors';
 import { checkNames, defaultsOf, expected } from '../../core/input/checks';
 import { CALL_OPTIONS, oncePeriod, resolveCall, SERVICE_OPTIONS } from '../../core/input/options';
+import { JOB_WITH_LOCK_PAGE, ONCE_KEYS_PAGE } from '../../core/runtime/manual';
 import { LOCKED_BY, checkInstance, getServiceRefKey } from '../container/lock.tokens';
 import { injectRef } from '../container/lock-service-ref';
 import type {
@@ -15,7 +16,7 @@ import type {
   LockedKey,
 } from '../methods/distributed-lock.options';
 import { type LockedMethod, rejectStream } from '../methods/locked-method';
-import { lockMethod } from '../methods/run-locked';
+import { LOCK_INSIDE_GENERATOR, lockMethod } from '../methods/run-locked';
 import { runOnce } from '../methods/skipping';
 import { runJob } from '../jobs/run-job';
 import { checkCalled, methodOf } from './decorated-method';
@@ -46,8 +47,8 @@ const PRIMITIVES: readonly unknown[] = [String, Number, Boolean, Symbol, BigInt,
  * keeps the lock until its interceptors have finished: see `scope`.
  *
  * Works in every class that Nest creates, above or below `@Get`, `@OnEvent` and similar decorators. Put it above
- * decorators that wrap the method, such as `@Transactional`, so that the lock covers them. For a scheduled job, use
- * `@OncePerTick` instead.
+ * decorators that wrap the method, such as `@Transactional`, so that the lock covers them. A scheduled job needs
+ * `@OncePerTick`.
  *
  * A call rejects with the errors of `LockService.run`, with `LockKeyError` if a placeholder has no usable value, and
  * with `LockNotReadyError` if there is no `LockModule`.
@@ -158,9 +159,7 @@ function chooseRunOnce(job: LockedMethod['job'], once: LockedMethod['once']): Lo
 /** Rejects a generator method. @throws LockConfigError */
 function rejectGenerator(method: AnyMethod, where: string): void {
   if (!types.isGeneratorFunction(method)) return;
-  throw new LockConfigError(
-    `${where} is a generator, which would run without the lock. Return a promise or an Observable.`,
-  );
+  throw new LockConfigError(`${where} is a generator, which would run without the lock. ${LOCK_INSIDE_GENERATOR}`);
 }
 
 /** Checks that the return type fits the other options, and that `returns` fits the method. @throws LockConfigError */
@@ -175,11 +174,19 @@ function checkReturns(method: AnyMethod, locked: LockedMethod, returns: Distribu
 function rejectSameKeyTwice(method: AnyMethod, locked: LockedMethod): void {
   const inner = decorated.get(method);
   const isSameLock = inner?.template === locked.template && inner.instance === locked.instance;
-  if (isSameLock && !inner.options.reentrant) {
-    throw new LockConfigError(
-      `${locked.where} has two locks with the same key, and would wait for itself. Remove one.`,
-    );
+  if (!isSameLock || inner.options.reentrant) return;
+
+  const advice = adviceForSameKey([locked, inner]);
+  throw new LockConfigError(`${locked.where} has two locks with the same key, and would wait for itself. ${advice}`);
+}
+
+/** Returns the advice for two locks with one key. A lock that records its runs cannot stand in for the other lock. */
+function adviceForSameKey(locks: readonly LockedMethod[]): string {
+  if (locks.some(({ job }) => job)) return `Give @OncePerTick a key of its own: see ${JOB_WITH_LOCK_PAGE}.`;
+  if (locks.some(({ once }) => once !== undefined)) {
+    return `Give the lock with "once" a key that names the operation: see ${ONCE_KEYS_PAGE}.`;
   }
+  return 'Remove one.';
 }
 
 /** Returns the function that replaces the method, and records its lock. */

@@ -93,7 +93,7 @@ export function startElections(modules: ModulesContainer, ref: LockServiceRef): 
       if (other !== undefined && other !== where) {
         throw new LockConfigError(
           `${other} and ${where} have the same key "${key}" for @Leader, so only one of them would run. ` +
-            'Use different keys, or call both from one method.',
+            'Give each its own key. They can then run on different instances.',
         );
       }
       methodsByKey.set(key, where);

@@ -5,6 +5,7 @@ import { Alarm } from '../../core/runtime/alarm';
 import { callerClock, systemClock } from '../../core/runtime/clock';
 import { RetainedLocks } from '../../core/sections/retained-locks';
 import { runWithRetained } from '../../core/sections/sections';
+import { manualPage } from '../../core/runtime/manual';
 import { loggerOf, warnOnce } from '../container/nest-copies';
 import { hasMetadata } from '../container/nest-metadata';
 import type { LockedMethod } from '../methods/locked-method';
@@ -266,7 +267,8 @@ export class LockedRequest implements RequestProgress, Observer<unknown> {
   }
 }
 
-export const USE_METHOD_SCOPE = "If no interceptor needs the lock, set scope: 'method'.";
+export const USE_METHOD_SCOPE =
+  "If no interceptor commits, and no interceptor or pipe reads or writes the locked data, set scope: 'method'.";
 
 const NOT_RECORDED =
   'has not recorded "once", because the request failed or timed out ' +
@@ -275,12 +277,15 @@ const NOT_RECORDED =
 const SLOW_RELEASE =
   'was kept for slow interceptors while a waiting request failed. ' +
   'If waiting requests hold all connections of a pool that those interceptors need, they deadlock. ' +
-  `Set scope: 'request', so that requests wait before they begin a transaction. ${USE_METHOD_SCOPE}`;
+  "Set scope: 'request', so that requests wait before they begin a transaction: " +
+  `see ${manualPage('guide/handlers.md#scope')}. ${USE_METHOD_SCOPE}`;
 
 const RELEASED_FOR_CALL =
   'was released before its interceptors had finished, so it did not protect their commit: ' +
   'an interceptor or pipe needs the same key for acquire(), for "minHold", or in a stronger mode. ' +
-  `Use run() there, which borrows the lock. ${USE_METHOD_SCOPE}`;
+  'There, use run() without "minHold", which borrows the lock. ' +
+  "If that call needs a stronger mode, give the handler's lock that mode. " +
+  USE_METHOD_SCOPE;
 
 const CANCELLED =
   'did not handle a message, because its sender disconnected, which cancels an Observable. ' +

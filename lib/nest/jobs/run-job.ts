@@ -150,8 +150,10 @@ async function runManually(call: MethodCall, isTest: boolean): Promise<unknown> 
 }
 
 function warnOfSkip({ method, key }: MethodCall, reason: string): void {
+  const module = method.instance === undefined ? '' : ` on the LockService of the module "${method.instance}"`;
   loggerOf('DistributedLock').warn(
     `A direct call of ${method.where} was skipped, because ${reason}. To run the job manually, ` +
-      `move its work to another method, and call that method with locks.run(${JSON.stringify(key)}, …).`,
+      'move its work and any @DistributedLock to another method, ' +
+      `and call that method with locks.run(${JSON.stringify(key)}, …)${module}.`,
   );
 }

@@ -1,6 +1,7 @@
 import { show, warnOfMistake } from '../../core/input/checks';
 import { LockConfigError, LockKeyError } from '../../core/errors';
 import { type LockKey, failedInterpolationIn } from '../../core/input/key';
+import { manualPage } from '../../core/runtime/manual';
 import { declaredParametersOf, type Parameter, parametersOf } from './parameter-names';
 import { findForeignPlaceholder } from './foreign-placeholders';
 import { RequestContext } from '../requests/request-context';
@@ -66,11 +67,15 @@ export function compileRequestKey(key: unknown, where: string): KeyOf {
     throw new LockConfigError(
       `Expected the lock key of ${where} to be a string without arguments of the method, ` +
         `since scope: 'request' acquires the lock before the pipes, got ${show(template)}. ` +
-        "Read the request instead, as in 'stock:{req.params.id}'.",
+        `Read the request instead, as in 'stock:{req.params.id}'. ${REJECT_OTHER_SPELLINGS}`,
     );
   });
   return () => templates.map((template) => template([]));
 }
+
+const REJECT_OTHER_SPELLINGS =
+  'Pipes do not convert that value, so "7" and "07" are different keys. Reject all spellings of an id but one: ' +
+  `see ${manualPage('guide/keys.md#normalise-keys')}.`;
 
 /** Matches the start of any placeholder other than `{req…}`. */
 const ARGUMENT_PLACEHOLDER = /\{(?!\s*req\s*[.?[}])/;
@@ -163,7 +168,9 @@ const REQUEST_NAMES = /^(request|user|params|query|body|headers|session)$/;
 function unknownRoot(root: string, parameters: readonly Parameter[] | undefined): string {
   if (REQUEST_NAMES.test(root)) {
     const path = root === 'request' ? '…' : `${root}.…`;
-    return `uses "${root}". For the current request, write {req.${path}}.`;
+    const advice = `uses "${root}". For the current request, write {req.${path}}.`;
+    const mayHaveClientId = ['request', 'params', 'query', 'body'].includes(root);
+    return mayHaveClientId ? `${advice} ${REJECT_OTHER_SPELLINGS}` : advice;
   }
 
   const byPosition = 'use its position instead: {0}, or {0.customer.id} for a property.';

@@ -1,7 +1,9 @@
 import { forgetCommand } from '../../core/input/command-advice';
 import { inAllCopies } from '../../core/runtime/copies';
+import { manualPage } from '../../core/runtime/manual';
 import type { Locks } from '../container/lock-service-ref';
 import { isDebugEnabled, loggerOf } from '../container/nest-copies';
+import type { LockedMethod } from './locked-method';
 
 /** The maximum number of keys in `loggedKeys` for each service. */
 const MAX_LOGGED_KEYS = 10_000;
@@ -39,7 +41,7 @@ export function logSkippedBecause(where: string, reason: string): void {
  * Logs that `once` skipped a call. The first skip of each key may be unexpected, so it uses the level `log`; later
  * skips use `debug`.
  */
-export function logAlreadyDone(where: string, key: string, locks: Locks): void {
+export function logAlreadyDone({ where, instance }: LockedMethod, key: string, locks: Locks): void {
   const wasLogged = checkAndMarkLogged(key, locks);
   if (wasLogged && !isDebugEnabled()) return;
 
@@ -50,7 +52,12 @@ export function logAlreadyDone(where: string, key: string, locks: Locks): void {
     logger.debug(text);
   } else {
     const command = forgetCommand(key, { prefix: prefixes.get(locks) });
-    logger.log(`${text} To do it again, first call locks.forget(${shown}), or run: ${command}`);
+    const module = instance === undefined ? '' : ` on the LockService of the module "${instance}"`;
+    logger.log(
+      `${text} To do it again, first call locks.forget(${shown})${module}. ` +
+        `Or give the CLI the application's store and table (see ${manualPage('guide/command.md')}), ` +
+        `and run: ${command}`,
+    );
   }
 }
 

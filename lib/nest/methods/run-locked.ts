@@ -7,6 +7,7 @@ import type { Lock } from '../../core/lock';
 import { systemClock } from '../../core/runtime/clock';
 import { nameInTraces, OUTERMOST } from '../../core/sections/awaiting';
 import { isInSection, runOutsideSection } from '../../core/sections/sections';
+import { manualPage } from '../../core/runtime/manual';
 import type { AnyMethod } from '../keys/method-key';
 import { RequestContext } from '../requests/request-context';
 import { isCalledByNest } from './called-by-nest';
@@ -80,17 +81,22 @@ function runPromise(locked: LockedMethod, self: unknown, args: unknown[], call: 
 function rejectUndeclaredStream(returned: unknown, where: string): void {
   if (!isObservable(returned)) return;
   throw new LockConfigError(
-    `${where} returned an Observable that it does not declare. Declare Observable as its return type ` +
-      '(without "import type", which hides it at run time), or pass { returns: \'observable\' }.',
+    `${where} returned an Observable that it does not declare. If it wraps a promise, return ` +
+      'that promise instead, because unsubscribing would release the lock while that work continues. Otherwise, ' +
+      'declare Observable as the return type (without "import type", which hides it at run time), ' +
+      "or pass { returns: 'observable' }.",
   );
 }
+
+/** The advice for a generator. As an Observable, a generator would lose its lock in the middle of a step. */
+export const LOCK_INSIDE_GENERATOR =
+  'Acquire the lock inside the generator instead: ' + `see ${manualPage('guide/streaming.md#generators')}.`;
 
 /** Rejects a generator as the result of a method. @throws LockConfigError */
 function rejectGeneratorResult(result: unknown, where: string): void {
   if (!types.isGeneratorObject(result)) return;
   throw new LockConfigError(
-    `${where} returned a generator, which would run without the lock. Return a promise of a value, or an ` +
-      'Observable.',
+    `${where} returned a generator, which would run without the lock. ${LOCK_INSIDE_GENERATOR}`,
   );
 }
 

@@ -8,7 +8,7 @@ import { logAlreadyDone, logSkipped, logSkippedBecause } from './log-skipped';
 /** Runs one call of a method with `once`, unless it was done before. @throws the errors of `LockService.once` */
 export async function runOnce({ method, locks, key, body, options }: MethodCall): Promise<unknown> {
   const { ran, result } = await locks.once!(key as string, body, { ...options, remember: method.once! });
-  if (!ran) logAlreadyDone(method.where, String(key), locks);
+  if (!ran) logAlreadyDone(method, String(key), locks);
   return result;
 }
 

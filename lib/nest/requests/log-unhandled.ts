@@ -1,5 +1,6 @@
 import type { ArgumentsHost, ExecutionContext } from '@nestjs/common';
 import { LockError, LockShutdownError, LockUnavailableError } from '../../core/errors';
+import { manualPage } from '../../core/runtime/manual';
 import { loggerOf, warnOnce } from '../container/nest-copies';
 import { metadataOf } from '../container/nest-metadata';
 import { logOutage } from './log-outage';
@@ -55,8 +56,7 @@ function mayBeEvent(type: string, handler: object | undefined): boolean {
 }
 
 const REMEDY =
-  ' The message is lost unless it is delivered again. ' +
-  'To retry it, lock in a service that the handler calls, catch the error, and requeue the message.';
+  ' The message is lost unless it is delivered again. ' + `To retry it, see ${manualPage('guide/messages.md')}.`;
 
 /**
  * Warns once per handler that a RabbitMQ message may never be acknowledged.
@@ -70,6 +70,7 @@ export function warnIfUnacknowledged(execution: ExecutionContext): void {
     execution.getHandler(),
     `${execution.getClass().name}.${execution.getHandler().name} could not acknowledge a RabbitMQ message, ` +
       'because of a lock or "once". With noAck: false, the consumer stops after "prefetchCount" such messages. ' +
-      'Lock in a service that the handler calls, and call ack() or nack() in the handler, also after an error.',
+      'Lock in a service that the handler calls, and call ack() or nack() in the handler, also after an error. ' +
+      "Begin and commit any transaction inside the service's locked method, not in an interceptor.",
   );
 }

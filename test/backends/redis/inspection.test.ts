@@ -165,7 +165,7 @@ describe('a foreign value in a key of a lock', () => {
           refused++;
           const { reason } = settled[1] as PromiseRejectedResult;
           expect(reason).toBeInstanceOf(LockUnavailableError);
-          expect((reason as Error).message).toMatch(/WRONGTYPE.*delete it, or choose another "prefix"/);
+          expect((reason as Error).message).toMatch(/WRONGTYPE.*give them another "prefix"/);
         }
         for (const each of settled) if (each.status === 'fulfilled') await each.value.release();
       }

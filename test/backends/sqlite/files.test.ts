@@ -74,7 +74,7 @@ describe('a path that cannot be the file of locks', () => {
 });
 
 describe('a damaged file', () => {
-  const CURE = 'It is damaged. End all processes that use it, and delete it';
+  const CURE = 'It is damaged. End all processes that use it, and move it away';
 
   it('is refused at boot if its beginning is damaged', async () => {
     const file = newFile();

@@ -79,7 +79,8 @@ export function without(names: RegExp, options: object = {}): object {
 export function unsupportedDriver(driver: string, setting: string): LockConfigError {
   return new LockConfigError(
     `nestlock cannot read ${setting} from this version of ${driver}, so it cannot tell where to store locks. ` +
-      'Pass a URL or addresses to redisBackend() instead of the client, or update nestlock.',
+      'Update nestlock, or pass a URL or addresses to redisBackend() instead of the client, ' +
+      'with the same database and "keyPrefix".',
   );
 }
 

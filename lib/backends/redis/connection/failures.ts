@@ -1,5 +1,6 @@
 import { isFake } from '../../../core/runtime/clock';
 import { LockUnavailableError } from '../../../core/errors';
+import { manualPage } from '../../../core/runtime/manual';
 import { type Advice, adviceText } from '../../kit/advice';
 import { adviceForTls, capitalized, messageOf, timeoutDetails, unavailable as describe } from '../../kit/unavailable';
 import { type RedisClient, statusOf } from './client';
@@ -28,7 +29,12 @@ type Reaction = 'refuse' | 'fail' | 'retry';
  * can cause the error.
  */
 const KNOWN_ERRORS: readonly (readonly [text: RegExp, reaction: Reaction, advice: Advice])[] = [
-  [/\bWRONGTYPE/, 'fail', 'a key of this lock contains other data: delete it, or choose another "prefix"'],
+  [
+    /\bWRONGTYPE/,
+    'fail',
+    'another program stores its data under a key of this lock: stop all instances, and give them another "prefix". ' +
+      'The records of "once" do not move',
+  ],
   [/\bREADONLY/, 'retry', 'this is a replica: connect to the primary, or through Sentinel'],
   [
     /Cluster redirections|\b(ASK|TRYAGAIN)\b/,
@@ -57,7 +63,8 @@ const KNOWN_ERRORS: readonly (readonly [text: RegExp, reaction: Reaction, advice
   [
     /\bNOPERM|user executing the script can't|ACL failure in script/i,
     'fail',
-    'allow this user to run EVALSHA, EVAL and the commands in the script, and to access the keys (ACL SETUSER)',
+    'allow this user to run EVALSHA, EVAL and the commands in the script, and to access the keys: ' +
+      `see ${manualPage('backends/redis.md#acl-permissions')}`,
   ],
   [/\bMISCONF/, 'retry', 'Redis cannot write to its disk: check its log'],
   [/\bOOM/, 'retry', 'Redis is out of memory: raise "maxmemory"'],
@@ -80,7 +87,12 @@ const KNOWN_ERRORS: readonly (readonly [text: RegExp, reaction: Reaction, advice
   [/cluster support disabled/i, 'refuse', 'for a single server, use redisBackend({ url }) instead of { cluster }'],
   [/DB index/i, 'refuse', 'choose a database that exists'],
   [/\bECONNRESET/, 'retry', 'if the server requires TLS, connect with "rediss://"'],
-  [/\bNOREPLICAS/, 'retry', 'too few replicas are connected: add some, or lower "min-replicas-to-write"'],
+  [
+    /\bNOREPLICAS/,
+    'retry',
+    'too few replicas are connected for "min-replicas-to-write", and a replica may have replaced this primary: ' +
+      'restore the replicas, or connect to the new primary',
+  ],
   [/max number of clients/i, 'retry', 'Redis accepts no further connection: raise "maxclients"'],
   [UNKNOWN_COMMAND, 'fail', 'nestlock needs Redis 6.2 or newer, with Lua scripts'],
 ];

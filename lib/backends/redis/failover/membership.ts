@@ -4,6 +4,7 @@ import { sleepUnref, systemClock } from '../../../core/runtime/clock';
 import { LockUnavailableError } from '../../../core/errors';
 import { emitWarning } from '../../../core/input/checks';
 import { atExit } from '../../../core/shutdown/process-exit';
+import { manualPage } from '../../../core/runtime/manual';
 import { messageOf } from '../../kit/unavailable';
 import { type OwnRedisClient, statusOf } from '../connection/client';
 import { isRefusal, isTemporary } from '../connection/failures';
@@ -171,7 +172,9 @@ export class Membership implements FailoverGate {
       'GRACE',
       `The lock ${JSON.stringify(key)} has a "ttl" of ${ttl} ms, but "grace" is ${this.settings.grace} ms: ` +
         'after a failover, another process may get the lock of a process that was paused for longer. ' +
-        'Set "grace" to the longest "ttl".',
+        'Lower the "ttl" (not a "minHold") if the lock can then still outlast a failover. Otherwise, raise "grace" ' +
+        'to the longest "ttl". After a data loss, all new locks wait for that long: ' +
+        `see ${manualPage('backends/redis.md#the-cost-of-grace')}.`,
     );
   }
 
@@ -361,7 +364,8 @@ export class Membership implements FailoverGate {
   #giveUp(reason: string): void {
     this.#report(
       `"grace" has no effect, so a failover can give a held lock to another process: ${reason}. ` +
-        `Let the user run INFO and WAIT, and access the keys "${KEYS[0]!.replace('server', '*')}".`,
+        `Let the user run INFO and WAIT, and access the keys "${KEYS[0]!.replace('server', '*')}", ` +
+        'preceded by your "keyPrefix" if you set one.',
     );
 
     this.#round = undefined;

@@ -1,10 +1,9 @@
 import { warnOfExtraArguments } from '../../../core/input/checks';
 import { LockConfigError } from '../../../core/errors';
-import { adviceText } from '../../kit/advice';
 import { definitionOf } from '../database/columns';
 import type { Connection, Database, Result } from '../database/database';
 import type { TableStatements } from '../database/dialect';
-import { literal, PURGE_ROW, TABLE_EXAMPLE } from '../database/names';
+import { literal, PURGE_ROW, tableExample } from '../database/names';
 import { tableName } from '../database/options';
 import { sql } from '../database/sql-template';
 import type { RowRange } from '../database/batches';
@@ -68,7 +67,7 @@ export class MysqlTables implements TableStatements {
     if (this.names.schema === undefined) {
       const [result] = await database.query('SELECT DATABASE() AS name');
       const { name } = result!.rows[0]!;
-      if (name === null) throw new LockConfigError(NO_DATABASE + adviceText(TABLE_EXAMPLE));
+      if (name === null) throw new LockConfigError(NO_DATABASE + tableExample('database', this.names.name));
       this.names.locate(textOf(name));
     }
 
@@ -204,7 +203,9 @@ export function within({ from, to }: RowRange): string {
   return `\`key\` >= ${literal(from)} AND \`key\` < ${literal(to)}`;
 }
 
-const NO_DATABASE = 'The connection to MySQL selects no database for the lock table. Set one in the URL or with ';
+const NO_DATABASE =
+  'The connection to MySQL selects no database for the lock table. ' +
+  "Name the application's database in the URL, or with ";
 
 function keysOf({ rows }: Result): string {
   return rows.map(({ key }) => literal(textOf(key))).join(', ');

@@ -1,10 +1,10 @@
 import { warnOfExtraArguments } from '../../../core/input/checks';
 import { LockConfigError } from '../../../core/errors';
-import { adviceText } from '../../kit/advice';
+import { manualPage } from '../../../core/runtime/manual';
 import { definitionOf } from '../database/columns';
 import type { Database } from '../database/database';
 import type { TableStatements } from '../database/dialect';
-import { literal, PURGE_ROW, TABLE_EXAMPLE } from '../database/names';
+import { literal, PURGE_ROW, tableExample } from '../database/names';
 import type { RowRange } from '../database/batches';
 import { tableName } from '../database/options';
 import { sql } from '../database/sql-template';
@@ -267,10 +267,11 @@ export class PostgresTables implements TableStatements {
     if (tables.length < 2) return undefined;
 
     const used = table.replaceAll('"', '');
-    const other = tables.find((each) => each !== used)!;
+    const other = tables.find((each) => each.replaceAll('"', '') !== used)!;
     return (
       'There are two lock tables, and processes that use different ones do not exclude each other. ' +
-      `This process uses ${used}. Restart the processes that use ${other}, then run: DROP TABLE ${other}`
+      `This process uses ${used}, not ${other}. Unless those processes are unrelated applications, merge the tables: ` +
+      `see ${manualPage('sql.md#merge-two-lock-tables')}.`
     );
   }
 
@@ -336,9 +337,9 @@ export class PostgresTables implements TableStatements {
 
     const ofSession = results[0]!.rows[0]!['schema'];
     const found = results[2]!.rows[0]!['schema'];
-    if (found === null) throw new LockConfigError(NO_SCHEMA + adviceText(TABLE_EXAMPLE));
+    if (found === null) throw new LockConfigError(NO_SCHEMA + tableExample('schema', name));
     if (found !== ofSession && this.hasListeners()) {
-      throw new LockConfigError(UNCLEAR_SCHEMA + adviceText(TABLE_EXAMPLE));
+      throw new LockConfigError(UNCLEAR_SCHEMA + tableExample('schema', name));
     }
     return textOf(found);
   }
@@ -355,8 +356,9 @@ const REPAIR_ADVICE =
 
 const NO_SCHEMA =
   'No schema in the search path of this PostgreSQL user exists, and several others have a lock table. ' +
-  'Name one of them: ';
+  'Name the one that your other instances use: ';
 
 const UNCLEAR_SCHEMA =
   'The schema of the lock table is ambiguous: ' +
-  'behind a pooler, the search path of the session differs from that of the user. Set the schema: ';
+  'behind a pooler, the search path of the session differs from that of the user. ' +
+  'Name the schema that your other instances use: ';

@@ -132,7 +132,7 @@ test('a lock that lasts longer than "grace" causes one warning', async () => {
   await locks.run('long', () => undefined);
   await locks.run('long', () => undefined);
   expect(emitWarning.mock.calls).toEqual([
-    [expect.stringMatching(/"ttl" of 30000 ms.*Set "grace" to/), expect.anything()],
+    [expect.stringMatching(/"ttl" of 30000 ms.*raise "grace" to/), expect.anything()],
   ]);
   emitWarning.mockRestore();
   await locks.close();

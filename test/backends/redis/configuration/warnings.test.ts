@@ -29,7 +29,7 @@ describe('maxmemory-policy', () => {
   test.each(['allkeys-lru', 'allkeys-random', 'volatile-lru', 'volatile-ttl'])('%s: the boot warns', async (policy) => {
     await primary.command('config', 'set', 'maxmemory-policy', policy);
     expect(await bootWith(primary.url)).toEqual([
-      `Redis may evict locks when its memory is full: "maxmemory-policy" is ${policy}. Set it to noeviction.`,
+      expect.stringContaining(`Redis may evict locks when its memory is full: "maxmemory-policy" is ${policy}.`),
     ]);
   });
 
@@ -111,7 +111,7 @@ describe.each(['ioredis', 'node-redis'])('required replicas, with %s', (driver) 
   test('more than there are: the boot warns, and locks are unavailable', async () => {
     const [warning, ...others] = await bootWith({ url: primary.url, replicas: { atLeast: 3, timeout: 300 } });
     expect(others).toEqual([]);
-    expect(warning).toMatch(/^Expected at least 3 connected replicas, got 2: .* or lower /);
+    expect(warning).toMatch(/^Expected at least 3 connected replicas, got 2: .* Restore or add replicas/);
     const promise = serviceWith(3, 300).acquire('k');
     await expect(promise).rejects.toThrow(LockUnavailableError);
     await expect(promise).rejects.toThrow('replicas confirmed the lock within 300 ms');

@@ -101,7 +101,7 @@ describe.each([POSTGRES, MARIADB])('$name', (kind: DatabaseKind) => {
     if (kind === MARIADB) return;
     await server.query('GRANT INSERT, UPDATE, DELETE ON readable TO guest');
     const refusal = await refusalOf({ url, table: 'readable', strategy: 'transaction' });
-    expect(refusal.message).toMatch('from the sequence "readable_fence". GRANT USAGE, SELECT, UPDATE on it');
+    expect(refusal.message).toMatch('from the sequence public."readable_fence". GRANT USAGE, SELECT, UPDATE on it');
     await server.query('GRANT USAGE, UPDATE ON readable_fence TO guest');
     const service = serviceOn({ url, table: 'readable', strategy: 'transaction' });
     await service.open();

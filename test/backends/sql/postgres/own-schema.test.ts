@@ -124,11 +124,6 @@ describe('the place of the lock table in PostgreSQL', () => {
     await on().query(postgresTable('nestlock.nestlock'), postgresTable('public.nestlock'));
     const warn = jest.fn<void, [string]>();
     await on().service({ table }, { warn });
-    expect(warn.mock.calls).toEqual([[expect.stringContaining(`This process uses ${used}.`)]]);
-    const [cure] = /DROP TABLE .*/.exec(warn.mock.calls[0]![0])!;
-    expect(cure).toBe(`DROP TABLE ${other}`);
-    await on().query(cure);
-    await on().service({ table }, { warn });
-    expect(warn).toHaveBeenCalledTimes(1);
+    expect(warn.mock.calls).toEqual([[expect.stringContaining(`This process uses ${used}, not ${other}.`)]]);
   });
 });

@@ -85,8 +85,6 @@ test('a waiter rejects and leaves the queue when it finds an unknown node', asyn
 test('a shared lock with curator: "mutex" is refused before a node is created', async () => {
   const path = newPath();
   const claim = interop.sides('mutex').nestlock.acquire('read', path);
-  await expect(claim).rejects.toThrow(
-    "LockConfigError: Locks with { curator: 'mutex' } are exclusive. For shared locks",
-  );
+  await expect(claim).rejects.toThrow("LockConfigError: Locks with { curator: 'mutex' } are exclusive. Shared locks");
   await expect(inspector.children(path)).rejects.toThrow('no node');
 });

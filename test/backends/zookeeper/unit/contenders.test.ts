@@ -39,7 +39,7 @@ describe('names of nodes', () => {
   });
 
   test.each([Infinity, 3])("do not exist for shared claims with curator: 'mutex' (%p permits)", (permits) => {
-    expect(() => tagOf(mutex, { mode: 'shared', permits })).toThrow("For shared locks and permits, use { curator: 're");
+    expect(() => tagOf(mutex, { mode: 'shared', permits })).toThrow("Shared locks and permits need { curator: 're");
   });
 });
 

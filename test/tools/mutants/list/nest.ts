@@ -172,7 +172,7 @@ export const nest: readonly Mutant[] = [
   {
     name: 'bare-cron-lock-is-silent',
     breaks: 'A scheduled method with a bare lock causes a warning.',
-    file: 'nest/checks/check-jobs.ts',
+    file: 'nest/checks/job-advice.ts',
     from: '!isRepeated(method) ||',
     to: 'true ||',
     suspects: ['nest/jobs.test.ts'],

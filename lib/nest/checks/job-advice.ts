@@ -1,0 +1,135 @@
+// The startup warnings for a scheduled method that has `@DistributedLock`, but no `@OncePerTick`.
+import { inspect } from 'node:util';
+import { defaultsOf } from '../../core/input/checks';
+import { resolveCall, SERVICE_OPTIONS } from '../../core/input/options';
+import { jobsOf } from '../../core/jobs/jobs';
+import { JOB_WITH_LOCK_PAGE } from '../../core/runtime/manual';
+import type { LockServiceRef } from '../container/lock-service-ref';
+import { scheduleOf } from '../jobs/schedule';
+import { isRepeated } from '../methods/called-by-nest';
+import type { LockedMethod } from '../methods/locked-method';
+import type { MethodLocks } from '../methods/method-locks';
+
+const SEE_MANUAL = `See ${JOB_WITH_LOCK_PAGE}.`;
+
+const NEW_KEY = "For newKey, write a function that returns a key other than the lock's key.";
+
+const NEEDS_LEASES =
+  '@OncePerTick needs a module with leases in a shared store. ' +
+  'If the default module is not one, register one, and pass its "instance".';
+
+/** Returns a warning if a scheduled method with `@DistributedLock` would not run once per tick. */
+export function adviceForJob({ method, locks }: MethodLocks, ref: LockServiceRef): string | undefined {
+  if (!isRepeated(method) || locks.some(({ job }) => job)) return undefined;
+
+  const locked = locks.find(({ hasBusyPolicy }) => hasBusyPolicy) ?? locks[0]!;
+  const found = problemOf(locked, method);
+  if (!found) return undefined;
+
+  const [problem, otherwise] = found;
+  const sentences = [addOncePerTick(locked, ref), removeSkipOptions(locked), otherwise, SEE_MANUAL];
+  return `is scheduled, and ${problem}. ${sentences.filter(Boolean).join(' ')}`;
+}
+
+/** Returns the advice for a scheduled method whose backend does not support `minHold`. */
+export function adviceForMinHold(locked: LockedMethod, ref: LockServiceRef): string {
+  return `${addOncePerTick(locked, ref)} Remove "minHold" and any "onBusy" from @DistributedLock. ${SEE_MANUAL}`;
+}
+
+/**
+ * Returns the advice to add `@OncePerTick`, with the line to write. The job gets its own key, and keeps its lock. Other
+ * code may use the lock's key too, and `@OncePerTick` would skip each tick at which that code holds it.
+ */
+function addOncePerTick(locked: LockedMethod, ref: LockServiceRef): string {
+  const { template, hasFilledKeys, where, instance } = locked;
+  const key = hasFilledKeys ? literalOf(`${template}:${where}`) : 'newKey';
+
+  // A job would occupy two connections for transactions, so a few jobs at one tick could exhaust them.
+  const isTransaction = ref.instance === instance && ref.service?.canRetain === false;
+  const options = jobOptionsOf(locked, ref);
+  if (instance !== undefined && !isTransaction) options['instance'] = instance;
+
+  const args = Object.keys(options).length > 0 ? `${key}, ${literalOf(options)}` : key;
+  const sentences = [`To run it once per tick, add @OncePerTick(${args}) above @DistributedLock.`];
+  if (!hasFilledKeys) sentences.push(NEW_KEY);
+  if (isTransaction) sentences.push(NEEDS_LEASES);
+  return sentences.join(' ');
+}
+
+/** Returns the options that `@OncePerTick` needs, so that the job keeps the limits of its lock. */
+function jobOptionsOf({ once, options }: LockedMethod, ref: LockServiceRef): Record<string, unknown> {
+  const jobOptions: Record<string, unknown> = {};
+  if (once !== undefined && options.waitTimeout) jobOptions['takeover'] = true;
+  if (options.ttl !== undefined) jobOptions['ttl'] = options.ttl;
+
+  const settings = jobsOf.get(ref.service!)?.settings ?? defaultsOf(SERVICE_OPTIONS);
+  const { maxHold, waitTimeout } = resolveCall('run', options, settings);
+  if (maxHold === Infinity) return jobOptions;
+
+  // The job's `maxHold` includes the wait for the lock. Without `onBusy`, that lock has the module's `waitTimeout`.
+  const finiteWaits = [waitTimeout, settings.waitTimeout].filter(Number.isFinite);
+  const longestWait = Math.max(0, ...finiteWaits);
+  jobOptions['maxHold'] = `${Math.ceil((maxHold + longestWait) / 1_000)}s`;
+  return jobOptions;
+}
+
+/**
+ * Returns the advice to remove the options with which the lock skips a run. Old instances ignore the job's new key, so
+ * during the deployment only these options keep a tick from running twice.
+ */
+function removeSkipOptions({ once, options, onBusy }: LockedMethod): string | undefined {
+  const names: string[] = [];
+  if (options.minHold) names.push('"minHold"');
+  if (once !== undefined) names.push('"once"');
+  if (onBusy !== 'throw') names.push('"onBusy"');
+  if (names.length === 0) return undefined;
+
+  return `In the deployment after that, remove ${names.join(' and ')} from @DistributedLock, or it can skip ticks.`;
+}
+
+function literalOf(value: unknown): string {
+  return inspect(value, { breakLength: Infinity, compact: true, colors: false });
+}
+
+/** Returns what goes wrong, and how to keep that behaviour without a warning. */
+function problemOf(locked: LockedMethod, method: object): readonly [string, string?] | undefined {
+  const { once, options, hasBusyPolicy, hasFilledKeys, isQuiet, where } = locked;
+  if (!hasBusyPolicy) {
+    return [
+      'every instance waits for its lock and then runs it',
+      'Alternatively, if every instance should run it, set "waitTimeout".',
+    ];
+  }
+
+  const defaults = { ...defaultsOf(SERVICE_OPTIONS), waitTimeout: 0 }; // only an explicit "waitTimeout" counts
+  const { minHold, waitTimeout, mode } = resolveCall('run', options, defaults);
+  const endsWithRun = once === undefined && options.minHold === undefined;
+  const skipsIfBusy = isQuiet && waitTimeout === 0 && mode === 'exclusive';
+  if (endsWithRun && skipsIfBusy) {
+    return [
+      'a short run is repeated by each instance that fires later',
+      'Alternatively, to prevent only overlaps, set minHold: 0.',
+    ];
+  }
+
+  const onceMs = Number(once); // NaN without `once`, so that `minHold` applies
+  const isOnceLonger = onceMs > minHold;
+  const name = isOnceLonger ? '"once"' : '"minHold"';
+  const ms = isOnceLonger ? onceMs : minHold;
+  if (ms === 0 || !hasFilledKeys) return undefined; // a key function may return another key for each tick
+
+  try {
+    const schedule = scheduleOf(method, where);
+    const gap = schedule.gap();
+    if (ms >= gap) {
+      return [`ticks are dropped, because ${name} (${ms} ms) is not shorter than the ${gap} ms between them`];
+    }
+    if (!schedule.isAligned && ms < 0.9 * gap) {
+      return [`runs more than once per interval, because each instance has its own timer, and ${name} is too short`];
+    }
+    if (waitTimeout > gap) return ['the ticks that fall during a slow run queue up, because of "waitTimeout"'];
+    return undefined;
+  } catch {
+    return undefined; // the schedule cannot be read, as in a bundle
+  }
+}
