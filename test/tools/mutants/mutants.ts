@@ -1,3 +1,4 @@
+import { advice } from './list/advice';
 import { bursts } from './list/bursts';
 import { core } from './list/core';
 import { fleets } from './list/fleets';
@@ -33,6 +34,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...sqliteAndCli,
   ...simulated,
   ...kit,
+  ...advice,
 ];
 
 /**

@@ -1,0 +1,268 @@
+// Follows the messages about keys, nested calls and lazy results.
+import { Controller, Inject, Param, Sse } from '@nestjs/common';
+import type { DistributedLockOptions, Lock, LockModuleOptions } from 'nestlock';
+import { DistributedLock, getLockServiceToken, Leader, LockModule, LockService } from 'nestlock';
+import { redisBackend } from 'nestlock/redis';
+import { once } from 'node:events';
+import * as rxjs from 'rxjs';
+import { example } from '../docs/pages';
+import { run } from '../docs/run';
+import { boot, contended, errorOf, gate, get, log, serve, thrownBy } from '../nest/support';
+import { startRedis } from '../support/servers/redis';
+import { until } from '../support/servers/until';
+import { Counter, evaluate, open, PATIENT, printed, stacked, takeWarning, usePrefix, useServer } from './support';
+
+const redis = useServer(startRedis);
+const prefix = usePrefix();
+
+const backend = () => redisBackend({ url: redis().url, ...PATIENT });
+const lockModule = (options: LockModuleOptions = {}) =>
+  LockModule.forRoot({ backend: backend(), prefix: prefix(), waitTimeout: '5m', ...options });
+
+afterEach(() => jest.restoreAllMocks());
+
+it('methods with "once" that had one key each run once, and lose no update', async () => {
+  const counter = new Counter();
+  async function deploy(decoratorsOf: (operation: string) => unknown[]) {
+    class Orders {
+      @stacked(...decoratorsOf('ship'))
+      ship(_id: string) {
+        return counter.increment();
+      }
+      @stacked(...decoratorsOf('bill'))
+      bill(_id: string) {
+        return counter.increment();
+      }
+    }
+    const app = await boot({ imports: [lockModule()], providers: [Orders] });
+    return app.get(Orders);
+  }
+
+  await deploy(() => [DistributedLock('order:{0}', { once: '7d' })]);
+  const warning = takeWarning();
+  expect(warning).toMatch(/If they do the same work, move it to one method\. Otherwise, give each a new key/);
+  expect(warning).toContain('add a @DistributedLock with the old key below each');
+
+  const sameKeyTwice = deploy(() => [DistributedLock('order:{0}', { once: '7d' }), DistributedLock('order:{0}')]);
+  await expect(sameKeyTwice).rejects.toThrow('Give the lock with "once" a key that names the operation');
+
+  const orders = await deploy((name) => [DistributedLock(`${name}:{0}`, { once: '7d' }), DistributedLock('order:{0}')]);
+  await Promise.all([orders.ship('7'), orders.bill('7'), orders.ship('7'), orders.bill('7')]);
+  expect(counter.value).toBe(2);
+  expect(log.warnings).toEqual([]);
+});
+
+it("a method that had a leader's key runs, and the deployment has one leader", async () => {
+  let leaders = 0;
+  async function deploy(key: string) {
+    class Relay {
+      @Leader('relay')
+      async lead({ signal }: Lock) {
+        leaders++;
+        await once(signal, 'abort');
+      }
+      @DistributedLock(key, { once: '1h' })
+      async report(): Promise<string | undefined> {
+        return 'sent';
+      }
+    }
+    const app = await boot({ imports: [lockModule()], providers: [Relay] });
+    return app.get(Relay);
+  }
+
+  await deploy('relay');
+  expect(takeWarning()).toContain('Give Relay.report another key');
+  await until('a leader', () => leaders === 1);
+
+  const isWaiting = contended(`${prefix()}relay`);
+  const relay = await deploy('report');
+  await isWaiting;
+  expect(await relay.report()).toBe('sent');
+  expect(leaders).toBe(1);
+});
+
+it('two leaders that had one key both run, each on one instance', async () => {
+  const started: string[] = [];
+  function deploy(mailKey: string, priceKey: string) {
+    class Workers {
+      @Leader(mailKey)
+      mails() {
+        started.push('mails');
+      }
+      @Leader(priceKey)
+      prices() {
+        started.push('prices');
+      }
+    }
+    return boot({ imports: [lockModule()], providers: [Workers] });
+  }
+  await expect(deploy('worker', 'worker')).rejects.toThrow('Give each its own key');
+  await until('the leader that has started before the error', () => started.pop());
+
+  await deploy('mails', 'prices');
+  await until('both leaders', () => started.length === 2);
+  const areWaiting = Promise.all(['mails', 'prices'].map((key) => contended(prefix() + key)));
+  await deploy('mails', 'prices');
+  await areWaiting;
+  expect(started.sort()).toEqual(['mails', 'prices']);
+});
+
+describe('a nested call for the same key', () => {
+  const FIVE = [1, 2, 3, 4, 5];
+
+  /** Returns the options that the message prints for the call and for the module. */
+  function optionsIn({ message }: Error): [DistributedLockOptions, LockModuleOptions] {
+    const forCall = printed(message, /(\{ reentrant: \w+ \})/);
+    const forModule = printed(message, /the module option (\w+: '\w+')/);
+    return [evaluate(forCall), evaluate(`{ ${forModule} }`)];
+  }
+
+  it.each([
+    ['LOCK_REENTRY', {}],
+    ['LOCK_TIMEOUT', { waitTimeout: 0 }],
+  ])('loses no update under Promise.all with the options of the error %s', async (code, options) => {
+    const counter = new Counter();
+    async function addAll(callOptions: DistributedLockOptions, moduleOptions: LockModuleOptions = {}) {
+      class Cart {
+        @DistributedLock('cart')
+        async addAll() {
+          await Promise.all(FIVE.map(() => this.add()));
+        }
+        @stacked(DistributedLock('cart', callOptions))
+        add() {
+          return counter.increment();
+        }
+      }
+      const app = await boot({ imports: [lockModule(moduleOptions)], providers: [Cart] });
+      await app.get(Cart).addAll();
+    }
+
+    const error = await errorOf(addAll(options));
+    expect(error.code).toBe(code);
+
+    await addAll(...optionsIn(error));
+    expect(counter.value).toBe(5);
+  });
+
+  it('loses no update under Promise.all with the options that acquire() names', async () => {
+    const before = await open(backend(), { prefix: prefix() });
+    const error = await errorOf(
+      before.run('cart', async () => {
+        await before.acquire('cart');
+      }),
+    );
+    const [callOptions, moduleOptions] = optionsIn(error);
+
+    const counter = new Counter();
+    const locks = await open(backend(), { prefix: prefix(), waitTimeout: '5m', reentry: moduleOptions.reentry });
+    const add = () => locks.run('cart', () => counter.increment(), callOptions);
+    await locks.run('cart', () => Promise.all(FIVE.map(add)));
+    expect(counter.value).toBe(5);
+  });
+});
+
+it('an Observable that run() was given does all its steps under the lock', async () => {
+  const warn = jest.spyOn(process, 'emitWarning').mockImplementation();
+  const locks = await open(backend(), { prefix: prefix() });
+  const counter = new Counter();
+  const step = rxjs.defer(() => counter.increment());
+  const steps = rxjs.concat(step, step);
+
+  await locks.run('steps', () => steps);
+  const name = printed(String(warn.mock.calls[0]![0]), /Return (\w+)\(…\)/);
+
+  await locks.run('steps', () => evaluate(`rxjs.${name}(steps)`, { rxjs, steps }));
+  expect(counter.value).toBe(2);
+});
+
+it('a promise that an Observable had wrapped keeps its lock after the subscriber has left', async () => {
+  const counter = new Counter();
+  class Accounts {
+    @stacked(DistributedLock('account'))
+    wrapped() {
+      return rxjs.defer(() => counter.increment());
+    }
+    @DistributedLock('account')
+    advised() {
+      return counter.increment();
+    }
+  }
+  const app = await boot({ imports: [lockModule()], providers: [Accounts] });
+  const accounts = app.get(Accounts);
+  const { message } = await errorOf(accounts.wrapped() as unknown as Promise<void>);
+  expect(message).toContain('If it wraps a promise, return that promise instead');
+
+  rxjs.from(accounts.advised()).subscribe().unsubscribe();
+  await accounts.advised();
+  expect(counter.value).toBe(2);
+});
+
+it('a generator keeps its lock in the step during which the client disconnects', async () => {
+  const error = thrownBy(() => {
+    class Chat {
+      @stacked(DistributedLock('chat'))
+      async *reply() {}
+    }
+    return Chat;
+  });
+  const page = printed(error.message, /docs\/guide\/(\w+)\.md#generators/);
+  const { ChatService } = await run(example(page, 'async *reply'));
+
+  let saved: string[] = [];
+  const isSaving = gate();
+  const maySave = gate();
+  ChatService.prototype.load = async () => saved;
+  ChatService.prototype.save = async (_id: string, history: string[]) => {
+    isSaving.open();
+    await maySave.passed;
+    saved = history;
+  };
+
+  const disconnected = gate();
+  @Controller()
+  class Chats {
+    constructor(@Inject(ChatService) private readonly chats: { reply(id: string): AsyncIterable<string> }) {}
+
+    @Sse(':id')
+    reply(@Param('id') id: string) {
+      return rxjs.from(this.chats.reply(id)).pipe(rxjs.finalize(disconnected.open));
+    }
+  }
+  const { url } = await serve({ imports: [lockModule()], controllers: [Chats], providers: [ChatService] });
+
+  const first = get(`${url}/7`);
+  await isSaving.passed;
+  first.cut();
+  await disconnected.passed;
+
+  const isWaiting = contended(`${prefix()}chat:7`);
+  const second = get(`${url}/7`);
+  await isWaiting;
+  maySave.open();
+  await second.answer;
+  expect(saved).toEqual(['Hello', 'Hello']);
+});
+
+it('the printed call deletes the record of "once" in a named module, and no other', async () => {
+  let runs = 0;
+  class Imports {
+    @DistributedLock('import', { once: '1d', instance: 'other' })
+    async run() {
+      runs++;
+    }
+  }
+  const named = LockModule.forRoot({ instance: 'other', backend: backend(), prefix: `${prefix()}other:` });
+  const app = await boot({ imports: [lockModule(), named], providers: [Imports] });
+  const neighbour = () => app.get(LockService).once('import', () => undefined, { remember: '1d' });
+  await neighbour();
+  await app.get(Imports).run();
+  await app.get(Imports).run();
+
+  const message = log.messages.find((text) => text.includes('done before'))!;
+  const locks = app.get(getLockServiceToken(printed(message, /of the module "(\w+)"/)));
+  await evaluate(printed(message, /(locks\.forget\(.*?\))/), { locks });
+
+  await app.get(Imports).run();
+  expect(runs).toBe(2);
+  expect(await neighbour()).toMatchObject({ ran: false });
+});
