@@ -88,9 +88,10 @@ function rejectUndeclaredStream(returned: unknown, where: string): void {
   );
 }
 
+const GENERATORS_PAGE = manualPage('guide/streaming.md#generators');
+
 /** The advice for a generator. As an Observable, a generator would lose its lock in the middle of a step. */
-export const LOCK_INSIDE_GENERATOR =
-  'Acquire the lock inside the generator instead: ' + `see ${manualPage('guide/streaming.md#generators')}.`;
+export const LOCK_INSIDE_GENERATOR = `Acquire the lock inside the generator instead: see ${GENERATORS_PAGE}.`;
 
 /** Rejects a generator as the result of a method. @throws LockConfigError */
 function rejectGeneratorResult(result: unknown, where: string): void {

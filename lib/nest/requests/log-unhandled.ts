@@ -55,8 +55,9 @@ function mayBeEvent(type: string, handler: object | undefined): boolean {
   return handler ? isEventHandler(handler) : type === 'rpc';
 }
 
-const REMEDY =
-  ' The message is lost unless it is delivered again. ' + `To retry it, see ${manualPage('guide/messages.md')}.`;
+const MESSAGES_PAGE = manualPage('guide/messages.md');
+
+const REMEDY = ` The message is lost unless it is delivered again. To retry it, see ${MESSAGES_PAGE}.`;
 
 /**
  * Warns once per handler that a RabbitMQ message may never be acknowledged.

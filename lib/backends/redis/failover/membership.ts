@@ -172,9 +172,9 @@ export class Membership implements FailoverGate {
       'GRACE',
       `The lock ${JSON.stringify(key)} has a "ttl" of ${ttl} ms, but "grace" is ${this.settings.grace} ms: ` +
         'after a failover, another process may get the lock of a process that was paused for longer. ' +
-        'Lower the "ttl" (not a "minHold") if the lock can then still outlast a failover. Otherwise, raise "grace" ' +
-        'to the longest "ttl". After a data loss, all new locks wait for that long: ' +
-        `see ${manualPage('backends/redis.md#the-cost-of-grace')}.`,
+        'Lower the "ttl" if the lock can then still outlast a failover. Otherwise, raise "grace" ' +
+        'to the longest "ttl". After a data loss, all new locks wait for that long. ' +
+        `For a "minHold", see ${manualPage('backends/redis.md#the-cost-of-grace')} before you change anything.`,
     );
   }
 
