@@ -11,7 +11,7 @@ import { isRepeated } from '../methods/called-by-nest';
 import { checkJob } from './check-jobs';
 import { adviceForJob, adviceForMinHold } from './job-advice';
 import { LockInterceptor } from '../handlers/lock.interceptor';
-import type { LockServiceRef } from '../container/lock-service-ref';
+import { hasTransactionLocks, type LockServiceRef } from '../container/lock-service-ref';
 import { getLockBackendToken } from '../container/lock.tokens';
 import { outlastingLocks, USE_METHOD_SCOPE } from '../handlers/locked-request';
 import type { LockedMethod } from '../methods/locked-method';
@@ -65,7 +65,7 @@ function isOtherInterceptorOutermost(config: ApplicationConfig, globals: readonl
 /** Rejects a `scope` that the backend cannot provide. @throws LockConfigError */
 function checkScope(outlasting: readonly LockedMethod[], where: string, ref: LockServiceRef): void {
   const scope = outlasting.find((locked) => locked.scope)?.scope;
-  if (scope && ref.service?.canRetain === false) {
+  if (scope && hasTransactionLocks(ref)) {
     throw new LockConfigError(
       `${where} cannot have scope: '${scope}', because its lock is a transaction, which ends with the method. ` +
         'Move the reads and writes of its pipes and interceptors into the method, and remove "scope".',

@@ -4,7 +4,7 @@ import { defaultsOf } from '../../core/input/checks';
 import { resolveCall, SERVICE_OPTIONS } from '../../core/input/options';
 import { jobsOf } from '../../core/jobs/jobs';
 import { JOB_WITH_LOCK_PAGE } from '../../core/runtime/manual';
-import type { LockServiceRef } from '../container/lock-service-ref';
+import { hasTransactionLocks, type LockServiceRef } from '../container/lock-service-ref';
 import { scheduleOf } from '../jobs/schedule';
 import { isRepeated } from '../methods/called-by-nest';
 import type { LockedMethod } from '../methods/locked-method';
@@ -45,7 +45,7 @@ function addOncePerTick(locked: LockedMethod, ref: LockServiceRef): string {
   const key = hasFilledKeys ? literalOf(`${template}:${where}`) : 'newKey';
 
   // A job would occupy two connections for transactions, so a few jobs at one tick could exhaust them.
-  const isTransaction = ref.instance === instance && ref.service?.canRetain === false;
+  const isTransaction = ref.instance === instance && hasTransactionLocks(ref);
   const options = jobOptionsOf(locked, ref);
   if (instance !== undefined && !isTransaction) options['instance'] = instance;
 

@@ -2,7 +2,7 @@ import type { ModulesContainer } from '@nestjs/core';
 import { LockConfigError } from '../../core/errors';
 import { JOB_WITH_LOCK_PAGE, ONCE_KEYS_PAGE } from '../../core/runtime/manual';
 import { leaderMethodsOf } from '../decorators/leader.decorator';
-import type { LockServiceRef } from '../container/lock-service-ref';
+import { hasTransactionLocks, type LockServiceRef } from '../container/lock-service-ref';
 import type { LockedMethod } from '../methods/locked-method';
 import { lockedMethodsOf } from '../methods/method-locks';
 import { loggerOf } from '../container/nest-copies';
@@ -93,8 +93,7 @@ function logSharedKeys(
 /** Returns the advice that keeps methods from overlapping after they have got different keys. */
 function keepExclusion(ref: LockServiceRef): string {
   // Two decorators would begin two transactions, and concurrent calls would exhaust the connections.
-  const isTransaction = ref.service?.canRetain === false;
-  if (isTransaction) return `take the old key too, in the same transaction: see ${ONCE_KEYS_PAGE}.`;
+  if (hasTransactionLocks(ref)) return `take the old key too, in the same transaction: see ${ONCE_KEYS_PAGE}.`;
   return addLowerLock(ONCE_KEYS_PAGE);
 }
 

@@ -53,6 +53,11 @@ const refs = inAllCopies('refs', () => new WeakMap<object, Map<symbol, readonly 
 /** The `LockServiceRef`s in this process whose service is open, oldest first. */
 const open = inAllCopies('open refs', () => new Set<LockServiceRef>());
 
+/** Checks whether the module's locks are transactions. Those of a mocked service are not. */
+export function hasTransactionLocks({ service }: LockServiceRef): boolean {
+  return service?.canRetain === false;
+}
+
 export function openRef(ref: LockServiceRef, service: Locks): void {
   ref.service = service;
   open.add(ref);

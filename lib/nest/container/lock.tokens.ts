@@ -53,6 +53,11 @@ export function importAdvice(instance?: string): string {
   return `import ${call} in the root module`;
 }
 
+/** @internal Returns the words that follow a call on `locks` in a message, if the call needs a named module. */
+export function serviceAdvice(instance?: string): string {
+  return instance === undefined ? '' : ` on the LockService of the module "${instance}"`;
+}
+
 type Token = new () => unknown;
 
 const tokens = inAllCopies('tokens', () => new Map<symbol, Token>());

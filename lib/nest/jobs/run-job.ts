@@ -5,6 +5,7 @@ import { isFirstCall, isOutage, isoTime, isWatched, type JobBody } from '../../c
 import { MAX_TIMER_MS, scheduleNow } from '../../core/runtime/clock';
 import type { MethodCall } from '../methods/locked-method';
 import { logSkipped } from '../methods/log-skipped';
+import { serviceAdvice } from '../container/lock.tokens';
 import { loggerOf, warnOnce } from '../container/nest-copies';
 import { RequestContext } from '../requests/request-context';
 import { type Schedule, scheduleOf } from './schedule';
@@ -150,10 +151,9 @@ async function runManually(call: MethodCall, isTest: boolean): Promise<unknown> 
 }
 
 function warnOfSkip({ method, key }: MethodCall, reason: string): void {
-  const module = method.instance === undefined ? '' : ` on the LockService of the module "${method.instance}"`;
   loggerOf('DistributedLock').warn(
     `A direct call of ${method.where} was skipped, because ${reason}. To run the job manually, ` +
       'move its work and any @DistributedLock to another method, ' +
-      `and call that method with locks.run(${JSON.stringify(key)}, …)${module}.`,
+      `and call that method with locks.run(${JSON.stringify(key)}, …)${serviceAdvice(method.instance)}.`,
   );
 }

@@ -2,6 +2,7 @@ import { forgetCommand } from '../../core/input/command-advice';
 import { inAllCopies } from '../../core/runtime/copies';
 import { manualPage } from '../../core/runtime/manual';
 import type { Locks } from '../container/lock-service-ref';
+import { serviceAdvice } from '../container/lock.tokens';
 import { isDebugEnabled, loggerOf } from '../container/nest-copies';
 import type { LockedMethod } from './locked-method';
 
@@ -52,9 +53,8 @@ export function logAlreadyDone({ where, instance }: LockedMethod, key: string, l
     logger.debug(text);
   } else {
     const command = forgetCommand(key, { prefix: prefixes.get(locks) });
-    const module = instance === undefined ? '' : ` on the LockService of the module "${instance}"`;
     logger.log(
-      `${text} To do it again, first call locks.forget(${shown})${module}. ` +
+      `${text} To do it again, first call locks.forget(${shown})${serviceAdvice(instance)}. ` +
         `Or give the CLI the application's store and table (see ${manualPage('guide/command.md')}), ` +
         `and run: ${command}`,
     );

@@ -46,8 +46,8 @@ export const advice: readonly Mutant[] = [
     name: 'advice-once-takes-two-connections',
     breaks: 'Methods with "once" are not told to nest two transactions.',
     file: 'nest/checks/same-keys.ts',
-    from: 'if (isTransaction) return',
-    to: 'if (false as boolean) return',
+    from: 'if (hasTransactionLocks(ref))',
+    to: 'if (false as boolean)',
     suspects: ['advice/strategies.test.ts'],
   },
   {
