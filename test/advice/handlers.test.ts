@@ -10,17 +10,18 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { Pool } from 'pg';
 import { concatMap, finalize, of } from 'rxjs';
 import { closeLater, contended, errorOf, get, log, piping, serve, thrownBy } from '../nest/support';
+import { LONG_TIMEOUT_OPTIONS } from '../support/processes/backend-choice';
 import { startPostgres } from '../support/servers/postgres';
 import { startRedis } from '../support/servers/redis';
 import { until } from '../support/servers/until';
-import { Counter, evaluate, PATIENT, printed, stacked, takeWarning, usePrefix, useServer } from './support';
+import { Counter, evaluate, printed, stacked, takeWarning, usePrefix, useServer } from './support';
 
 const redis = useServer(startRedis);
 const postgres = useServer(startPostgres);
 const prefix = usePrefix();
 
 function lockModule(options: LockModuleOptions = {}) {
-  const backend = redisBackend({ url: redis().url, ...PATIENT });
+  const backend = redisBackend({ url: redis().url, ...LONG_TIMEOUT_OPTIONS });
   return LockModule.forRoot({ backend, prefix: prefix(), waitTimeout: '5m', ...options });
 }
 
@@ -117,7 +118,7 @@ describe('with globalInterceptor: false, a global interceptor that commits', () 
 
 it('a handler whose lock is a transaction loses no update after its commit has moved into the method', async () => {
   const imports = () => [
-    lockModule({ backend: postgresBackend({ url: postgres().url, strategy: 'transaction', ...PATIENT }) }),
+    lockModule({ backend: postgresBackend({ url: postgres().url, strategy: 'transaction', ...LONG_TIMEOUT_OPTIONS }) }),
   ];
 
   @Controller()

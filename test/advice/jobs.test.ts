@@ -8,10 +8,11 @@ import { redisBackend } from 'nestlock/redis';
 import { example } from '../docs/pages';
 import { run } from '../docs/run';
 import { boot, contended, errorOf, gate, log, thrownBy } from '../nest/support';
+import { LONG_TIMEOUT_OPTIONS } from '../support/processes/backend-choice';
 import { startPostgres } from '../support/servers/postgres';
 import { startRedis } from '../support/servers/redis';
 import { until } from '../support/servers/until';
-import { Counter, evaluate, PATIENT, printed, stacked, takeWarning, usePrefix, useServer } from './support';
+import { Counter, evaluate, printed, stacked, takeWarning, usePrefix, useServer } from './support';
 
 const redis = useServer(startRedis);
 const postgres = useServer(startPostgres);
@@ -33,7 +34,11 @@ beforeEach(() => {
 });
 
 function leases(options: LockModuleOptions & { instance?: string } = {}): DynamicModule {
-  return LockModule.forRoot({ backend: redisBackend({ url: redis().url, ...PATIENT }), prefix: prefix(), ...options });
+  return LockModule.forRoot({
+    backend: redisBackend({ url: redis().url, ...LONG_TIMEOUT_OPTIONS }),
+    prefix: prefix(),
+    ...options,
+  });
 }
 
 /** Boots an instance with a job that has these decorators. */
@@ -134,7 +139,7 @@ describe('the @OncePerTick line of a startup warning', () => {
     'runs beside other code, without a second connection, with the strategy %s: %p',
     async (strategy, options) => {
       const imports = () => {
-        const backend = postgresBackend({ url: postgres().url, strategy, maxConnections: 1, ...PATIENT });
+        const backend = postgresBackend({ url: postgres().url, strategy, maxConnections: 1, ...LONG_TIMEOUT_OPTIONS });
         return [LockModule.forRoot({ instance: 'ledger', backend, prefix: prefix(), waitTimeout: '5m' }), leases()];
       };
       const { last } = await follow('report', { ...options, instance: 'ledger' }, imports());
@@ -214,7 +219,7 @@ it('a job with two locks on one key is not told to remove one', async () => {
 
 it('a job that an optimistic module has refused runs once in another module', async () => {
   const imports = () => {
-    const backend = postgresBackend({ url: postgres().url, strategy: 'optimistic', ...PATIENT });
+    const backend = postgresBackend({ url: postgres().url, strategy: 'optimistic', ...LONG_TIMEOUT_OPTIONS });
     return [LockModule.forRoot({ backend }), leases({ instance: 'jobs' })];
   };
   await expect(deploy([daily, OncePerTick('report')], imports())).rejects.toThrow('Use another module, with leases');

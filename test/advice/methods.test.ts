@@ -8,14 +8,15 @@ import * as rxjs from 'rxjs';
 import { example } from '../docs/pages';
 import { run } from '../docs/run';
 import { boot, contended, errorOf, gate, get, log, serve, thrownBy } from '../nest/support';
+import { LONG_TIMEOUT_OPTIONS } from '../support/processes/backend-choice';
 import { startRedis } from '../support/servers/redis';
 import { until } from '../support/servers/until';
-import { Counter, evaluate, open, PATIENT, printed, stacked, takeWarning, usePrefix, useServer } from './support';
+import { Counter, evaluate, open, printed, stacked, takeWarning, usePrefix, useServer } from './support';
 
 const redis = useServer(startRedis);
 const prefix = usePrefix();
 
-const backend = () => redisBackend({ url: redis().url, ...PATIENT });
+const backend = () => redisBackend({ url: redis().url, ...LONG_TIMEOUT_OPTIONS });
 const lockModule = (options: LockModuleOptions = {}) =>
   LockModule.forRoot({ backend: backend(), prefix: prefix(), waitTimeout: '5m', ...options });
 

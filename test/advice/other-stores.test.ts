@@ -16,10 +16,11 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Command } from '../cli/command';
 import { errorOf, log } from '../nest/support';
+import { LONG_TIMEOUT_OPTIONS } from '../support/processes/backend-choice';
 import { startMongo } from '../support/servers/mongodb';
 import { whereMongoRuns } from '../support/servers/mongodb-program';
 import { startZooKeeper } from '../support/servers/zookeeper';
-import { evaluate, expectExclusion, open, PATIENT, printed, runsOnce, useServer } from './support';
+import { evaluate, expectExclusion, open, printed, runsOnce, useServer } from './support';
 
 const STOP_ALL = 'Stop all instances before you move the locks. The records of "once" stay in the old place.';
 
@@ -33,7 +34,7 @@ describe('SQLite', () => {
   const folder = mkdtempSync(join(tmpdir(), 'nestlock-advice-'));
   afterAll(() => rmSync(folder, { recursive: true }));
 
-  const service = (...path: string[]) => open(sqliteBackend({ file: join(folder, ...path), ...PATIENT }));
+  const service = (...path: string[]) => open(sqliteBackend({ file: join(folder, ...path), ...LONG_TIMEOUT_OPTIONS }));
 
   it('a file that was moved out of the release excludes the next release, and keeps its records', async () => {
     mkdirSync(join(folder, 'releases/1'), { recursive: true });
@@ -92,7 +93,7 @@ whereMongoRuns(describe)('MongoDB', () => {
 describe('ZooKeeper', () => {
   const zookeeper = useServer(startZooKeeper);
   const service = (options: Omit<ZooKeeperBackendOptions, 'connect'>) =>
-    open(zookeeperBackend({ connect: zookeeper().connectString, ...PATIENT, ...options }));
+    open(zookeeperBackend({ connect: zookeeper().connectString, ...LONG_TIMEOUT_OPTIONS, ...options }));
 
   it('an instance that lacks "auth" joins the others instead of choosing another root', async () => {
     const options = { root: '/shop', auth: 'shop:secret' };

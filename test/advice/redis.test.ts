@@ -2,9 +2,10 @@
 import { redisBackend, type RedisBackendOptions } from 'nestlock/redis';
 import { readPage } from '../docs/pages';
 import { errorOf, log } from '../nest/support';
+import { LONG_TIMEOUT_OPTIONS } from '../support/processes/backend-choice';
 import { type RedisOptions, type RedisServer, startRedis } from '../support/servers/redis';
 import { until } from '../support/servers/until';
-import { expectExclusion, open, PATIENT, printed, takeWarning } from './support';
+import { expectExclusion, open, printed, takeWarning } from './support';
 
 const servers: RedisServer[] = [];
 afterAll(() => Promise.all(servers.map((server) => server.stop())));
@@ -20,7 +21,8 @@ async function hasReplica(server: RedisServer): Promise<boolean> {
   return String(await server.command('info', 'replication')).includes('state=online');
 }
 
-const backendOn = (url: string, options: RedisBackendOptions = {}) => redisBackend({ url, ...PATIENT, ...options });
+const backendOn = (url: string, options: RedisBackendOptions = {}) =>
+  redisBackend({ url, ...LONG_TIMEOUT_OPTIONS, ...options });
 
 /** Returns a function that resolves with the first process warning that contains a text. */
 function watchWarnings(): (text: string) => Promise<string> {

@@ -5,15 +5,16 @@ import { postgresBackend, type PostgresBackendOptions, postgresTable, transactio
 import { Command } from '../cli/command';
 import { readPage } from '../docs/pages';
 import { errorOf, log } from '../nest/support';
+import { LONG_TIMEOUT_OPTIONS } from '../support/processes/backend-choice';
 import { startMariaDb } from '../support/servers/mariadb';
 import { startPostgres } from '../support/servers/postgres';
-import { evaluate, expectExclusion, open, PATIENT, printed, runsOnce, takeWarning, useServer } from './support';
+import { evaluate, expectExclusion, open, printed, runsOnce, takeWarning, useServer } from './support';
 
 const postgres = useServer(startPostgres);
 const mariadb = useServer(startMariaDb);
 
 const service = (options: Omit<PostgresBackendOptions, 'pool'> = {}) =>
-  open(postgresBackend({ url: postgres().url, ...PATIENT, ...options }));
+  open(postgresBackend({ url: postgres().url, ...LONG_TIMEOUT_OPTIONS, ...options }));
 
 const urlOf = (user: string): string => Object.assign(new URL(postgres().url), { username: user, password: user }).href;
 
@@ -68,15 +69,15 @@ it('an instance without a schema joins the other instances with the printed opti
 
 it('in MySQL, the printed option shares no table with another application', async () => {
   const url = mariadb().url.replace('/test', '/');
-  const { message } = await errorOf(open(mysqlBackend({ url, ...PATIENT })));
+  const { message } = await errorOf(open(mysqlBackend({ url, ...LONG_TIMEOUT_OPTIONS })));
   expect(message).toContain("Name the application's database");
 
   await mariadb().query('CREATE DATABASE staging');
-  const production = await open(mysqlBackend({ url, ...tableIn(message, 'test'), ...PATIENT }));
-  const staging = await open(mysqlBackend({ url, ...tableIn(message, 'staging'), ...PATIENT }));
+  const production = await open(mysqlBackend({ url, ...tableIn(message, 'test'), ...LONG_TIMEOUT_OPTIONS }));
+  const staging = await open(mysqlBackend({ url, ...tableIn(message, 'staging'), ...LONG_TIMEOUT_OPTIONS }));
   await runsOnce(staging, 'invoices');
   expect(await runsOnce(production, 'invoices')).toBe(true);
-  await expectExclusion(production, await open(mysqlBackend({ url: mariadb().url, ...PATIENT })));
+  await expectExclusion(production, await open(mysqlBackend({ url: mariadb().url, ...LONG_TIMEOUT_OPTIONS })));
 });
 
 it("another name leaves the application's own table as it is", async () => {
@@ -162,7 +163,7 @@ describe('a lock outlasts its ttl in a long statement', () => {
 });
 
 it("the CLI's printed command deletes the record in the store of --url, and no other", async () => {
-  const neighbour = await open(mysqlBackend({ url: mariadb().url, table: 'locks', ...PATIENT }));
+  const neighbour = await open(mysqlBackend({ url: mariadb().url, table: 'locks', ...LONG_TIMEOUT_OPTIONS }));
   await runsOnce(neighbour, 'seed');
   const locks = await service({ table: 'locks' });
   await runsOnce(locks, 'seed');

@@ -7,6 +7,7 @@ import { postgresBackend, transactionOf } from 'nestlock/postgres';
 import { once } from 'node:events';
 import { DataSource } from 'typeorm';
 import { boot, closeLater, errorOf, gate, thrownBy } from '../nest/support';
+import { LONG_TIMEOUT_OPTIONS } from '../support/processes/backend-choice';
 import { startMariaDb } from '../support/servers/mariadb';
 import { startPostgres } from '../support/servers/postgres';
 import {
@@ -14,7 +15,6 @@ import {
   evaluate,
   expectExclusion,
   open,
-  PATIENT,
   printed,
   runsOnce,
   takeWarning,
@@ -29,7 +29,10 @@ const prefix = usePrefix();
 const MOVE_WHOLE_KEY = /so move all code that uses the key: see .*sql-data\.md#change-the-strategy-of-a-key/;
 
 const serviceWith = (strategy: 'lease' | 'transaction' | 'optimistic') =>
-  open(postgresBackend({ url: postgres().url, strategy, ...PATIENT }), { prefix: prefix(), waitTimeout: '5m' });
+  open(postgresBackend({ url: postgres().url, strategy, ...LONG_TIMEOUT_OPTIONS }), {
+    prefix: prefix(),
+    waitTimeout: '5m',
+  });
 
 async function openDataSource(): Promise<DataSource> {
   const source = await new DataSource({ type: 'postgres', url: postgres().url }).initialize();
@@ -129,7 +132,12 @@ it('methods with "once" whose locks are transactions take both keys in one trans
     @DistributedLock('order', { once: '1d' })
     async bill() {}
   }
-  const backend = postgresBackend({ url: postgres().url, strategy: 'transaction', maxConnections: 1, ...PATIENT });
+  const backend = postgresBackend({
+    url: postgres().url,
+    strategy: 'transaction',
+    maxConnections: 1,
+    ...LONG_TIMEOUT_OPTIONS,
+  });
   const imports = [LockModule.forRoot({ backend, prefix: prefix(), waitTimeout: '5m' })];
   const app = await boot({ imports, providers: [Orders] });
   expect(takeWarning()).toContain('take the old key too, in the same transaction');
@@ -162,7 +170,7 @@ it("a leader runs in another module, and the first module's locks still exclude 
 
 it('with READ COMMITTED, a transaction that has read too early loses no update if it reads again', async () => {
   await mariadb().query('CREATE TABLE account AS SELECT 0 AS balance');
-  const locks = await open(mysqlBackend({ url: mariadb().url, strategy: 'transaction', ...PATIENT }));
+  const locks = await open(mysqlBackend({ url: mariadb().url, strategy: 'transaction', ...LONG_TIMEOUT_OPTIONS }));
 
   async function begin(level: string) {
     const tx = await createConnection(mariadb().url);

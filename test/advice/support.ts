@@ -4,9 +4,6 @@ import { randomUUID } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { closeLater, log } from '../nest/support';
 
-/** Keeps a busy machine from failing a request to the store. */
-export const PATIENT = { commandTimeout: '10s' } as const;
-
 /** Loses an update if two calls of `increment` overlap. */
 export class Counter {
   value = 0;

@@ -1,7 +1,5 @@
-import { readdirSync, readFileSync } from 'node:fs';
-import { join } from 'node:path';
 import manifest from '../../package.json';
-import { parsePage, readPage, root } from './pages';
+import { libSources, parsePage, readPage } from './pages';
 
 describe("the README's performance figures", () => {
   const results = readPage('bench/results.md');
@@ -75,9 +73,7 @@ it('the newest release in the changelog is the version of the package', () => {
 });
 
 it('the messages on the troubleshooting page occur in the source', () => {
-  const source = readdirSync(join(root, 'lib'), { recursive: true, encoding: 'utf8' })
-    .filter((name) => name.endsWith('.ts'))
-    .map((name) => readFileSync(join(root, 'lib', name), 'utf8'))
+  const source = libSources()
     .join('\n')
     .replace(/['`] \+\s+['`]/g, ''); // joins strings that span several lines
   const symptoms = readPage('docs/troubleshooting.md').tables.flatMap(({ rows }) => rows.map(([cell]) => cell!));

@@ -1,7 +1,7 @@
-import { existsSync, readdirSync, readFileSync } from 'node:fs';
+import { existsSync } from 'node:fs';
 import { join, posix } from 'node:path';
 import { nonEmpty } from '../support/non-empty';
-import { type Page, allPages, parsePage, readPage, root } from './pages';
+import { type Page, allPages, libSources, parsePage, readPage, root } from './pages';
 
 const pages = [
   ...allPages(),
@@ -42,10 +42,9 @@ it('links to missing files and headings are found', () => {
 });
 
 it('every page that a message names exists, with its heading', () => {
-  const targets = readdirSync(join(root, 'lib'), { recursive: true, encoding: 'utf8' })
-    .filter((name) => name.endsWith('.ts'))
-    .map((name) => readFileSync(join(root, 'lib', name), 'utf8'))
-    .flatMap((source) => [...source.matchAll(/manualPage\('(.+?)'\)/g)].map(([, target]) => target!));
+  const targets = libSources().flatMap((source) =>
+    [...source.matchAll(/manualPage\('(.+?)'\)/g)].map(([, target]) => target!),
+  );
   const index = readPage('docs/README.md');
   expect(nonEmpty(targets, 'a page in a message').filter((target) => !leadsSomewhere(target, index, pages))).toEqual(
     [],

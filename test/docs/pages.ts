@@ -48,6 +48,13 @@ export function allPages(): Page[] {
   return ['README.md', 'CHANGELOG.md', ...docs.sort()].map((path) => readPage(path));
 }
 
+/** Reads the source files of lib/. */
+export function libSources(): string[] {
+  return readdirSync(join(root, 'lib'), { recursive: true, encoding: 'utf8' })
+    .filter((name) => name.endsWith('.ts'))
+    .map((name) => readFileSync(join(root, 'lib', name), 'utf8'));
+}
+
 export function readPage(path: string): Page {
   return parsePage(relative(root, join(root, path)).split(sep).join('/'), readFileSync(join(root, path), 'utf8'));
 }

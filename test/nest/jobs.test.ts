@@ -106,9 +106,10 @@ describe('a scheduled method', () => {
   }
 
   it.each(POSITIONS)('with a bare lock %s causes one warning at boot, with the line to write', async (position) => {
-    const warning = /^Job\.send is scheduled.* add @OncePerTick\('report:Job\.send'.*\) above/;
+    const warning = /^Job\.send is scheduled.* add @OncePerTick\('report:Job\.send'\) above/;
+    const withTtl = /^Job\.send is scheduled.* add @OncePerTick\('report:Job\.send', \{ ttl: '1m' \}\) above/;
     expect(await warningsFor(Cron('0 3 * * *'), {}, position)).toEqual([expect.stringMatching(warning)]);
-    expect(await warningsFor(Interval(60_000), { ttl: '1m' }, position)).toEqual([expect.stringMatching(warning)]);
+    expect(await warningsFor(Interval(60_000), { ttl: '1m' }, position)).toEqual([expect.stringMatching(withTtl)]);
   });
 
   const [DAILY, IRREGULAR, MINUTELY] = [Cron('0 3 * * *'), Cron('0 3,4 * * *'), Interval(60_000)];
@@ -182,7 +183,7 @@ describe('an option that the backend does not support', () => {
 
   it('recommends @OncePerTick only for the scheduled method', async () => {
     const warnings = await warningsFor({ minHold: '5s' }, {});
-    expect(warnings.map((text) => text.includes('add @OncePerTick('))).toEqual([true, false]);
+    expect(warnings.map((text) => /@OncePerTick\('report:\w+\.\w+'\)/.test(text))).toEqual([true, false]);
   });
 
   it('does not include a shared lock on MariaDB', async () => {

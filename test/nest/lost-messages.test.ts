@@ -74,7 +74,9 @@ describe.each(['a microservice', 'a hybrid application'])('in %s', (kind) => {
     async function expectErrors(cause: string): Promise<void> {
       await until(() => log.errors.length >= 3);
       await settle();
-      const line = new RegExp(`^${where} did not handle a message \\(lock "k"\\)\\. .*${cause}.* To retry it, see`);
+      const line = new RegExp(
+        `^${where} did not handle a message \\(lock "k"\\)\\. .*${cause}.* To retry it, see .*/messages\\.md`,
+      );
       expect(log.errors).toEqual(Array(3).fill(expect.stringMatching(line)));
     }
 

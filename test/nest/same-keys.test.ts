@@ -15,9 +15,10 @@ async function warningsOf(...providers: Provider[]): Promise<string[]> {
 }
 
 const shared = (names: string, key: string) => [
-  expect.stringContaining(
-    `${names} have the same key "${key}" with "once", so when one of them has run, the others do not.`,
-  ),
+  `${names} have the same key "${key}" with "once", so when one of them has run, the others do not. ` +
+    'If they do the same work, move it to one method. Otherwise, give each a new key that names its operation. ' +
+    'Work that is done can then run once more. If they must not overlap, add a @DistributedLock with the old key below each. ' +
+    'For the "waitTimeout", "maxHold" and "instance" of both locks, see node_modules/nestlock/docs/guide/once.md#keys-for-once.',
 ];
 
 @Injectable()

@@ -29,7 +29,9 @@ describe('maxmemory-policy', () => {
   test.each(['allkeys-lru', 'allkeys-random', 'volatile-lru', 'volatile-ttl'])('%s: the boot warns', async (policy) => {
     await primary.command('config', 'set', 'maxmemory-policy', policy);
     expect(await bootWith(primary.url)).toEqual([
-      expect.stringContaining(`Redis may evict locks when its memory is full: "maxmemory-policy" is ${policy}.`),
+      `Redis may evict locks when its memory is full: "maxmemory-policy" is ${policy}. If this server holds a cache, ` +
+        'first move the cache to another server, and delete only its keys: FLUSHDB would delete the locks too. ' +
+        'Then set the policy to noeviction. A full server then refuses all writes, including locks.',
     ]);
   });
 

@@ -46,7 +46,7 @@ const ANSWERS: [from: string, text: string, mayRetry: boolean, advice: RegExp][]
     /to its disk/,
   ],
   ['Redis', "OOM command not allowed when used memory > 'maxmemory'.", true, /raise "maxmemory"/],
-  ['Redis', 'NOREPLICAS Not enough good replicas to write.', true, /restore the replicas/],
+  ['Redis', 'NOREPLICAS Not enough good replicas to write.', true, /min-replicas-to-write.*restore the replicas/],
   ['Redis', 'ERR max number of clients reached', true, /maxclients/],
   ['Redis', 'LOADING Redis is loading the dataset in memory', true, /^$/],
   ['Redis', 'BUSY Redis is busy running a script.', true, /^$/],

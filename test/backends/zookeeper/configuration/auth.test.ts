@@ -35,13 +35,15 @@ describe('a root that belongs to a user', () => {
   ])('fails the boot and makes locks unavailable for others, and both errors say what to do: %s', async (_, auth) => {
     const boot = bootWith(options('/owned', auth));
     await expect(boot).rejects.toThrow(
-      /^ZooKeeper cannot be used: .*The ACL of this node does not allow it: check "auth"\. Choose another "root" only if/,
+      /^ZooKeeper cannot be used: .*The ACL of this node does not allow it: check "auth"\. Choose another "root" only if the node belongs to another application\.$/,
     );
     await expect(boot).rejects.toMatchObject({ name: 'LockConfigError' });
     await expect(boot).rejects.not.toThrow(/wr0ng|right/);
     await withLocks(options('/owned', auth), async (locks) => {
       const claim = locks.acquire('a');
-      await expect(claim).rejects.toThrow(/could not be acquired: .*check "auth"\. Choose another "root" only if/);
+      await expect(claim).rejects.toThrow(
+        /could not be acquired: .*check "auth"\. Choose another "root" only if the node belongs to another application\.$/,
+      );
       await expect(claim).rejects.toMatchObject({ name: 'LockUnavailableError' });
     });
   });
