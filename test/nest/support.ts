@@ -3,6 +3,7 @@ import { Module, applyDecorators } from '@nestjs/common';
 import { type AbstractHttpAdapter, NestFactory } from '@nestjs/core';
 import { ExpressAdapter } from '@nestjs/platform-express';
 import { FastifyAdapter } from '@nestjs/platform-fastify';
+import { NodeAdapter } from '@nestjs/platform-node';
 import type { Claim, Grant, JobEvent, LockBackend, LockEvent, LockModuleExtras, LockModuleOptions } from 'nestlock';
 import { LockModule, memoryBackend } from 'nestlock';
 import { TestLockBackend } from 'nestlock/testing';
@@ -53,8 +54,14 @@ export function closeLater<T extends { close(): Promise<unknown> }>(app: T): T {
   return app;
 }
 
-export const PLATFORMS = variantsOf(['fastify', 'express'] as const);
+export const PLATFORMS = variantsOf(['node', 'fastify', 'express'] as const);
 export type Platform = (typeof PLATFORMS)[number];
+
+const ADAPTERS: Record<Platform, new () => AbstractHttpAdapter> = {
+  node: NodeAdapter,
+  fastify: FastifyAdapter,
+  express: ExpressAdapter,
+};
 
 export interface BootOptions {
   platform?: Platform;
@@ -89,7 +96,7 @@ export async function serve(
 }
 
 async function create(module: ModuleMetadata | Type, platform: Platform = 'express'): Promise<INestApplication> {
-  const adapter: AbstractHttpAdapter = platform === 'express' ? new ExpressAdapter() : new FastifyAdapter();
+  const adapter = new ADAPTERS[platform]();
   const type = typeof module === 'function' ? module : moduleOf(module);
   return closeLater(
     await NestFactory.create(type, adapter, { logger: log, abortOnError: false, forceCloseConnections: false }),
