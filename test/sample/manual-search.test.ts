@@ -1,6 +1,7 @@
 import type { INestApplication } from '@nestjs/common';
 import { Test } from '@nestjs/testing';
 import { ManualController } from '../../demo/live/manual.controller';
+import { readPages } from '../../demo/live/manual/files';
 import { SearchIndex } from '../../demo/live/manual/search-index';
 import { renderSearchPage } from '../../demo/live/manual/search-page';
 import { nonEmpty } from '../support/non-empty';
@@ -43,6 +44,12 @@ describe('the search index', () => {
     expect(pathsFound(pages, '"run once"')).toEqual(['docs/c.md', 'docs/b.md']);
   });
 
+  it('falls back to some of the words if no section has all of them', () => {
+    expect(pathsFound({ 'docs/a.md': 'A cron job.', 'docs/b.md': 'A lease.' }, 'cron duplicated')).toEqual([
+      'docs/a.md',
+    ]);
+  });
+
   it.each(['docs/internals/a.md', 'CHANGELOG.md', 'CONTRIBUTING.md', 'bench/a.md'])(
     'ranks %s below a guide',
     (path) => {
@@ -50,6 +57,23 @@ describe('the search index', () => {
       expect(pathsFound(pages, 'maxHold')).toEqual(['docs/guide/a.md', path]);
     },
   );
+});
+
+describe('the first result in the manual', () => {
+  const index = new SearchIndex(readPages());
+
+  it.each([
+    ['DistributedLock', 'guide/decorator'],
+    ['OncePerTick', 'guide/cron'],
+    ['cron job running multiple times', 'guide/cron'],
+    ['test', 'guide/testing'],
+    ['postgres', 'backends/postgres'],
+    ['423', 'guide/errors'],
+    ['redlock', 'guide/migrating-from-other-libraries'],
+    ['stream', 'guide/streaming'],
+  ])('for "%s" is on the page %s', (query, page) => {
+    expect(index.search(query)[0]?.path).toBe(`docs/${page}.md`);
+  });
 });
 
 describe('the page of search results', () => {

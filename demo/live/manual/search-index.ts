@@ -1,5 +1,6 @@
 import MiniSearch from 'minisearch';
-import { parse, titleOf } from './markdown';
+import { CONTENTS, targetOf } from './files';
+import { parse, plainText, titleOf } from './markdown';
 import { type PageSection, splitIntoSections } from './sections';
 
 interface IndexedSection extends PageSection {
@@ -27,29 +28,55 @@ const wordsOf = (text: string): string[] => text.toLowerCase().match(WORD) ?? []
 /** A full-text index with one entry for each section of a page. */
 export class SearchIndex {
   readonly #sections: IndexedSection[];
-  readonly #index = new MiniSearch({ fields: ['title', 'heading', 'text'], tokenize: wordsOf });
+  readonly #index = new MiniSearch({ fields: ['subject', 'title', 'heading', 'text'], tokenize: wordsOf });
 
   /** @param pages The Markdown text of each page, by path. */
   constructor(pages: ReadonlyMap<string, string>) {
     this.#sections = [...pages].flatMap(([path, text]) => sectionsOfPage(path, text));
-    this.#index.addAll(this.#sections.map((section, id) => ({ ...section, id })));
+
+    const subjects = subjectsOf(pages.get(CONTENTS) ?? '');
+    for (const [id, section] of this.#sections.entries()) {
+      const isIntroduction = section.level === 1;
+      const subject = isIntroduction ? subjects.get(section.path) : undefined;
+      this.#index.add({ ...section, id, subject });
+    }
   }
 
-  /** Returns the sections that contain all words of the query, with the best match first. */
+  /** Returns the sections that contain all words of the query, or else some of them, with the best match first. */
   search(query: string): SearchResult[] {
     const words = wordsOf(query);
-    const matches = this.#index.search([...new Set(words)].join(' '), {
-      combineWith: 'AND',
-      prefix: (term) => term.length >= MIN_PREFIX_LENGTH,
-      boost: { heading: 3 },
-      boostDocument: (id: number) => (hasPhrase(this.#sections[id]!, words) ? PHRASE_BOOST : 1),
-    });
+    const withAllWords = this.#find(words, 'AND');
+    const results = withAllWords.length > 0 ? withAllWords : this.#find(words, 'OR');
 
-    const results = matches.map(({ id, terms }) => ({ ...this.#sections[id as number]!, terms }));
     const documentation = results.filter(({ path }) => !BACKGROUND_PAGES.test(path));
     const background = results.filter(({ path }) => BACKGROUND_PAGES.test(path));
     return [...documentation, ...background];
   }
+
+  #find(words: readonly string[], combineWith: 'AND' | 'OR'): SearchResult[] {
+    const matches = this.#index.search([...new Set(words)].join(' '), {
+      combineWith,
+      prefix: (term) => term.length >= MIN_PREFIX_LENGTH,
+      boost: { subject: 10, heading: 3 },
+      boostDocument: (id: number) => (hasPhrase(this.#sections[id]!, words) ? PHRASE_BOOST : 1),
+    });
+    return matches.map(({ id, terms }) => ({ ...this.#sections[id as number]!, terms }));
+  }
+}
+
+/** Returns the line of the contents that describes each page, by the page's path. */
+function subjectsOf(contents: string): Map<string, string> {
+  const subjects = new Map<string, string>();
+
+  for (const { children } of parse(contents)) {
+    const first = children?.[0];
+    if (first?.type !== 'link_open') continue;
+
+    const path = targetOf(String(first.attrGet('href')), CONTENTS);
+    if (path !== undefined) subjects.set(path, plainText(children!));
+  }
+
+  return subjects;
 }
 
 function sectionsOfPage(path: string, text: string): IndexedSection[] {

@@ -18,7 +18,7 @@ export function renderSearchPage(query: string, results: readonly SearchResult[]
 
 function summaryOf(query: string, count: number): string {
   if (query === '') return 'Enter an API name or a few words in the search field.';
-  if (count === 0) return `No section contains “${query}”. Check the spelling, or use fewer words.`;
+  if (count === 0) return `No section contains “${query}”. Check the spelling.`;
   if (count === 1) return `1 result for “${query}”.`;
   if (count > MAX_RESULTS) return `The first ${MAX_RESULTS} of ${count} results for “${query}”.`;
   return `${count} results for “${query}”.`;
