@@ -207,26 +207,31 @@ it('a generator keeps its lock in the step during which the client disconnects',
     return Chat;
   });
   const page = printed(error.message, /docs\/guide\/(\w+)\.md#generators/);
-  const { ChatService } = await run(example(page, 'async *reply'));
 
-  let saved: string[] = [];
+  let saved: { content: string }[] = [];
   const isSaving = gate();
   const maySave = gate();
-  ChatService.prototype.load = async () => saved;
-  ChatService.prototype.save = async (_id: string, history: string[]) => {
-    isSaving.open();
-    await maySave.passed;
-    saved = history;
+  const context = {
+    loadHistory: async () => [...saved],
+    generate: () => ['Hello'],
+    async saveHistory(_id: string, messages: typeof saved) {
+      isSaving.open();
+      await maySave.passed;
+      saved = messages;
+    },
   };
+  const { ChatService } = await run(example(page, 'async *reply'), { context });
 
   const disconnected = gate();
   @Controller()
   class Chats {
-    constructor(@Inject(ChatService) private readonly chats: { reply(id: string): AsyncIterable<string> }) {}
+    constructor(
+      @Inject(ChatService) private readonly chats: { reply(id: string, text: string): AsyncIterable<string> },
+    ) {}
 
     @Sse(':id')
     reply(@Param('id') id: string) {
-      return rxjs.from(this.chats.reply(id)).pipe(rxjs.finalize(disconnected.open));
+      return rxjs.from(this.chats.reply(id, 'Hi')).pipe(rxjs.finalize(disconnected.open));
     }
   }
   const { url } = await serve({ imports: [lockModule()], controllers: [Chats], providers: [ChatService] });
@@ -241,7 +246,7 @@ it('a generator keeps its lock in the step during which the client disconnects',
   await isWaiting;
   maySave.open();
   await second.answer;
-  expect(saved).toEqual(['Hello', 'Hello']);
+  expect(saved.map(({ content }) => content)).toEqual(['Hi', 'Hello', 'Hi', 'Hello']);
 });
 
 it('the printed call deletes the record of "once" in a named module, and no other', async () => {

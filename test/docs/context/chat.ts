@@ -1,0 +1,7 @@
+import type { LanguageModel, ModelMessage, ToolSet } from 'ai';
+
+export declare function loadHistory(id: number): Promise<ModelMessage[]>;
+export declare function saveHistory(id: number, messages: ModelMessage[]): Promise<void>;
+export declare function generate(messages: ModelMessage[], signal: AbortSignal): AsyncGenerator<string>;
+export declare const model: LanguageModel;
+export declare const tools: ToolSet;
