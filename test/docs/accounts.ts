@@ -1,4 +1,5 @@
 // The table of accounts that the SQL examples of the guides change.
+import type { Type } from '@nestjs/common';
 import { DataSource, EntitySchema } from 'typeorm';
 
 export class Account {
@@ -9,9 +10,9 @@ export class Account {
 const columns = { id: { type: String, primary: true }, balance: { type: Number } } as const;
 const entity = new EntitySchema({ name: 'account', target: Account, columns });
 
-/** Connects to the database, and sets the balance of account 7 to 100. */
-export async function openAccounts(type: 'postgres' | 'mysql', url: string): Promise<DataSource> {
-  const dataSource = await new DataSource({ type, url, entities: [entity], synchronize: true }).initialize();
+/** Connects to the database, and sets the balance of account 7 to 100. `others` are further entities. */
+export async function openAccounts(type: 'postgres' | 'mysql', url: string, ...others: Type[]): Promise<DataSource> {
+  const dataSource = await new DataSource({ type, url, entities: [entity, ...others], synchronize: true }).initialize();
   await dataSource.manager.save(Account, { id: '7', balance: 100 });
   return dataSource;
 }

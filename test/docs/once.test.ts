@@ -20,17 +20,17 @@ it('with a key for each operation, an order is shipped once and billed once', as
   expect(printed).toEqual(['shipped', 'billed']);
 });
 
-it("a refund needs the order's lock, and succeeds only once", async () => {
-  const { RefundService } = await load(example('once', 'RefundService'), {
-    'async refund(id: string) {}': "async refund(id: string) { console.log('refunded'); }",
+it("a shipment needs the order's lock, and succeeds only once", async () => {
+  const { ShipmentService } = await load(example('once', 'ShipmentService'), {
+    'async ship(id: string) {}': "async ship(id: string) { console.log('shipped'); }",
   });
-  const refunds = await provided(RefundService, { waitTimeout: 0 });
+  const shipments = await provided(ShipmentService, { waitTimeout: 0 });
 
-  await service().run('order:7', () => expect(refunds.refund('7')).rejects.toThrow(LockTimeoutError));
-  await refunds.refund('7');
-  await refunds.refund('7');
+  await service().run('order:7', () => expect(shipments.ship('7')).rejects.toThrow(LockTimeoutError));
+  await shipments.ship('7');
+  await shipments.ship('7');
 
-  expect(printed).toEqual(['refunded']);
+  expect(printed).toEqual(['shipped']);
 });
 
 it('the service runs the work once on two instances', async () => {
@@ -50,9 +50,9 @@ describe('exactly once in a SQL transaction', () => {
     const app = await boot(AppModule);
     const locks = app.get<LockService>(getLockServiceToken('ledger'));
 
-    const debit = (paymentId: string, amount: number) => {
+    const debit = (paymentId: string, amount: number, replace?: Record<string, string>) => {
       const context = { locks, dataSource, Account, id: '7', paymentId, amount };
-      return load(example('once', '{ done }'), {}, { context });
+      return load(example('once', '{ done }'), replace, { context });
     };
     return { dataSource, debit };
   }
@@ -64,6 +64,18 @@ describe('exactly once in a SQL transaction', () => {
     await Promise.all(Array.from({ length: 8 }, () => debit('repeated', 1)));
 
     expect(await balanceOf(dataSource)).toBe(99);
+  });
+
+  it.each([
+    { refusal: 'throw new Error()', balance: 99 },
+    { refusal: 'return', balance: 100 },
+  ])('after a refusal with `$refusal`, a retry leaves a balance of $balance', async ({ refusal, balance }) => {
+    const { dataSource, debit } = await startBank();
+
+    await Promise.allSettled([debit(refusal, 1, { 'if (!done)': `${refusal}; if (!done)` })]);
+    await debit(refusal, 1);
+
+    expect(await balanceOf(dataSource)).toBe(balance);
   });
 
   it('debits two different payments from one account', async () => {

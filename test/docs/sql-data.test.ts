@@ -14,13 +14,11 @@ import { expectAllToHaveRun, run } from './run';
 const ROW_LOCK = example('database-locks', 'pessimistic_write');
 const WITHIN = example('transactions', 'findOneByOrFail');
 
-/** Turns the page's top-up into a payout, which the balance can refuse. With `commitsFirst`, it follows the page's warning. */
-function payout(commitsFirst: boolean): Record<string, string> {
-  const charge = 'await this.chargeCard(paymentId, amount);';
-  const check = "if (account.balance < amount) throw new Error('Too little money');";
-  const debit = { 'await tx.update': `${check} await tx.update`, 'balance + amount': 'balance - amount' };
-  return commitsFirst ? { ...debit, [charge]: '', '    });\n  }': `}); ${charge} }` } : debit;
-}
+/** Turns the page's top-up into a payout, which the balance can refuse. The page warns against that order. */
+const PAYOUT_BEFORE_DEBIT = {
+  'await tx.update': "if (account.balance < amount) throw new Error('Too little money'); await tx.update",
+  'balance + amount': 'balance - amount',
+};
 
 const DATABASES = [
   {
@@ -51,15 +49,23 @@ describe.each(DATABASES)('in $type', ({ type, start, sessionId, endSession, wait
   async function startInstance(replace: Record<string, string> = {}) {
     const AppModule = await loadLedgerModules(type, server.url);
     const { TopUpService } = await run(example('sql-data', 'TopUpService'), { context: { Account }, replace });
-    const dataSource = await openAccounts(type, server.url);
-    const providers = [TopUpService as Type, { provide: DataSource, useValue: dataSource }];
+    const { Payout } = await run(example('sql-data', 'class Payout '));
+    const { PayoutService } = await run(example('sql-data', 'PayoutService'), { context: { Account, Payout } });
+    const dataSource = await openAccounts(type, server.url, Payout);
+    const providers = [TopUpService as Type, PayoutService as Type, { provide: DataSource, useValue: dataSource }];
     const app = await boot({ imports: [AppModule], providers });
     closeLater({ close: () => dataSource.destroy() });
 
     const locks = app.get<LockService>(getLockServiceToken('ledger'));
     const withdraw = (block: Block, amount: number) =>
       run(block, { context: { dataSource, locks, Account, id: '7', amount } });
-    return { dataSource, withdraw, leases: app.get(LockService), topUps: app.get(TopUpService) };
+    return {
+      dataSource,
+      withdraw,
+      leases: app.get(LockService),
+      topUps: app.get(TopUpService),
+      payouts: app.get(PayoutService),
+    };
   }
 
   /** Pauses the instance's next write of an account, after the read that precedes it. */
@@ -143,17 +149,14 @@ describe.each(DATABASES)('in $type', ({ type, start, sessionId, endSession, wait
       expect(await balanceOf(instances[0]!.dataSource)).toBe(140);
     });
 
-    it.each([
-      { order: 'after', commitsFirst: true, payouts: 1 },
-      { order: 'before', commitsFirst: false, payouts: 4 },
-    ])('with the payout $order the commit, makes $payouts of four payouts of 60 from a balance of 100', async (row) => {
-      const instances = [await startInstance(payout(row.commitsFirst)), await startInstance(payout(row.commitsFirst))];
+    it('in the order of a top-up, makes four payouts of 60 from a balance of 100', async () => {
+      const instances = [await startInstance(PAYOUT_BEFORE_DEBIT), await startInstance(PAYOUT_BEFORE_DEBIT)];
       const payOut = jest.fn();
       for (const { topUps } of instances) topUps.chargeCard = payOut;
 
-      await Promise.allSettled([0, 1, 2, 3].map((i) => instances[i % 2]!.topUps.topUp(`${row.order}-${i}`, '7', 60)));
+      await Promise.allSettled([0, 1, 2, 3].map((i) => instances[i % 2]!.topUps.topUp(`payout-${i}`, '7', 60)));
 
-      expect(payOut).toHaveBeenCalledTimes(row.payouts);
+      expect(payOut).toHaveBeenCalledTimes(4);
       expect(await balanceOf(instances[0]!.dataSource)).toBe(40);
     });
 
@@ -192,6 +195,84 @@ describe.each(DATABASES)('in $type', ({ type, start, sessionId, endSession, wait
       await expect(paused).rejects.toThrow(LockLostError);
       expect(second.topUps.chargeCard).toHaveBeenCalledTimes(1);
       expect(await balanceOf(second.dataSource)).toBe(110);
+    });
+  });
+
+  describe('a payout', () => {
+    /** Starts two instances, whose calls to the provider go to `sendMoney`. */
+    async function startPayouts() {
+      const first = await startInstance();
+      const second = await startInstance();
+      await first.dataSource.query('DELETE FROM payout');
+
+      const sendMoney = jest.fn<Promise<boolean>, [string, number]>().mockResolvedValue(true);
+      first.payouts.sendMoney = sendMoney;
+      second.payouts.sendMoney = sendMoney;
+      const balance = () => balanceOf(second.dataSource);
+      return { first: first.payouts, second: second.payouts, leases: second.leases, sendMoney, balance };
+    }
+
+    const ANSWERS = [
+      { status: 'paid', isPaid: true, left: 40 },
+      { status: 'declined', isPaid: false, left: 100 },
+    ];
+
+    it('is sent only if the balance allows it', async () => {
+      const { first, second, sendMoney, balance } = await startPayouts();
+
+      await Promise.allSettled([first, second, first, second].map((payouts, i) => payouts.payOut(`p${i}`, '7', 60)));
+
+      expect(sendMoney).toHaveBeenCalledTimes(1);
+      expect(await balance()).toBe(40);
+    });
+
+    it.each(ANSWERS)('is $status once, despite a duplicate and a retry', async ({ status, isPaid, left }) => {
+      const { first, second, sendMoney, balance } = await startPayouts();
+      sendMoney.mockResolvedValue(isPaid);
+
+      const duplicates = await Promise.all([first.payOut('p', '7', 60), second.payOut('p', '7', 60)]);
+      const retry = await second.payOut('p', '7', 60);
+
+      expect([...duplicates, retry]).toEqual([status, status, status]);
+      expect(sendMoney.mock.calls).toEqual([['p', 60]]);
+      expect(await balance()).toBe(left);
+    });
+
+    it.each(ANSWERS)('keeps the amount after a timeout, until a retry is $status', async ({ status, isPaid, left }) => {
+      const { first, second, sendMoney, balance } = await startPayouts();
+      sendMoney.mockRejectedValueOnce(new Error('timeout')).mockResolvedValue(isPaid);
+
+      await expect(first.payOut('p', '7', 60)).rejects.toThrow('timeout');
+      expect(await balance()).toBe(40);
+
+      expect(await second.payOut('p', '7', 60)).toBe(status);
+      expect(await balance()).toBe(left);
+    });
+
+    it.each(ANSWERS)('is settled once as $status, beside a paused call', async ({ isPaid, left }) => {
+      const { first, second, leases, sendMoney, balance } = await startPayouts();
+      const resumed = gate();
+      sendMoney.mockReturnValueOnce(resumed.passed.then(() => isPaid)).mockResolvedValue(isPaid);
+      const paused = first.payOut('p', '7', 60);
+      await until('the call to the provider', () => sendMoney.mock.calls.length > 0);
+
+      await leases.free('payout:p'); // as if the ttl had passed
+      await second.payOut('p', '7', 60);
+      resumed.open();
+
+      await expect(paused).rejects.toThrow(LockLostError);
+      expect(await balance()).toBe(left);
+    });
+
+    it('rejects a retry with another amount', async () => {
+      const { first, second, sendMoney, balance } = await startPayouts();
+      sendMoney.mockRejectedValueOnce(new Error('timeout'));
+      await expect(first.payOut('p', '7', 30)).rejects.toThrow('timeout');
+
+      await expect(second.payOut('p', '7', 90)).rejects.toThrow('belongs to another account or amount');
+
+      expect(sendMoney).toHaveBeenCalledTimes(1);
+      expect(await balance()).toBe(70);
     });
   });
 });
