@@ -121,6 +121,42 @@ test('without hand-offs, busy workers meet a waitTimeout of 2 s', async () => {
   expect(Math.max(...calls) - Math.min(...calls)).toBeLessThanOrEqual(1);
 });
 
+describe('requests beside four instances of busy workers', () => {
+  /** Sends a request of 5 ms in each interval, and returns the number of requests that fail within a minute. */
+  async function countTimeouts(intervalMs: number, web: Partial<LockServiceInit>, workers: Partial<LockServiceInit>) {
+    const { clock } = new Store();
+    const backend = memoryBackend({ clock });
+
+    const work = async (locks: LockService): Promise<void> => {
+      for (;;) await locks.run('k', () => sleep(clock, 50)).catch(() => undefined);
+    };
+    for (let instance = 0; instance < 4; instance++) {
+      const locks = new LockService({ backend, ...workers });
+      void work(locks);
+      void work(locks);
+    }
+
+    const locks = new LockService({ backend, ...web });
+    let timeouts = 0;
+    for (let elapsed = 0; elapsed < 60_000; elapsed += intervalMs) {
+      locks.run('k', () => sleep(clock, 5)).catch(() => timeouts++);
+      await clock.advance(intervalMs);
+    }
+    return timeouts;
+  }
+
+  test('25 requests per second need more than the default hand-offs', async () => {
+    expect(await countTimeouts(40, {}, {})).toBeGreaterThan(0);
+    expect(await countTimeouts(40, { maxLocalHandoffs: 200 }, {})).toBe(0);
+  });
+
+  test('with a waitTimeout of 3 s, only the workers can do without hand-offs', async () => {
+    const withoutHandOffs = { waitTimeout: 3_000, maxLocalHandoffs: 0 };
+    expect(await countTimeouts(100, withoutHandOffs, withoutHandOffs)).toBeGreaterThan(0);
+    expect(await countTimeouts(100, { waitTimeout: 3_000 }, withoutHandOffs)).toBe(0);
+  });
+});
+
 test('a lone instance with a short waitTimeout uses all hand-offs of each grant', async () => {
   const { callsPerGrant } = await run({ instances: [{ waitTimeout: 250 }], workers: 4, sectionMs: 5, roundTrip: 30 });
   expect(callsPerGrant).toBeGreaterThan(30);
