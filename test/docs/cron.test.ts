@@ -1,4 +1,6 @@
 import { ScheduleModule } from '@nestjs/schedule';
+import { CronTime } from 'cron';
+import { LockService } from 'nestlock';
 import { boot } from '../nest/support';
 import { until } from '../support/servers/until';
 import { load, locked, printed, provided } from './examples';
@@ -50,6 +52,63 @@ it('with takeover, another instance repeats a failed run', async () => {
   await healthy.backUp();
 
   expect(healthy.work).toHaveBeenCalledTimes(1);
+});
+
+describe('a job that only workers may run', () => {
+  afterEach(() => delete process.env['ROLE']);
+
+  it('loses its tick to an instance that returns early', async () => {
+    const work = { 'async send() {}': "async send() { if (this.isWorker) console.log('works'); }" };
+    const { ReportJob } = await load(example('cron', 'ReportJob'), work);
+    const web = await provided(ReportJob);
+    const worker = Object.assign(await provided(ReportJob), { isWorker: true });
+    jest.spyOn(Date, 'now').mockReturnValue(Date.UTC(2027, 0, 4, 3, 0));
+
+    await web.send();
+    await worker.send();
+
+    expect(printed).toEqual([]);
+  });
+
+  it('with `disabled`, runs its ticks on the workers', async () => {
+    const runs: { role: string; tick: number | undefined }[] = [];
+    for (const role of ['web', 'worker', 'worker']) {
+      process.env['ROLE'] = role;
+      const replace = { '0 3 * * *': '* * * * * *', 'async cleanUp() {}': 'async cleanUp() { this.work?.(); }' };
+      const { CleanupJob } = await load(example('cron', 'CleanupJob'), replace);
+      const work = () => runs.push({ role, tick: app.get(LockService).currentTick()?.scheduledAt });
+      const app = await boot({ imports: [ScheduleModule.forRoot(), locked()], providers: [CleanupJob] });
+      app.get(CleanupJob).work = work;
+    }
+
+    await until('four ticks', () => runs.length >= 4, 120_000);
+
+    expect(runs.filter(({ role }) => role === 'web')).toEqual([]);
+    expect(new Set(runs.map(({ tick }) => tick)).size).toBe(runs.length);
+  });
+});
+
+describe('a daily job in local time', () => {
+  /** Counts the ticks of the year 2027. */
+  function ticksPerYear(hour: number, timeZone: string): number {
+    const ticks = new CronTime(`0 ${hour} * * *`, timeZone);
+    let count = 0;
+    let tick = ticks.getNextDateFrom(new Date('2027-01-01'), timeZone);
+    while (tick.toMillis() <= Date.UTC(2028, 0, 1)) {
+      count++;
+      tick = ticks.getNextDateFrom(tick.toJSDate(), timeZone);
+    }
+    return count;
+  }
+
+  it('fires twice at 03:00 on one day in Berlin', () => {
+    expect(ticksPerYear(3, 'Europe/Berlin')).toBe(366);
+  });
+
+  // Athens has the latest clock change in the morning, and Easter Island the earliest in the evening.
+  it.each(['Europe/Berlin', 'Europe/Athens', 'Pacific/Easter'])('fires once a day at 05:00 and 21:00 in %s', (zone) => {
+    expect([ticksPerYear(5, zone), ticksPerYear(21, zone)]).toEqual([365, 365]);
+  });
 });
 
 expectAllToHaveRun('cron');

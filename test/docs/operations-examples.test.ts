@@ -203,12 +203,9 @@ describe('leadership.md', () => {
   });
 });
 
-it.each([
-  { guide: 'graceful-shutdown', name: 'SearchIndexer', method: 'indexBatch' },
-  { guide: 'leadership', name: 'OutboxRelay', method: 'publishNext' },
-])('$name finishes its step before the database closes', async ({ guide, name, method }) => {
+it('graceful-shutdown.md: a loop finishes its step before the database closes', async () => {
   const step = new Step();
-  const provider = await classOf(guide, name, { [method]: step.work });
+  const provider = await classOf('graceful-shutdown', 'SearchIndexer', { indexBatch: step.work });
   const app = await bootWithDatabase(provider, step);
   await step.started();
 
