@@ -7,13 +7,13 @@ import { readPage, example } from './pages';
 import { expectAllToHaveRun, runSync } from './run';
 
 describe('set-up.md', () => {
-  it.each(["prefix: 'shop:'", 'useFactory', 'useClass', "instance: 'billing'"])('boots with %s', async (text) => {
+  it.each(["prefix: 'shop:'", 'useFactory', 'useClass', "instance: 'exports'"])('boots with %s', async (text) => {
     process.env['REDIS_URL'] = redis.url;
-    const { AppModule, AccountService } = await load(example('set-up', text));
-    const app = await boot({ imports: [AppModule], providers: AccountService ? [AccountService] : [] });
+    const { AppModule, ExportService } = await load(example('set-up', text));
+    const app = await boot({ imports: [AppModule], providers: ExportService ? [ExportService] : [] });
     expect(await app.get(LockService).run('k', (lock) => lock.held)).toBe(true);
     if (text.startsWith('instance')) {
-      expect(await keysOf(() => app.get<any>(AccountService).close('7'))).toEqual(['account:7']);
+      expect(await keysOf(() => app.get<any>(ExportService).write('7'))).toEqual(['export:7']);
     }
   });
 
@@ -40,11 +40,11 @@ describe('decorator.md', () => {
   it('a route locks its order, and responds with 423 while the order is busy', async () => {
     const { OrdersController } = await load(example('decorator', 'OrdersController'));
     const { url } = await serve({ imports: [locked({ waitTimeout: 0 })], controllers: [OrdersController] });
-    const pay = (id: string) => fetch(`${url}/orders/${id}/payments`, { method: 'POST' });
+    const ship = (id: string) => fetch(`${url}/orders/${id}/shipment`, { method: 'POST' });
     await service().acquire('order:8', { onShutdown: 'release' });
 
-    expect(await (await pay('7')).json()).toEqual({ paid: 7 });
-    expect((await pay('8')).status).toBe(423);
+    expect(await (await ship('7')).json()).toEqual({ shipped: 7 });
+    expect((await ship('8')).status).toBe(423);
   });
 
   it('each option has the effect that its comment describes', async () => {
@@ -65,18 +65,18 @@ describe('decorator.md', () => {
   });
 
   it('keys come from a template or a function', async () => {
-    const { BankService } = await load(example('decorator', 'BankService'));
-    const bank = await provided(BankService);
+    const { FileService } = await load(example('decorator', 'FileService'));
+    const files = await provided(FileService);
 
-    expect(await keysOf(() => bank.close({ id: 'a' }))).toEqual(['account:a']);
-    expect(await keysOf(() => bank.transfer({ id: 'b' }, { id: 'a' }, 5))).toEqual(['account:a', 'account:b']);
+    expect(await keysOf(() => files.archive({ id: 'a' }))).toEqual(['folder:a']);
+    expect(await keysOf(() => files.move({ id: 'b' }, { id: 'a' }, 'x'))).toEqual(['folder:a', 'folder:b']);
   });
 
   it("a reentrant method joins its caller's lock, and acquires the lock when it is called on its own", async () => {
     const { AppModule, CartService } = await load(example('decorator', 'CartService'));
     const carts = (await boot(AppModule)).get(CartService);
 
-    expect(await keysOf(() => carts.checkout('7'))).toEqual(['cart:7']);
+    expect(await keysOf(() => carts.addItem('7'))).toEqual(['cart:7']);
     expect(await keysOf(() => carts.recalculate('8'))).toEqual(['cart:8']);
   });
 
@@ -89,11 +89,10 @@ describe('decorator.md', () => {
   });
 });
 
-it('keys.md: an order locks its products', async () => {
-  const { OrderService } = await load(example('keys', 'OrderService'));
-  const orders = await provided(OrderService);
-  const items = ['a', 'b'].map((productId) => ({ productId, quantity: 1 }));
-  expect(await keysOf(() => orders.reserve({ id: '7', items }))).toEqual(['product:a', 'product:b']);
+it('keys.md: a rollout locks its devices', async () => {
+  const { FirmwareService } = await load(example('keys', 'FirmwareService'));
+  const firmware = await provided(FirmwareService);
+  expect(await keysOf(() => firmware.install({ id: '7', deviceIds: ['a', 'b'] }))).toEqual(['device:a', 'device:b']);
 });
 
 it('keys.md: any URL can be locked by its hash', async () => {
@@ -111,11 +110,13 @@ it('keys.md: a root folder has a key of its own', async () => {
   expect(await keysOf(() => folders.addFolder(7, 'invoices'))).toEqual(['folder:7']);
 });
 
-it('keys.md: an order without items is rejected', async () => {
-  const { OrderService } = await load(example('keys', 'OrderService'));
-  const orders = await provided(OrderService);
+it('keys.md: a rollout without devices is rejected', async () => {
+  const { FirmwareService } = await load(example('keys', 'FirmwareService'));
+  const firmware = await provided(FirmwareService);
 
-  await expect(orders.reserve({ id: '7', items: [] })).rejects.toThrow('If there is nothing to lock, skip the call.');
+  await expect(firmware.install({ id: '7', deviceIds: [] })).rejects.toThrow(
+    'If there is nothing to lock, skip the call.',
+  );
 });
 
 it('keys.md: the error for a computed key with null names the remedy', async () => {
@@ -133,10 +134,10 @@ describe('service.md', () => {
   });
 
   it('the service can be injected', async () => {
-    const { InvoiceService } = await load(example('service', 'InvoiceService'));
-    const invoices = await provided(InvoiceService);
+    const { CalendarService } = await load(example('service', 'CalendarService'));
+    const calendars = await provided(CalendarService);
 
-    expect(await keysOf(() => invoices.issue('ada'))).toEqual(['invoice-number']);
+    expect(await keysOf(() => calendars.sync('ada'))).toEqual(['token:ada']);
   });
 
   it('a loop runs while its lock is held', async () => {

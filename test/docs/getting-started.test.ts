@@ -17,21 +17,21 @@ import { run, runSync } from './run';
 const PAGE = 'docs/getting-started.md';
 
 const folder = mkdtempSync(join(tmpdir(), 'nestlock-tutorial-'));
-const stockFile = join(folder, 'stock-7.txt');
+const wishlistFile = join(folder, 'wishlist-7.json');
 
-/** Moves the stock files from the working directory to the temporary folder. */
-const IN_FOLDER = { 'stock-': `${folder}/stock-` };
+/** Moves the wishlists from the working directory to the temporary folder. */
+const IN_FOLDER = { 'wishlist-': `${folder}/wishlist-` };
 
-const orders = runSync(blockWith(PAGE, '@DistributedLock('), { replace: { ...IN_FOLDER, '1_000': '100' } });
-const deliveries = runSync(blockWith(PAGE, 'class DeliveriesController'), { replace: IN_FOLDER });
+const wishlists = runSync(blockWith(PAGE, '@DistributedLock('), { replace: { ...IN_FOLDER, '1_000': '100' } });
+const removals = runSync(blockWith(PAGE, 'class RemovalsController'), { replace: IN_FOLDER });
 
 beforeAll(() => Logger.overrideLogger(false));
 afterAll(() => rmSync(folder, { recursive: true, force: true }));
 
 describe("the tutorial's test", () => {
-  runSync(blockWith(PAGE, '// src/orders.controller.spec.ts'), {
+  runSync(blockWith(PAGE, '// src/wishlists.controller.spec.ts'), {
     replace: { ...IN_FOLDER, 'forRoot()': "forRoot({ waitTimeout: '2m' })" },
-    modules: { './orders.controller.js': orders },
+    modules: { './wishlists.controller.js': wishlists },
   });
 });
 
@@ -75,9 +75,9 @@ describe.each(BACKENDS)('the switch to $name', ({ name, driver, address, start }
           `${address})`,
           `${target}), waitTimeout: '2m'`,
         ),
-        '[AppController]': "[require('orders').OrdersController, require('deliveries').DeliveriesController]",
+        '[AppController]': "[require('wishlists').WishlistsController, require('removals').RemovalsController]",
       },
-      modules: { ...GENERATED_FILES, orders, deliveries },
+      modules: { ...GENERATED_FILES, wishlists, removals },
     });
 
     const app = await NestFactory.create(AppModule as Type, { logger: false });
@@ -85,8 +85,8 @@ describe.each(BACKENDS)('the switch to $name', ({ name, driver, address, start }
     await app.listen(0, '127.0.0.1');
   }
 
-  async function post(app: INestApplication, route: string): Promise<number> {
-    const response = await fetch(`${await app.getUrl()}/products/7/${route}`, { method: 'POST' });
+  async function send(app: INestApplication, method: string, item: string): Promise<number> {
+    const response = await fetch(`${await app.getUrl()}/wishlists/7/${item}`, { method });
     await response.text();
     return response.status;
   }
@@ -100,7 +100,7 @@ describe.each(BACKENDS)('the switch to $name', ({ name, driver, address, start }
     await startInstance(started.options);
     await startInstance(started.options);
   });
-  beforeEach(() => writeFileSync(stockFile, '1\n'));
+  beforeEach(() => writeFileSync(wishlistFile, '["jam"]'));
   afterEach(() => jest.restoreAllMocks());
   afterAll(async () => {
     for (const app of apps) await app.close();
@@ -112,26 +112,27 @@ describe.each(BACKENDS)('the switch to $name', ({ name, driver, address, start }
     expect(previous.at(-1)!.text).toBe(`npm install ${driver}\n`);
   });
 
-  it('sells the last item on one of two instances', async () => {
-    const statuses = await Promise.all(apps.map((app) => post(app, 'orders')));
+  it('keeps the items that two instances add at once', async () => {
+    const statuses = await Promise.all(apps.map((app) => send(app, 'POST', 'tea')));
 
-    expect(statuses.sort()).toEqual([201, 409]);
+    expect(statuses).toEqual([201, 201]);
+    expect(readFileSync(wishlistFile, 'utf8')).toBe('["jam","tea","tea"]');
     expect(apps[0]!.get<{ name: string }>(getLockBackendToken()).name).toContain(name);
   });
 
   it.each([
-    ['orders', '0\n'],
-    ['deliveries', '11\n'],
-  ])("makes %s wait for another instance's lock on the product", async (route, stock) => {
-    const lock = await apps[0]!.get(LockService).acquire('product:7');
+    { method: 'POST', item: 'tea', expected: 201, saved: '["jam","tea"]' },
+    { method: 'DELETE', item: 'jam', expected: 200, saved: '[]' },
+  ])("makes $method wait for another instance's lock on the wishlist", async ({ method, item, expected, saved }) => {
+    const lock = await apps[0]!.get(LockService).acquire('wishlist:7');
     const acquire = jest.spyOn(apps[1]!.get<LockBackend>(getLockBackendToken()), 'acquire');
 
-    const status = post(apps[1]!, route);
+    const status = send(apps[1]!, method, item);
     await until('a request for the lock', () => acquire.mock.calls.length > 0);
     await lock.release();
 
-    expect(await status).toBe(201);
-    expect(acquire.mock.calls[0]![0].key).toMatch(/\bproduct:7$/);
-    expect(readFileSync(stockFile, 'utf8')).toBe(stock);
+    expect(await status).toBe(expected);
+    expect(acquire.mock.calls[0]![0].key).toMatch(/\bwishlist:7$/);
+    expect(readFileSync(wishlistFile, 'utf8')).toBe(saved);
   });
 });

@@ -83,36 +83,36 @@ describe('errors.md', () => {
   });
 
   it('a GraphQL client receives the documented error while the lock is busy', async () => {
-    const { SeatsResolver } = await load(example('errors', 'SeatsResolver'));
-    Query(() => Boolean, { name: 'ping' })(SeatsResolver.prototype, 'ping', { value: () => true }); // a schema needs a query
+    const { DevicesResolver } = await load(example('errors', 'DevicesResolver'));
+    Query(() => Boolean, { name: 'ping' })(DevicesResolver.prototype, 'ping', { value: () => true }); // a schema needs a query
     const graphql = GraphQLModule.forRoot({ driver: ApolloDriver, autoSchemaFile: true });
     const imports = [LockTestingModule.forRoot({ waitTimeout: 0 }), graphql];
-    const { app } = await serve({ imports, providers: [SeatsResolver] });
-    await app.get(TestLockBackend).holdElsewhere('seat:8');
-    const reserve = async (id: string): Promise<unknown> =>
+    const { app } = await serve({ imports, providers: [DevicesResolver] });
+    await app.get(TestLockBackend).holdElsewhere('device:8');
+    const restart = async (id: string): Promise<unknown> =>
       (
         await request(app.getHttpServer())
           .post('/graphql')
-          .send({ query: `mutation { reserve(id: "${id}") }` })
+          .send({ query: `mutation { restart(id: "${id}") }` })
       ).body;
-    expect(await reserve('7')).toEqual({ data: { reserve: true } });
+    expect(await restart('7')).toEqual({ data: { restart: true } });
     const [, block] = readPage('docs/guide/errors.md').blocks.filter(({ lang }) => lang === 'json');
-    expect(await reserve('8')).toMatchObject(JSON.parse(block!.text));
+    expect(await restart('8')).toMatchObject(JSON.parse(block!.text));
   });
 
   it('a gateway answers, and says that it is busy', async () => {
-    const { SeatsGateway } = await load(example('errors', 'SeatsGateway'));
+    const { DevicesGateway } = await load(example('errors', 'DevicesGateway'));
     const imports = [LockTestingModule.forRoot({ waitTimeout: 0 })];
-    const { app, url } = await serve({ imports, providers: [SeatsGateway] });
+    const { app, url } = await serve({ imports, providers: [DevicesGateway] });
     const socket = io(url, { transports: ['websocket'] });
     toClose.push(() => socket.close());
     const answer = (event: string) => new Promise((resolve) => socket.once(event, resolve));
-    const reserved = answer('reserved');
-    socket.emit('reserve', { id: '7' });
-    expect(await reserved).toBe(7);
-    await app.get(TestLockBackend).holdElsewhere('event:7');
+    const restarted = answer('restarted');
+    socket.emit('restart', { id: '7' });
+    expect(await restarted).toBe(7);
+    await app.get(TestLockBackend).holdElsewhere('device:7');
     const refused = answer('exception');
-    socket.emit('reserve', { id: '7' });
+    socket.emit('restart', { id: '7' });
     expect(await refused).toMatchObject({ code: 'LOCK_TIMEOUT' });
   });
 });

@@ -133,6 +133,19 @@ it("redlock shares a lock through nestlock's full Redis key, in both directions"
   expect(await mostInside(section, withNestlock, withFullKey)).toBe(1);
 });
 
+it("without notifications, a waiter notices redlock's release before the key would expire", async () => {
+  const backend = redisBackend({ url: redis.url, commandTimeout: '1m', notifications: false });
+  const locks = new LockService({ backend, ttl: '1h', waitTimeout: '5m' });
+  services.push(locks);
+  const old = await new Redlock([client]).acquire(['{nestlock:order:7}'], 3_600_000);
+  const waiting = locks.run('order:7', () => 'done');
+  await until('a waiter', async () => (await locks.inspect('order:7')).waiters === 1);
+
+  await old.release();
+
+  expect(await waiting).toBe('done');
+});
+
 it('the first example locks its order', async () => {
   const locks = newService();
   const send = async () => locks.current()?.keys;
@@ -159,18 +172,18 @@ it('a cooldown ends after minHold, whereas an unreleased lock is renewed', async
 
 it('another module for Nest: both decorators work on one method, nestlock outside', async () => {
   const block = blockWith(GUIDE, '@OldLock');
-  const { AccountService } = await run(block);
+  const { ShippingService } = await run(block);
   const locks = newService();
   const seen: [string, Lock | undefined][] = [];
   const original = oldLock.run;
   oldLock.run = (key, work) => {
-    seen.push([key, locks.current('account:7')]);
+    seen.push([key, locks.current('order:7')]);
     return work();
   };
   try {
-    const accounts = attachLocks(new AccountService(), locks);
-    expect(await accounts.withdraw('7', 5)).toBe('5 from 7');
-    expect(seen).toEqual([['account:7', expect.objectContaining({ keys: ['account:7'] })]]);
+    const shipping = attachLocks(new ShippingService(), locks);
+    expect(await shipping.ship('7', 'post')).toBe('7 with post');
+    expect(seen).toEqual([['order:7', expect.objectContaining({ keys: ['order:7'] })]]);
   } finally {
     oldLock.run = original;
   }

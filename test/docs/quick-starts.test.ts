@@ -106,7 +106,8 @@ describe('README', () => {
     return {
       locks: app.get(LockService),
       job: app.get<{ send(): Promise<unknown> }>(InvoiceJob as Type),
-      pay: (id: string) => fetch(`${url}/orders/${id}/payment`, { method: 'POST' }).then((response) => response.text()),
+      ship: (id: string) =>
+        fetch(`${url}/orders/${id}/shipment`, { method: 'POST' }).then((response) => response.text()),
     };
   }
 
@@ -114,12 +115,12 @@ describe('README', () => {
     const [one, other] = [await startShop(), await startShop()];
     const lock = await one.locks.acquire('order:7');
 
-    const paying = other.pay('7');
+    const shipping = other.ship('7');
     await until('a waiting request', async () => (await one.locks.inspect('order:7')).waiters === 1);
-    expect(await other.pay('8')).toBe('8');
+    expect(await other.ship('8')).toBe('8');
 
     await lock.release();
-    expect(await paying).toBe('7');
+    expect(await shipping).toBe('7');
   });
 
   it('the first example runs its job on one instance', async () => {

@@ -17,15 +17,10 @@ const DATABASES = [
   { type: 'mysql', start: startMariaDb },
 ];
 
-const ONE_MODULE = example('src/app.module.ts\n');
-const TWO_MODULES = example('with a second LockModule');
+const APP_MODULE = example('// src/app.module.ts');
 
-const WITHIN = { name: 'acquireWithin', service: example('this.locks.acquireWithin'), module: TWO_MODULES };
-const CHECKOUTS = [
-  { name: 'a lease', service: example('with a lease'), module: ONE_MODULE },
-  WITHIN,
-  { name: "the lock's transaction", service: example('managerOf'), module: TWO_MODULES },
-];
+const WITHIN = { name: 'acquireWithin', service: example('this.locks.acquireWithin'), module: APP_MODULE };
+const CHECKOUTS = [WITHIN, { name: "the lock's transaction", service: example('managerOf'), module: APP_MODULE }];
 type Checkout = (typeof CHECKOUTS)[number];
 
 /** Boots the application with the guide's test backends. */
@@ -229,8 +224,8 @@ describe.each(DATABASES)('in $type', ({ type, start }) => {
     });
 
     it.each([
-      { order: 'first', module: TWO_MODULES, expected: 'sold' },
-      { order: 'last', module: withLedgerLast(TWO_MODULES), expected: 'LockShutdownError' },
+      { order: 'first', module: APP_MODULE, expected: 'sold' },
+      { order: 'last', module: withLedgerLast(APP_MODULE), expected: 'LockShutdownError' },
     ])("with 'ledger' $order, end a job's checkout at shutdown with: $expected", async ({ module, expected }) => {
       const { app, checkout } = await startWith({ ...WITHIN, module });
       const leases = app.get(LockService);

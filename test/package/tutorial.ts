@@ -5,10 +5,10 @@ import { commandsIn, commandsOf } from './steps';
 
 const tutorial = readPage('docs/getting-started.md');
 
-/** Makes the payment last until two requests have read the stock, so that even a slow machine shows the race condition. */
-const PAYMENT_OF_BOTH = `
-  await writeFile('paying', 'x', { flag: 'a' });
-  while ((await readFile('paying')).length < 2) await sleep(20);`;
+/** Makes the call to the catalogue last until two requests have read the wishlist, so that even a slow machine shows the race condition. */
+const WAIT_FOR_BOTH = `
+  await writeFile('reading', 'x', { flag: 'a' });
+  while ((await readFile('reading')).length < 2) await sleep(20);`;
 
 const LONG_TIMEOUTS = "sqliteBackend({ file: 'locks.db', commandTimeout: '1m' }), waitTimeout: '2m'";
 
@@ -42,7 +42,7 @@ export async function followTutorial(project: ReaderProject): Promise<void> {
 function forBusyMachines(source: string): string {
   const isLocked = source.includes('@DistributedLock');
   const patient = source.replace("sqliteBackend('locks.db')", LONG_TIMEOUTS);
-  return isLocked ? patient : patient.replace('await sleep(1_000);', `$& ${PAYMENT_OF_BOTH}`);
+  return isLocked ? patient : patient.replace('await sleep(1_000);', `$& ${WAIT_FOR_BOTH}`);
 }
 
 /** Builds the project, restarts both instances, and runs the block's `curl` commands against them. Returns the output. */

@@ -58,8 +58,8 @@ const PRIMITIVES: readonly unknown[] = [String, Number, Boolean, Symbol, BigInt,
  * (`'cart:{req.user.id}'`)
  * @throws LockKeyError, LockConfigError when the class is defined, if the key or an option is invalid
  * @example
- * \@DistributedLock('event:{eventId}', { waitTimeout: '5s' })
- * async reserve(eventId: string, seats: number) {}
+ * \@DistributedLock('device:{deviceId}', { waitTimeout: '5s' })
+ * async install(deviceId: string, version: string) {}
  */
 export function DistributedLock<A extends unknown[]>(key: LockedKey<A>): LockDecorator<A, never>;
 // Keep the two overloads. With one signature and optional `options`, a call without options would infer too wide

@@ -3,6 +3,6 @@ import { initContract } from '@ts-rest/core';
 const c = initContract();
 
 export const contract = c.router({
-  reserve: { method: 'POST', path: '/seats/:id', body: c.noBody(), responses: { 201: c.type<{ seat: string }>() } },
+  restart: { method: 'POST', path: '/devices/:id', body: c.noBody(), responses: { 201: c.type<{ device: string }>() } },
 });
-export declare function reserve(id: string): Promise<{ seat: string }>;
+export declare function restart(id: string): Promise<{ device: string }>;

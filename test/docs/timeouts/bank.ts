@@ -11,6 +11,7 @@ import { run } from '../run';
 
 export const KEY = 'account:7';
 export const PAGE_LIMIT = "SET LOCAL statement_timeout = '4s'";
+const TRANSACTION_LOCK = 'await this.ledger.acquireWithin(tx, `account:${id}`);';
 
 export interface Database {
   readonly type: 'postgres' | 'mariadb';
@@ -18,6 +19,8 @@ export interface Database {
 }
 
 export interface BankOptions {
+  /** Keeps the page's call of `acquireWithin`. By default, it is removed, because it would hide a lease that ends too early. */
+  readonly hasTransactionLock?: boolean;
   readonly replace?: Record<string, string>;
   /** Replaces the page's interceptor, which is the argument. */
   readonly arrange?: (timeout: NestInterceptor) => Record<'global' | 'controller', NestInterceptor[]>;
@@ -48,7 +51,9 @@ function loadPage(database: Database, replace: BankOptions['replace'], test: obj
 }
 
 /** Starts an instance. Its pool has one connection, so that a leaked connection or transaction affects the next request. */
-export async function startBank(database: Database, { replace, arrange, imports, extra }: BankOptions = {}) {
+export async function startBank(database: Database, options: BankOptions = {}) {
+  const { hasTransactionLock, arrange, imports, extra } = options;
+  const replace = { ...(!hasTransactionLock && { [TRANSACTION_LOCK]: '' }), ...options.replace };
   const scheduler = new VirtualTimeScheduler();
   const { TimeoutInterceptor } = await loadPage(database, {}, { scheduler });
   const interceptors = arrange?.(new TimeoutInterceptor());
@@ -59,6 +64,8 @@ export async function startBank(database: Database, { replace, arrange, imports,
   const hooks = new Map<string, (runner: QueryRunner) => unknown>();
   source.subscribers.push({
     async beforeQuery({ query, queryRunner }) {
+      if (query.includes('nestlock')) return;
+
       const verb = query.split(' ')[0]!;
       const hook = hooks.get(verb);
       hooks.delete(verb);
@@ -69,10 +76,12 @@ export async function startBank(database: Database, { replace, arrange, imports,
   const createBackend = database.type === 'postgres' ? postgresBackend : mysqlBackend;
   const backend = createBackend({ url: database.url, commandTimeout: '1m' });
   const lockModule = LockModule.forRoot({ backend, ttl: '3m', waitTimeout: '2m' });
+  const ledgerBackend = createBackend({ url: database.url, commandTimeout: '1m', strategy: 'transaction' });
+  const ledgerModule = LockModule.forRoot({ instance: 'ledger', backend: ledgerBackend, waitTimeout: '2m' });
   const sourceModule = moduleOf({ providers: [{ provide: DataSource, useValue: source }], exports: [DataSource] });
   const { app, url } = await serve(
     {
-      imports: [sourceModule, lockModule, ...(imports?.(sourceModule) ?? [])],
+      imports: [sourceModule, ledgerModule, lockModule, ...(imports?.(sourceModule) ?? [])],
       controllers: [page['AccountsController']],
     },
     { prepare: (created) => created.useGlobalInterceptors(...(interceptors?.global ?? [])) },

@@ -51,6 +51,26 @@ it('a request that has received 408 commits before another instance reads', asyn
   expect(await tables.totals()).toEqual({ balance: 2, deposits: 2 });
 });
 
+it.each([
+  { hasTransactionLock: true, balance: 2 },
+  { hasTransactionLock: false, balance: 1 },
+])(
+  'after a lost lease, two deposits add $balance (acquireWithin: $hasTransactionLock)',
+  async ({ balance, ...options }) => {
+    const finish = await timeOut(await startBank(database, options));
+    const other = await startBank(database, options);
+    const waiters = () => tables.source.query("SELECT 1 FROM pg_stat_activity WHERE wait_event_type = 'Lock'");
+    await other.locks.free(KEY); // as if the ttl had passed
+
+    let hasResponded = false;
+    const response = other.deposit().finally(() => (hasResponded = true));
+    await until('a response or a waiter', async () => hasResponded || (await waiters()).length > 0);
+    await Promise.all([finish(), response]);
+
+    expect(await tables.totals()).toEqual({ balance, deposits: 2 });
+  },
+);
+
 it('a disconnect cancels the wait for the lock', async () => {
   const bank = await startBank(database);
   const other = await startBank(database);

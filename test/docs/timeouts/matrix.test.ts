@@ -61,7 +61,8 @@ const PLACEMENTS: Record<string, NonNullable<BankOptions['arrange']>> = {
 };
 
 const VARIANTS: Record<string, BankOptions> = {
-  'as on the page': {},
+  'as on the page': { hasTransactionLock: true },
+  'with the lease alone': {},
   'with the default scope': { replace: { ", { scope: 'method' }": '' } },
   'called by an unlocked route': {
     replace: { "@Post(':id/deposits')": "@Post(':id/deposits') route() { return this.deposit(7); }" },
