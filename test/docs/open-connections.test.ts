@@ -1,24 +1,21 @@
 // Tests "Open connections" of graceful-shutdown.md.
-import { Controller, Get, Sse } from '@nestjs/common';
+import { Controller, Get } from '@nestjs/common';
 import { NestFactory } from '@nestjs/core';
 import { DistributedLock, LockService } from 'nestlock';
-import { NEVER, startWith } from 'rxjs';
-import { closeLater, gate, get, moduleOf } from '../nest/support';
+import { closeLater, contended, gate, get, moduleOf } from '../nest/support';
 import { until } from '../support/servers/until';
-import { locked, service } from './examples';
+import { load, locked, service } from './examples';
+import { example } from './pages';
 
 /** Starts an application with an open stream, and with a locked request that runs until `finish` is called. */
-async function start(forceCloseConnections: boolean) {
+async function start({ endsStreams = false, forceCloseConnections = false }) {
+  const replace = { '1_000': '10', ...(!endsStreams && { 'this.closing.next();': '' }) };
+  const { EventsController } = await load(example('graceful-shutdown', 'EventsController'), replace);
   const started = gate();
   const finished = gate();
 
   @Controller()
   class Routes {
-    @Sse('events')
-    events() {
-      return NEVER.pipe(startWith({ data: 'open' }));
-    }
-
     @Get('work')
     @DistributedLock('work')
     async work() {
@@ -27,7 +24,10 @@ async function start(forceCloseConnections: boolean) {
     }
   }
 
-  const module = moduleOf({ imports: [locked({ shutdownTimeout: '5m' })], controllers: [Routes] });
+  const module = moduleOf({
+    imports: [locked({ waitTimeout: '5m', shutdownTimeout: '5m' })],
+    controllers: [EventsController, Routes],
+  });
   const app = closeLater(await NestFactory.create(module, { logger: false, forceCloseConnections }));
   await app.listen(0, '127.0.0.1');
   const url = await app.getUrl();
@@ -37,11 +37,11 @@ async function start(forceCloseConnections: boolean) {
   await Promise.all([stream.started, started.passed]);
 
   const closeLocks = jest.spyOn(app.get(LockService), 'close');
-  return { app, stream, request, closeLocks, finish: finished.open };
+  return { app, url, stream, request, closeLocks, finish: finished.open };
 }
 
 it('an open stream keeps LockModule from closing', async () => {
-  const { app, stream, request, closeLocks, finish } = await start(false);
+  const { app, stream, request, closeLocks, finish } = await start({});
 
   const closed = app.close();
   await until('the closing server', () => !app.getHttpServer().listening);
@@ -54,8 +54,22 @@ it('an open stream keeps LockModule from closing', async () => {
   expect(closeLocks).toHaveBeenCalled();
 });
 
+it("the page's stream ends, and a request that waits for a lock still succeeds", async () => {
+  const { app, url, stream, request, finish } = await start({ endsStreams: true });
+  const isWaiting = contended('nestlock:work');
+  const waiting = get(`${url}/work`);
+  await isWaiting;
+
+  const closed = app.close();
+  await stream.answer;
+  finish();
+  await closed;
+
+  expect(await Promise.all([request.answer, waiting.answer])).toMatchObject([{ status: 200 }, { status: 200 }]);
+});
+
 it('forceCloseConnections disconnects all clients, and a locked method keeps its lock', async () => {
-  const { app, stream, request, closeLocks, finish } = await start(true);
+  const { app, stream, request, closeLocks, finish } = await start({ forceCloseConnections: true });
 
   const closed = app.close();
   await expect(stream.answer).rejects.toThrow('aborted');

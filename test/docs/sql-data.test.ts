@@ -17,7 +17,7 @@ const WITHIN = example('transactions', 'findOneByOrFail');
 /** Turns the page's top-up into a payout, which the balance can refuse. The page warns against that order. */
 const PAYOUT_BEFORE_DEBIT = {
   'await tx.update': "if (account.balance < amount) throw new Error('Too little money'); await tx.update",
-  'balance + amount': 'balance - amount',
+  '+ amount': '- amount',
 };
 
 const DATABASES = [
@@ -209,7 +209,8 @@ describe.each(DATABASES)('in $type', ({ type, start, sessionId, endSession, wait
       first.payouts.sendMoney = sendMoney;
       second.payouts.sendMoney = sendMoney;
       const balance = () => balanceOf(second.dataSource);
-      return { first: first.payouts, second: second.payouts, leases: second.leases, sendMoney, balance };
+      const source = first.dataSource;
+      return { first: first.payouts, second: second.payouts, leases: second.leases, source, sendMoney, balance };
     }
 
     const ANSWERS = [
@@ -262,6 +263,27 @@ describe.each(DATABASES)('in $type', ({ type, start, sessionId, endSession, wait
 
       await expect(paused).rejects.toThrow(LockLostError);
       expect(await balance()).toBe(left);
+    });
+
+    it('compares numbers if the balance and the amount are strings of decimal columns', async () => {
+      const { first, sendMoney, source } = await startPayouts();
+      const afterLoad = (row: { balance?: unknown }) => void (row.balance &&= String(row.balance));
+      source.subscribers.push({ afterLoad });
+
+      await expect(first.payOut('p', '7', '1000')).rejects.toThrow('The balance is too low');
+      await first.payOut('q', '7', '20');
+
+      expect(sendMoney.mock.calls).toEqual([['q', 20]]);
+    });
+
+    it('is not subtracted again if its row was inserted for an upgrade', async () => {
+      const { first, source, sendMoney, balance } = await startPayouts();
+      await source.manager.insert('Payout', { paymentId: 'old', accountId: '7', amount: 60, status: 'paid' });
+
+      expect(await first.payOut('old', '7', 60)).toBe('paid');
+
+      expect(sendMoney).not.toHaveBeenCalled();
+      expect(await balance()).toBe(100);
     });
 
     it('rejects a retry with another amount', async () => {

@@ -20,11 +20,14 @@ let history: ModelMessage[];
 let steps: string[];
 /** Runs in the middle of each turn's step. */
 let duringStep: () => Promise<unknown>;
+/** Why the AI SDK's model ends its answer. */
+let finishReason: string;
 
 beforeEach(() => {
   history = [];
   steps = [];
   duringStep = settle;
+  finishReason = 'tool-calls';
 });
 
 async function step(messages: ModelMessage[]): Promise<string> {
@@ -42,7 +45,7 @@ async function doStream() {
     { type: 'text-delta', id: '1', delta: 'Hello ' },
     { type: 'text-end', id: '1' },
     { type: 'tool-call', toolCallId: `call-${history.length}`, toolName: 'step', input: '{}' },
-    { type: 'finish', finishReason: { unified: 'tool-calls' }, usage },
+    { type: 'finish', finishReason: { unified: finishReason }, usage },
   ];
   return { stream: simulateReadableStream({ chunks: chunks as never[] }) };
 }
@@ -218,6 +221,18 @@ it('maxHold ends the lock of a generator that nobody reads', async () => {
   await clock.advance(6 * 60_000);
 
   expect(await new LockService({ backend }).tryRun(KEY, () => 'free')).toEqual({ ran: true, result: 'free' });
+});
+
+it.each(['error', 'length'])("after the AI SDK's finish reason %s, the chat stays usable", async (reason) => {
+  const { ask } = await startInstance(SDK, 'express');
+  finishReason = reason;
+  await ask('a');
+
+  finishReason = 'tool-calls';
+  await ask('b');
+  await service().run(KEY, () => undefined, { waitTimeout: '1m' });
+
+  expect(savedQuestions()).toEqual(['b']);
 });
 
 it("with only the AI SDK's pipe, a disconnect releases the lock while a tool is running", async () => {

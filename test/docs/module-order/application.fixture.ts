@@ -1,14 +1,16 @@
 // Runs as a child process of module-order.test.ts. Closes an application while its work is running, and reports the results.
 import '../../compat/nest-version';
 import 'reflect-metadata';
+import { once } from 'node:events';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { getQueueToken, Processor, WorkerHost } from '@nestjs/bullmq';
 import { Global, Injectable, Module, type ModuleMetadata, type Type } from '@nestjs/common';
-import { NestFactory } from '@nestjs/core';
+import { ModuleRef, NestFactory } from '@nestjs/core';
 import { Cron, ScheduleModule } from '@nestjs/schedule';
 import type { Queue } from 'bullmq';
 import { DataSource } from 'typeorm';
 import * as nestlock from '../../../lib';
-import { DistributedLock, Leader, LockModule, LockService, OncePerTick } from '../../../lib';
+import { DistributedLock, Leader, type Lock, LockModule, LockService, OncePerTick } from '../../../lib';
 import * as nestlockRedis from '../../../lib/backends/redis';
 import { until } from '../../support/servers/until';
 
@@ -19,11 +21,14 @@ export interface Arrangement {
   readonly fallback?: string;
   /** The place of a global module that uses locks. */
   readonly globalModule: 'root' | 'first' | 'last';
+  /** Adds a leader that publishes to the queue, and says whether its `onModuleDestroy` waits for that work. */
+  readonly outbox?: { readonly isAwaited: boolean };
 }
 
 /** For each kind of work, "succeeded" or its error. */
-export type Results = Partial<Record<'queue' | 'cron' | 'leader', string>>;
+export type Results = Partial<Record<'queue' | 'cron' | 'leader' | 'outbox', string>>;
 
+const arrangement = JSON.parse(process.argv[3]!) as Arrangement;
 const started = new Set<keyof Results>();
 const results: Results = {};
 const closing = new Set<object>();
@@ -80,7 +85,38 @@ class Invoices extends WorkerHost {
   }
 }
 
-@Module({ providers: [Work, Invoices] })
+@Injectable()
+class Outbox {
+  private work?: Promise<void>;
+
+  constructor(
+    private readonly moduleRef: ModuleRef,
+    private readonly locks: LockService,
+  ) {}
+
+  @Leader('outbox')
+  async relay({ signal }: Lock) {
+    this.work = this.publishAfter(signal);
+    await this.work;
+  }
+
+  async onModuleDestroy() {
+    if (arrangement.outbox!.isAwaited) await this.work;
+  }
+
+  /** Adds a job to the queue in a step that outlasts the signal. */
+  private async publishAfter(signal: AbortSignal): Promise<void> {
+    const queue = this.moduleRef.get<Queue>(getQueueToken('invoices'), { strict: false });
+    started.add('outbox');
+    await once(signal, 'abort');
+
+    if (arrangement.outbox!.isAwaited) await sleep(500);
+    else await until('the shutdown of the locks', () => closing.has(this.locks));
+    results.outbox = await queue.add('send', {}, { delay: 3_600_000 }).then(() => 'succeeded', String);
+  }
+}
+
+@Module({ providers: arrangement.outbox ? [Work, Invoices, Outbox] : [Work, Invoices] })
 class InvoicesModule {}
 
 @Injectable()
@@ -121,15 +157,16 @@ function createRootModule({ appModule, fallback, globalModule }: Arrangement): T
 }
 
 async function main(): Promise<void> {
-  const root = createRootModule(JSON.parse(process.argv[3]!) as Arrangement);
+  const root = createRootModule(arrangement);
+  const kindsOfWork = arrangement.outbox ? 4 : 3;
   const app = await NestFactory.createApplicationContext(root, { logger: ['error'], abortOnError: false });
   observeClose(app.get(LockService));
   observeClose(app.get(Invoices).worker);
 
   await app.get<Queue>(getQueueToken('invoices')).add('send', {});
-  await until('all work to start', () => started.size === 3);
+  await until('all work to start', () => started.size === kindsOfWork);
   await app.close();
-  await until('all work to end', () => Object.keys(results).length === 3);
+  await until('all work to end', () => Object.keys(results).length === kindsOfWork);
   process.send!(results);
 }
 

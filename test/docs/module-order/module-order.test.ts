@@ -43,6 +43,22 @@ describe('on Nest 10', () => {
   });
 });
 
+describe('a leader that adds a job to a queue', () => {
+  it.each([
+    { nest: '10', text: 'class LockingModule' },
+    { nest: '11', text: '// Closes last' },
+    { nest: '12', text: '// Closes last' },
+  ])('succeeds on Nest $nest if onModuleDestroy awaits its work', async ({ nest, text }) => {
+    const results = await shutDown(nest, { appModule: compileAppModule(text), outbox: { isAwaited: true } });
+    expect(results).toEqual({ ...SUCCESS, outbox: 'succeeded' });
+  });
+
+  it('fails on Nest 12 with the module order alone', async () => {
+    const results = await shutDown('12', { outbox: { isAwaited: false } });
+    expect(results).toEqual({ ...SUCCESS, outbox: expect.stringContaining('Connection is closed') });
+  });
+});
+
 describe.each(['root', 'first'] as const)('if the %s module is global and uses locks', (globalModule) => {
   it('Nest 12 closes the DataSource too early', async () => {
     expect(await shutDown('12', { globalModule })).toMatchObject(DATABASE_CLOSED);
