@@ -136,7 +136,7 @@ describe('graceful-shutdown.md', () => {
 
   it('connections are closed after a signal', async () => {
     const { closeConnections } = await load(example('graceful-shutdown', 'closeConnections'));
-    const { url } = await serve({}, { prepare: closeConnections });
+    const { app, url } = await serve({}, { prepare: closeConnections });
     const connection = () =>
       new Promise((resolve, reject) => {
         get(url, { headers: { Connection: 'keep-alive' } }, (response) =>
@@ -146,6 +146,7 @@ describe('graceful-shutdown.md', () => {
     expect(await connection()).toBe('keep-alive');
     process.emit('SIGTERM');
     expect(await connection()).toBe('close');
+    expect(app.getHttpServer().keepAliveTimeout).toBe(1_000);
   });
 });
 

@@ -61,7 +61,7 @@ it("the page's stream ends, and a request that waits for a lock still succeeds",
   await isWaiting;
 
   const closed = app.close();
-  await stream.answer;
+  await expect(stream.answer).rejects.toThrow('aborted');
   finish();
   await closed;
 

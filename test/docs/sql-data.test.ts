@@ -16,8 +16,8 @@ const WITHIN = example('transactions', 'findOneByOrFail');
 
 /** Turns the page's top-up into a payout, which the balance can refuse. The page warns against that order. */
 const PAYOUT_BEFORE_DEBIT = {
-  'await tx.update': "if (account.balance < amount) throw new Error('Too little money'); await tx.update",
-  '+ amount': '- amount',
+  'await tx.findOneByOrFail': 'const account = await tx.findOneByOrFail',
+  'await tx.increment': "if (account.balance < amount) throw new Error('Too little money'); await tx.decrement",
 };
 
 const DATABASES = [
@@ -160,19 +160,27 @@ describe.each(DATABASES)('in $type', ({ type, start, sessionId, endSession, wait
       expect(await balanceOf(instances[0]!.dataSource)).toBe(40);
     });
 
-    it('loses no concurrent withdrawal', async () => {
+    it('is not overwritten by a concurrent withdrawal', async () => {
       const first = await startInstance();
       const second = await startInstance();
       const pause = pauseBeforeWrite(first.dataSource);
-      const topUp = first.topUps.topUp('beside a withdrawal', '7', 10);
+      const withdrawal = first.withdraw(WITHIN, 5);
       await pause.session;
 
-      const withdrawal = second.withdraw(WITHIN, 5);
-      await Promise.race([withdrawal, untilOneWaits()]);
+      const topUp = second.topUps.topUp('beside a withdrawal', '7', 10);
+      await Promise.race([topUp, untilOneWaits()]);
       pause.resume();
       await Promise.all([topUp, withdrawal]);
 
       expect(await balanceOf(second.dataSource)).toBe(105);
+    });
+
+    it('adds an amount that is the string of a decimal column', async () => {
+      const { dataSource, topUps } = await startInstance();
+
+      await topUps.topUp('decimal', '7', '20.00');
+
+      expect(await balanceOf(dataSource)).toBe(120);
     });
 
     it('repeats the charge after a lost lease, but not the credit', async () => {

@@ -22,12 +22,14 @@ let steps: string[];
 let duringStep: () => Promise<unknown>;
 /** Why the AI SDK's model ends its answer. */
 let finishReason: string;
+let callsTool: boolean;
 
 beforeEach(() => {
   history = [];
   steps = [];
   duringStep = settle;
   finishReason = 'tool-calls';
+  callsTool = true;
 });
 
 async function step(messages: ModelMessage[]): Promise<string> {
@@ -40,11 +42,12 @@ async function step(messages: ModelMessage[]): Promise<string> {
 /** Returns the answer of a model that greets, and calls the tool `step`. */
 async function doStream() {
   const usage = { inputTokens: {}, outputTokens: {} };
+  const toolCall = { type: 'tool-call', toolCallId: `call-${history.length}`, toolName: 'step', input: '{}' };
   const chunks = [
     { type: 'text-start', id: '1' },
     { type: 'text-delta', id: '1', delta: 'Hello ' },
     { type: 'text-end', id: '1' },
-    { type: 'tool-call', toolCallId: `call-${history.length}`, toolName: 'step', input: '{}' },
+    ...(callsTool ? [toolCall] : []),
     { type: 'finish', finishReason: { unified: finishReason }, usage },
   ];
   return { stream: simulateReadableStream({ chunks: chunks as never[] }) };
@@ -233,6 +236,17 @@ it.each(['error', 'length'])("after the AI SDK's finish reason %s, the chat stay
   await service().run(KEY, () => undefined, { waitTimeout: '1m' });
 
   expect(savedQuestions()).toEqual(['b']);
+});
+
+it('the AI SDK saves an answer without a tool call that has reached the token limit', async () => {
+  const { ask } = await startInstance(SDK, 'express');
+  finishReason = 'length';
+  callsTool = false;
+
+  await ask('a');
+  await service().run(KEY, () => undefined, { waitTimeout: '1m' });
+
+  expect(savedQuestions()).toEqual(['a']);
 });
 
 it("with only the AI SDK's pipe, a disconnect releases the lock while a tool is running", async () => {

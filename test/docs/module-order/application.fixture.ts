@@ -10,7 +10,7 @@ import { Cron, ScheduleModule } from '@nestjs/schedule';
 import type { Queue } from 'bullmq';
 import { DataSource } from 'typeorm';
 import * as nestlock from '../../../lib';
-import { DistributedLock, Leader, type Lock, LockModule, LockService, OncePerTick } from '../../../lib';
+import { DistributedLock, Leader, type Leadership, LockModule, LockService, OncePerTick } from '../../../lib';
 import * as nestlockRedis from '../../../lib/backends/redis';
 import { until } from '../../support/servers/until';
 
@@ -87,21 +87,19 @@ class Invoices extends WorkerHost {
 
 @Injectable()
 class Outbox {
-  private work?: Promise<void>;
+  private relay?: Leadership;
 
   constructor(
     private readonly moduleRef: ModuleRef,
     private readonly locks: LockService,
   ) {}
 
-  @Leader('outbox')
-  async relay({ signal }: Lock) {
-    this.work = this.publishAfter(signal);
-    await this.work;
+  onApplicationBootstrap() {
+    this.relay = this.locks.lead('outbox', ({ signal }) => this.publishAfter(signal));
   }
 
   async onModuleDestroy() {
-    if (arrangement.outbox!.isAwaited) await this.work;
+    if (arrangement.outbox!.isAwaited) await this.relay?.stop();
   }
 
   /** Adds a job to the queue in a step that outlasts the signal. */

@@ -48,7 +48,7 @@ describe('a leader that adds a job to a queue', () => {
     { nest: '10', text: 'class LockingModule' },
     { nest: '11', text: '// Closes last' },
     { nest: '12', text: '// Closes last' },
-  ])('succeeds on Nest $nest if onModuleDestroy awaits its work', async ({ nest, text }) => {
+  ])('succeeds on Nest $nest if onModuleDestroy awaits stop()', async ({ nest, text }) => {
     const results = await shutDown(nest, { appModule: compileAppModule(text), outbox: { isAwaited: true } });
     expect(results).toEqual({ ...SUCCESS, outbox: 'succeeded' });
   });
