@@ -1,10 +1,12 @@
 // Runs the examples of the guides about errors and operations.
 import { spawn } from 'node:child_process';
+import { once } from 'node:events';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { get } from 'node:http';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { ApolloDriver } from '@nestjs/apollo';
 import { Controller, type ExceptionFilter, Get, Module } from '@nestjs/common';
 import { NestFactory } from '@nestjs/core';
@@ -175,6 +177,28 @@ describe('leadership.md', () => {
     const leaders = () => Promise.all(urls.map(async (url) => (await fetch(`${url}/health/leader`)).json()));
     await until('a leader', async () => JSON.stringify(await leaders()).includes('true'));
     expect(await leaders()).toEqual(expect.arrayContaining([{ isLeader: true }, { isLeader: false }]));
+  });
+
+  it.each([
+    { limit: '600_000', stepMs: 200, first: 'the step' },
+    { limit: '1', stepMs: 600_000, first: 'the hook' },
+  ])('with a limit of $limit ms in onModuleDestroy, $first ends first', async ({ limit, stepMs, first }) => {
+    const { HealthController } = await load(example('leadership', 'HealthController'), { '2_000': limit });
+    const ended: string[] = [];
+    const testEnd = new AbortController();
+    HealthController.prototype.work = async (signal: AbortSignal) => {
+      await once(signal, 'abort');
+      await sleep(stepMs, undefined, { signal: testEnd.signal }).catch(() => undefined);
+      ended.push('the step');
+    };
+    const controller = (await boot({ imports: [locked()], controllers: [HealthController] })).get(HealthController);
+    await until('the leadership', () => controller.leader().isLeader);
+
+    await controller.onModuleDestroy();
+    ended.push('the hook');
+    testEnd.abort();
+
+    expect(ended[0]).toBe(first);
   });
 });
 

@@ -37,7 +37,7 @@ async function start({ endsStreams = false, forceCloseConnections = false }) {
   await Promise.all([stream.started, started.passed]);
 
   const closeLocks = jest.spyOn(app.get(LockService), 'close');
-  return { app, url, stream, request, closeLocks, finish: finished.open };
+  return { app, url, controller: EventsController, stream, request, closeLocks, finish: finished.open };
 }
 
 it('an open stream keeps LockModule from closing', async () => {
@@ -66,6 +66,17 @@ it("the page's stream ends, and a request that waits for a lock still succeeds",
   await closed;
 
   expect(await Promise.all([request.answer, waiting.answer])).toMatchObject([{ status: 200 }, { status: 200 }]);
+});
+
+it('a client that connects during the shutdown receives a stream before it is disconnected', async () => {
+  const { app, url, controller, finish } = await start({ endsStreams: true });
+  app.get(controller).onModuleDestroy();
+  finish();
+
+  const late = get(`${url}/events`);
+
+  expect(await late.started).toMatchObject([{ statusCode: 200, headers: { 'content-type': 'text/event-stream' } }]);
+  await expect(late.answer).rejects.toThrow('aborted');
 });
 
 it('forceCloseConnections disconnects all clients, and a locked method keeps its lock', async () => {
