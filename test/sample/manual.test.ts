@@ -221,12 +221,22 @@ describe('the navigation', () => {
 
   it('has the list items of the contents that begin with a link to a served page', () => {
     expect(sections).toEqual([
-      { title: 'Basics & more', entries: [{ label: 'The <key> option', path: 'docs/guide/keys.md', hash: '' }] },
+      {
+        title: 'Basics & more',
+        entries: [
+          {
+            label: 'The <key> option',
+            path: 'docs/guide/keys.md',
+            hash: '',
+            text: 'The <key> option: see also errors',
+          },
+        ],
+      },
       {
         title: 'Operations',
         entries: [
-          { label: 'Fencing tokens', path: 'docs/safety.md', hash: '#fencing-tokens' },
-          { label: 'Safety', path: 'docs/safety.md', hash: '' },
+          { label: 'Fencing tokens', path: 'docs/safety.md', hash: '#fencing-tokens', text: 'Fencing tokens' },
+          { label: 'Safety', path: 'docs/safety.md', hash: '', text: 'Safety' },
         ],
       },
     ]);

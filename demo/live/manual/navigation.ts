@@ -1,11 +1,16 @@
 import { CONTENTS, FILES, targetOf, urlOf } from './files';
 import { escapeHtml, linkAt, parse, plainText, type Token } from './markdown';
 
-interface Entry {
+interface Link {
   readonly label: string;
   readonly path: string;
   /** The link's `#anchor`, or an empty string. */
   readonly hash: string;
+}
+
+interface Entry extends Link {
+  /** The whole list item: the label and any description. */
+  readonly text: string;
 }
 
 interface Section {
@@ -41,7 +46,8 @@ function entryOf(tokens: readonly Token[]): Entry | undefined {
   const path = targetOf(href, CONTENTS);
   if (path === undefined || !FILES.has(path)) return undefined;
 
-  return { label: plainText(linkAt(tokens, start)), path, hash: /#.*/.exec(href)?.[0] ?? '' };
+  const hash = /#.*/.exec(href)?.[0] ?? '';
+  return { label: plainText(linkAt(tokens, start)), path, hash, text: plainText(tokens) };
 }
 
 /** Renders the navigation. Only the section of the current page is expanded, so that its link is visible without scrolling. */
@@ -57,9 +63,9 @@ export function renderNavigation(sections: readonly Section[], current: string):
   return renderLink({ label: 'Contents', path: CONTENTS, hash: '' }, current) + sections.map(renderSection).join('');
 }
 
-const isCurrent = ({ path, hash }: Entry, current: string): boolean => path === current && hash === '';
+const isCurrent = ({ path, hash }: Link, current: string): boolean => path === current && hash === '';
 
-function renderLink(entry: Entry, current: string): string {
+function renderLink(entry: Link, current: string): string {
   const href = escapeHtml(urlOf(entry.path) + entry.hash);
   const mark = isCurrent(entry, current) ? ' aria-current="page"' : '';
   return `<a href="${href}"${mark}>${escapeHtml(entry.label)}</a>`;

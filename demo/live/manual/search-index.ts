@@ -1,6 +1,7 @@
 import MiniSearch from 'minisearch';
-import { CONTENTS, targetOf } from './files';
-import { parse, plainText, titleOf } from './markdown';
+import { CONTENTS } from './files';
+import { parse, titleOf } from './markdown';
+import { sectionsOf } from './navigation';
 import { type PageSection, splitIntoSections } from './sections';
 
 interface IndexedSection extends PageSection {
@@ -66,17 +67,8 @@ export class SearchIndex {
 
 /** Returns the line of the contents that describes each page, by the page's path. */
 function subjectsOf(contents: string): Map<string, string> {
-  const subjects = new Map<string, string>();
-
-  for (const { children } of parse(contents)) {
-    const first = children?.[0];
-    if (first?.type !== 'link_open') continue;
-
-    const path = targetOf(String(first.attrGet('href')), CONTENTS);
-    if (path !== undefined) subjects.set(path, plainText(children!));
-  }
-
-  return subjects;
+  const entries = sectionsOf(contents).flatMap((section) => section.entries);
+  return new Map(entries.map(({ path, text }) => [path, text]));
 }
 
 function sectionsOfPage(path: string, text: string): IndexedSection[] {
