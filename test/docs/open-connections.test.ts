@@ -1,8 +1,7 @@
 // Tests "Open connections" of graceful-shutdown.md.
 import { Controller, Get } from '@nestjs/common';
-import { NestFactory } from '@nestjs/core';
 import { DistributedLock, LockService } from 'nestlock';
-import { closeLater, contended, gate, get, moduleOf } from '../nest/support';
+import { contended, gate, get, serve } from '../nest/support';
 import { until } from '../support/servers/until';
 import { load, locked, service } from './examples';
 import { example } from './pages';
@@ -24,13 +23,8 @@ async function start({ endsStreams = false, forceCloseConnections = false }) {
     }
   }
 
-  const module = moduleOf({
-    imports: [locked({ waitTimeout: '5m', shutdownTimeout: '5m' })],
-    controllers: [EventsController, Routes],
-  });
-  const app = closeLater(await NestFactory.create(module, { logger: false, forceCloseConnections }));
-  await app.listen(0, '127.0.0.1');
-  const url = await app.getUrl();
+  const imports = [locked({ waitTimeout: '5m', shutdownTimeout: '5m' })];
+  const { app, url } = await serve({ imports, controllers: [EventsController, Routes] }, { forceCloseConnections });
 
   const stream = get(`${url}/events`);
   const request = get(`${url}/work`);

@@ -69,6 +69,9 @@ const context = {
 
 const savedQuestions = () => history.filter(({ role }) => role === 'user').map(({ content }) => content);
 
+/** Waits for the running turn, which can still be saving after its response has ended. */
+const untilChatIsFree = () => service().run(KEY, () => undefined, { waitTimeout: '1m' });
+
 async function loadController(name: string, replace: Record<string, string> = {}): Promise<ModuleMetadata> {
   const page = await load(example('streaming', `class ${name}`), replace, { context });
   return { controllers: [page[name]] };
@@ -164,7 +167,7 @@ async function stopAndAskAgain(form: Form, platform: Platform, replace?: Record<
   await answer;
 
   await until('the first step', () => steps.includes('a'));
-  await service().run(KEY, () => undefined, { waitTimeout: '1m' });
+  await untilChatIsFree();
 }
 
 describe.each([
@@ -176,7 +179,7 @@ describe.each([
     const instances = [await startInstance(form, platform), await startInstance(form, platform)];
 
     const answers = await Promise.all(['a', 'b', 'c', 'd'].map((text, i) => instances[i % 2]!.ask(text)));
-    await service().run(KEY, () => undefined, { waitTimeout: '1m' });
+    await untilChatIsFree();
 
     for (const { body } of answers) expect(body).toMatch(/Hello .*world/s);
     expect(savedQuestions().sort()).toEqual(['a', 'b', 'c', 'd']);
@@ -233,7 +236,7 @@ it.each(['error', 'length'])("after the AI SDK's finish reason %s, the chat stay
 
   finishReason = 'tool-calls';
   await ask('b');
-  await service().run(KEY, () => undefined, { waitTimeout: '1m' });
+  await untilChatIsFree();
 
   expect(savedQuestions()).toEqual(['b']);
 });
@@ -244,7 +247,7 @@ it('the AI SDK saves an answer without a tool call that has reached the token li
   callsTool = false;
 
   await ask('a');
-  await service().run(KEY, () => undefined, { waitTimeout: '1m' });
+  await untilChatIsFree();
 
   expect(savedQuestions()).toEqual(['a']);
 });

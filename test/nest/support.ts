@@ -65,6 +65,8 @@ const ADAPTERS: Record<Platform, new () => AbstractHttpAdapter> = {
 
 export interface BootOptions {
   platform?: Platform;
+  /** Nest's option of the same name, for `serve`. Default: false. */
+  forceCloseConnections?: boolean;
   /** Called before the application is initialised. */
   prepare?: (app: INestApplication) => unknown;
 }
@@ -86,20 +88,23 @@ export async function boot(module: ModuleMetadata | Type, { prepare }: BootOptio
 /** Boots an application on a free port. */
 export async function serve(
   module: ModuleMetadata | Type,
-  { platform = 'express', prepare }: BootOptions = {},
+  { prepare, ...options }: BootOptions = {},
 ): Promise<{ app: INestApplication; url: string }> {
-  const app = await create(module, platform);
+  const app = await create(module, options);
   await prepare?.(app);
   await app.listen(0, '127.0.0.1');
   const { port } = app.getHttpServer().address() as AddressInfo;
   return { app, url: `http://127.0.0.1:${port}` };
 }
 
-async function create(module: ModuleMetadata | Type, platform: Platform = 'express'): Promise<INestApplication> {
+async function create(
+  module: ModuleMetadata | Type,
+  { platform = 'express', forceCloseConnections = false }: BootOptions = {},
+): Promise<INestApplication> {
   const adapter = new ADAPTERS[platform]();
   const type = typeof module === 'function' ? module : moduleOf(module);
   return closeLater(
-    await NestFactory.create(type, adapter, { logger: log, abortOnError: false, forceCloseConnections: false }),
+    await NestFactory.create(type, adapter, { logger: log, abortOnError: false, forceCloseConnections }),
   );
 }
 

@@ -4,6 +4,7 @@ import { memoryBackend } from '../../../../lib/backends/memory/memory.backend';
 import type { LockBackend } from '../../../../lib/core/backend';
 import { LockService, type LockServiceInit } from '../../../../lib/core/lock-service';
 import { sleep } from '../../../../lib/core/runtime/clock';
+import { FakeClock } from '../../../../lib/testing';
 import { Store } from './row-store';
 import { seedDelays } from './seed-delays';
 
@@ -124,7 +125,7 @@ test('without hand-offs, busy workers meet a waitTimeout of 2 s', async () => {
 describe('requests beside four instances of busy workers', () => {
   /** Sends a request of 5 ms in each interval, and returns the number of requests that fail within a minute. */
   async function countTimeouts(intervalMs: number, web: Partial<LockServiceInit>, workers: Partial<LockServiceInit>) {
-    const { clock } = new Store();
+    const clock = new FakeClock();
     const backend = memoryBackend({ clock });
 
     const work = async (locks: LockService): Promise<void> => {
