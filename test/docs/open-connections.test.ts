@@ -4,11 +4,13 @@ import { DistributedLock, LockService } from 'nestlock';
 import { contended, gate, get, serve } from '../nest/support';
 import { until } from '../support/servers/until';
 import { load, locked, service } from './examples';
-import { example } from './pages';
+import { example, readPage } from './pages';
+
+const DISCONNECT = 'const disconnect = () => request.socket.destroy();';
 
 /** Starts an application with an open stream, and with a locked request that runs until `finish` is called. */
-async function start({ endsStreams = false, forceCloseConnections = false }) {
-  const replace = { '1_000': '10', ...(!endsStreams && { 'this.closing.next();': '' }) };
+async function start({ endsStreams = false, forceCloseConnections = false, disconnect = DISCONNECT }) {
+  const replace = { '1_000': '10', [DISCONNECT]: disconnect, ...(!endsStreams && { 'this.closing.next();': '' }) };
   const { EventsController } = await load(example('graceful-shutdown', 'EventsController'), replace);
   const started = gate();
   const finished = gate();
@@ -71,6 +73,17 @@ it('a client that connects during the shutdown receives a stream before it is di
 
   expect(await late.started).toMatchObject([{ statusCode: 200, headers: { 'content-type': 'text/event-stream' } }]);
   await expect(late.answer).rejects.toThrow('aborted');
+});
+
+it("with the page's variant for proxies, the response ends before the disconnect", async () => {
+  const { codes } = readPage('docs/guide/graceful-shutdown.md');
+  const variant = codes.find(({ code }) => code.startsWith('const disconnect'))!;
+  const { app, stream, finish } = await start({ endsStreams: true, disconnect: variant.code });
+  finish();
+
+  await app.close();
+
+  expect(await stream.answer).toMatchObject({ status: 200 });
 });
 
 it('forceCloseConnections disconnects all clients, and a locked method keeps its lock', async () => {
