@@ -12,7 +12,7 @@ import { LONG_TIMEOUT_OPTIONS } from '../support/processes/backend-choice';
 import { startPostgres } from '../support/servers/postgres';
 import { startRedis } from '../support/servers/redis';
 import { until } from '../support/servers/until';
-import { Counter, evaluate, printed, stacked, takeWarning, usePrefix, useServer } from './support';
+import { Counter, dailyFromNow, evaluate, printed, stacked, takeWarning, usePrefix, useServer } from './support';
 
 const redis = useServer(startRedis);
 const postgres = useServer(startPostgres);
@@ -26,9 +26,7 @@ let runs: number;
 let work: () => Promise<unknown>;
 
 beforeEach(() => {
-  // The tick has just passed, so a direct call takes the place of the scheduler's call.
-  const tick = new Date();
-  daily = Cron(`${tick.getUTCSeconds()} ${tick.getUTCMinutes()} ${tick.getUTCHours()} * * *`, { timeZone: 'UTC' });
+  daily = dailyFromNow();
   runs = 0;
   work = () => Promise.resolve();
 });

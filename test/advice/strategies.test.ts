@@ -14,6 +14,7 @@ import {
   Counter,
   evaluate,
   expectExclusion,
+  expectNoLostUpdate,
   open,
   printed,
   runsOnce,
@@ -38,14 +39,6 @@ async function openDataSource(): Promise<DataSource> {
   const source = await new DataSource({ type: 'postgres', url: postgres().url }).initialize();
   closeLater({ close: () => source.destroy() });
   return source;
-}
-
-/** Runs two releases side by side, and asserts that they lose no update. */
-async function expectNoLostUpdate(...releases: ((work: () => Promise<void>) => Promise<unknown>)[]): Promise<void> {
-  const counter = new Counter();
-  const calls = [...releases, ...releases].map((call) => call(() => counter.increment()));
-  await Promise.all(calls);
-  expect(counter.value).toBe(calls.length);
 }
 
 async function detach(locks: LockService): Promise<string> {

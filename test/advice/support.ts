@@ -1,4 +1,5 @@
 import { applyDecorators } from '@nestjs/common';
+import { Cron } from '@nestjs/schedule';
 import { type LockBackend, LockService, type LockServiceOptions } from 'nestlock';
 import { randomUUID } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -46,6 +47,12 @@ export function stacked(...decorators: unknown[]): MethodDecorator {
   return applyDecorators(...(decorators as MethodDecorator[]).reverse());
 }
 
+/** Returns a daily `@Cron` whose tick has just passed, so that a direct call takes the place of the scheduler's call. */
+export function dailyFromNow(): MethodDecorator {
+  const tick = new Date();
+  return Cron(`${tick.getUTCSeconds()} ${tick.getUTCMinutes()} ${tick.getUTCHours()} * * *`, { timeZone: 'UTC' });
+}
+
 /** Returns the only warning since the last call. */
 export function takeWarning(): string {
   const warnings = log.warnings.splice(0);
@@ -68,6 +75,16 @@ export function evaluate<T>(code: string, names: Record<string, unknown> = {}): 
 export async function expectExclusion(one: LockService, other: LockService): Promise<void> {
   await one.run('seat', async () => expect(await other.tryAcquire('seat')).toBeNull());
   await other.run('seat', async () => expect(await one.tryAcquire('seat')).toBeNull());
+}
+
+/** Runs two releases side by side, and asserts that they lose no update. */
+export async function expectNoLostUpdate(
+  ...releases: ((work: () => Promise<void>) => Promise<unknown>)[]
+): Promise<void> {
+  const counter = new Counter();
+  const calls = [...releases, ...releases].map((call) => call(() => counter.increment()));
+  await Promise.all(calls);
+  expect(counter.value).toBe(calls.length);
 }
 
 /** Resolves with whether `once` has run its work. */

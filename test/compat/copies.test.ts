@@ -6,7 +6,7 @@ import { root } from '../package/npm';
 import { reportOf, spawnScript } from '../support/processes/spawn';
 import type { JobReport } from './copies-job.fixture';
 import type { Report } from './copies.fixture';
-import { entriesOf, releases } from './versions';
+import { entriesOf, releaseNamed, releases } from './versions';
 
 const SOURCES = join(root, 'lib/index.ts');
 const minorOf = (name: string): string => name.split('.', 2).join('.');
@@ -29,7 +29,7 @@ describe.each(['the present version', 'the release'])('if %s provides LockModule
   it.each(['0.3.0', '0.4.0', '0.4.1', '0.4.2', '0.4.3'])(
     'a job runs once per tick on two instances, with %s',
     async (released) => {
-      const release = releases.find(({ name }) => name === released)!;
+      const release = releaseNamed(released);
       const file = await realpath((await entriesOf(release, 'default')).get('nestlock')!);
       const copies = provider === 'the release' ? [file, SOURCES] : [SOURCES, file];
       const report = await reportOf<JobReport>(spawnScript(join(__dirname, 'copies-job.fixture.ts'), copies));

@@ -30,6 +30,13 @@ export const releases: readonly Version[] = readdirSync(RELEASES)
     return { name, project: () => makeProject(name, (folder) => unpack(join(RELEASES, file), folder, name)) };
   });
 
+/** Returns the release with this version number. @throws Error if releases/ does not have it */
+export function releaseNamed(name: string): Version {
+  const release = releases.find((each) => each.name === name);
+  if (!release) throw new Error(`Expected a release in test/compat/releases, got "${name}".`);
+  return release;
+}
+
 /** Returns the items to test, given one item per release. `npm run test:ci` tests only the last release. */
 export const testedOf = <T>(items: readonly T[]): readonly T[] => (IS_CI_RUN ? items.slice(-1) : items);
 

@@ -2,39 +2,11 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { LockConfigError } from '../../../lib/core/errors';
 import { DATABASES } from './databases';
-import { repairIn, runScript } from './repairs';
+import { refusedTablesOf, repairIn, runScript } from './repairs';
 import { EXCLUSIVE, useDatabase } from './support';
-
-/** Changes after which nestlock refuses the table, as clauses of ALTER TABLE. */
-const POSTGRES_CHANGES = {
-  'a column of another type': 'ALTER shared TYPE json',
-  'a column of another type with a default':
-    'ALTER awaited DROP DEFAULT, ALTER awaited TYPE int USING awaited::int, ALTER awaited SET DEFAULT 0',
-  'varchar instead of text': 'ALTER key TYPE varchar(255), ALTER holder TYPE varchar(255)',
-  'a column that is too short': 'ALTER label TYPE varchar(1)',
-  'integer instead of bigint': 'ALTER fence TYPE int USING 0',
-  'missing columns': 'DROP label, DROP awaited',
-  'a column without its default': 'ALTER version DROP DEFAULT',
-  'a required column of a tool': `ADD "Tenant" text NOT NULL DEFAULT ''; ALTER TABLE %s ALTER "Tenant" DROP DEFAULT`,
-  'no primary key': 'DROP CONSTRAINT %s_pkey',
-  'a surrogate primary key': 'DROP CONSTRAINT %s_pkey, ADD id serial PRIMARY KEY',
-};
-
-const MYSQL_CHANGES = {
-  'case-insensitive keys': 'CONVERT TO CHARACTER SET utf8mb4 COLLATE utf8mb4_unicode_ci',
-  'another engine': 'ENGINE = MyISAM',
-  'a column of another type': 'MODIFY fence DECIMAL(20) NOT NULL, MODIFY holder TEXT',
-  'missing columns': 'DROP label, DROP shared',
-  'a column that is too short': 'MODIFY holder VARCHAR(10)',
-  'a column without its default': 'ALTER version DROP DEFAULT',
-  'a required column of a tool': 'ADD tenant INT NOT NULL',
-  'a surrogate primary key': 'DROP PRIMARY KEY, ADD id INT AUTO_INCREMENT PRIMARY KEY',
-};
 
 describe.each(DATABASES)('$name', (database) => {
   const at = useDatabase(database);
-  const changes = database.name === 'PostgreSQL' ? POSTGRES_CHANGES : MYSQL_CHANGES;
-  const cases = Object.entries(changes).map(([name, change], i) => ({ name, change, table: `altered${i}` }));
 
   /** Returns the error with which nestlock refuses the table, at startup or at the first lock. */
   async function refusalOf(table: string, options: object = {}): Promise<LockConfigError> {
@@ -44,27 +16,30 @@ describe.each(DATABASES)('$name', (database) => {
     return error as LockConfigError;
   }
 
-  it.each(cases)('the repair for $name yields a working table, and keeps its rows', async ({ change, table }) => {
-    const before = await at().service({ table });
-    await before.once('invoice', () => undefined, { remember: '1h' });
-    await before.close();
-    await runScript(at().server.url, `ALTER TABLE ${table} ${change.replaceAll('%s', table)}`);
+  it.each(refusedTablesOf(database))(
+    'the repair for $name yields a working table, and keeps its rows',
+    async ({ alteration, table }) => {
+      const before = await at().service({ table });
+      await before.once('invoice', () => undefined, { remember: '1h' });
+      await before.close();
+      await runScript(at().server.url, alteration);
 
-    const { message } = await refusalOf(table);
-    await runScript(at().server.url, repairIn(message));
+      const { message } = await refusalOf(table);
+      await runScript(at().server.url, repairIn(message));
 
-    const warn = jest.fn();
-    for (const strategy of EXCLUSIVE) {
-      const one = await at().service({ table, strategy }, { warn });
-      const other = await at().service({ table, strategy }, { warn });
-      expect(await one.run('k', () => other.tryRun('k', () => undefined))).toMatchObject({ ran: false });
-      expect(await one.run('k', () => other.tryRun('K', () => undefined))).toMatchObject({ ran: true });
-      expect(await one.once('invoice', () => undefined, { remember: '1h' })).toMatchObject({ ran: false });
-    }
-    const locks = await at().service({ table }, { warn });
-    expect(await locks.run('k', () => 'ran', { permits: 2 })).toBe('ran');
-    expect(warn).not.toHaveBeenCalled();
-  });
+      const warn = jest.fn();
+      for (const strategy of EXCLUSIVE) {
+        const one = await at().service({ table, strategy }, { warn });
+        const other = await at().service({ table, strategy }, { warn });
+        expect(await one.run('k', () => other.tryRun('k', () => undefined))).toMatchObject({ ran: false });
+        expect(await one.run('k', () => other.tryRun('K', () => undefined))).toMatchObject({ ran: true });
+        expect(await one.once('invoice', () => undefined, { remember: '1h' })).toMatchObject({ ran: false });
+      }
+      const locks = await at().service({ table }, { warn });
+      expect(await locks.run('k', () => 'ran', { permits: 2 })).toBe('ran');
+      expect(warn).not.toHaveBeenCalled();
+    },
+  );
 
   it('the repair gives up instead of waiting for an open transaction, so that renewals do not queue behind it', async () => {
     const table = 'in_use';
