@@ -20,6 +20,12 @@ const PAYOUT_BEFORE_DEBIT = {
   'await tx.increment': "if (account.balance < amount) throw new Error('Too little money'); await tx.decrement",
 };
 
+/** Follows the comment for MySQL in the page's entity. */
+const BINARY_IDS = {
+  "@PrimaryColumn() paymentId!: string; // in MySQL, pass { collation: 'utf8mb4_bin' }":
+    "@PrimaryColumn({ collation: 'utf8mb4_bin' }) paymentId!: string; //",
+};
+
 const DATABASES = [
   {
     type: 'postgres',
@@ -49,7 +55,7 @@ describe.each(DATABASES)('in $type', ({ type, start, sessionId, endSession, wait
   async function startInstance(replace: Record<string, string> = {}) {
     const AppModule = await loadLedgerModules(type, server.url);
     const { TopUpService } = await run(example('sql-data', 'TopUpService'), { context: { Account }, replace });
-    const { Payout } = await run(example('sql-data', 'class Payout '));
+    const { Payout } = await run(example('sql-data', 'class Payout '), { replace: type === 'mysql' ? BINARY_IDS : {} });
     const { PayoutService } = await run(example('sql-data', 'PayoutService'), { context: { Account, Payout } });
     const dataSource = await openAccounts(type, server.url, Payout);
     const providers = [TopUpService as Type, PayoutService as Type, { provide: DataSource, useValue: dataSource }];
@@ -292,6 +298,16 @@ describe.each(DATABASES)('in $type', ({ type, start, sessionId, endSession, wait
 
       expect(sendMoney).not.toHaveBeenCalled();
       expect(await balance()).toBe(100);
+    });
+
+    it('is sent for each of two ids that differ only in case', async () => {
+      const { first, sendMoney, balance } = await startPayouts();
+
+      await first.payOut('ab', '7', 10);
+      await first.payOut('AB', '7', 10);
+
+      expect(sendMoney).toHaveBeenCalledTimes(2);
+      expect(await balance()).toBe(80);
     });
 
     it('rejects a retry with another amount', async () => {

@@ -8,6 +8,7 @@ import { closeLater, EXCLUSIVE, type Fixture, useDatabase } from '../../backends
 import { load } from '../../compat/load';
 import { closeAll, join } from '../../compat/service';
 import { releaseNamed } from '../../compat/versions';
+import { readPage } from '../../docs/pages';
 import { errorOf } from '../../nest/support';
 import { expectExclusion, runsOnce } from '../support';
 
@@ -96,6 +97,22 @@ describe('MySQL', () => {
       const upgraded = await at().service({ table, strategy }, LONG);
       await expectExclusion(old, upgraded);
     }
+  });
+
+  it('a table that was moved while no instance ran keeps its records and its tokens', async () => {
+    const old = await startOld(at(), {});
+    await runsOnce(old, 'invoice');
+    const token = await old.run('seat', ({ fencingToken }) => fencingToken);
+    await old.close();
+
+    const move = readPage('docs/sql.md').blocks.find(({ notes }) => notes.get('run') === 'move the table in mysql');
+    await runScript(at().server.url, move!.text);
+
+    const moved = { table: 'shop_locks.nestlock' };
+    const upgraded = await at().service(moved, LONG);
+    expect(await runsOnce(upgraded, 'invoice')).toBe(false);
+    expect(await upgraded.run('seat', ({ fencingToken }) => fencingToken)).toBeGreaterThan(token);
+    await expectExclusion(await startOld(at(), moved), upgraded);
   });
 
   it('staging moves to its own table while production is deployed', async () => {
