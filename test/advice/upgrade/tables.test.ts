@@ -1,6 +1,7 @@
 // Follows the steps for lock tables in "From 0.4.3" of upgrading.md, while instances of 0.4.3 are running.
 import { LockConfigError, type LockService } from 'nestlock';
 import { postgresTable } from 'nestlock/postgres';
+import { urlWith } from '../../backends/sql/configuration/databases';
 import { DATABASES, type Options } from '../../backends/sql/databases';
 import { ALTERATIONS, type Alteration, alteredTable } from '../../backends/sql/mysql/altered-tables';
 import { refusedTablesOf, repairIn, runScript } from '../../backends/sql/repairs';
@@ -10,10 +11,13 @@ import { closeAll, join } from '../../compat/service';
 import { releaseNamed } from '../../compat/versions';
 import { readPage } from '../../docs/pages';
 import { errorOf } from '../../nest/support';
-import { expectExclusion, runsOnce } from '../support';
+import { expectExclusion, printed, runsOnce } from '../support';
 
 const OLD = releaseNamed('0.4.3');
 const LONG = { ttl: '10m', warn: () => {} } as const;
+const SQL_PAGE = readPage('docs/sql.md');
+
+const statementsOf = (marker: string): string => SQL_PAGE.blocks.find(({ notes }) => notes.get('run') === marker)!.text;
 
 async function startOld({ database, server }: Fixture, options: Options): Promise<LockService> {
   const { postgresBackend } = await load(OLD, 'nestlock/postgres');
@@ -83,6 +87,24 @@ describe('PostgreSQL', () => {
     await expectExclusion(first, second);
     expect(await runsOnce(second, 'invoice')).toBe(false);
   });
+
+  it('a table that an administrator moves keeps serving an old instance of another user', async () => {
+    await at().query("CREATE ROLE your_user LOGIN PASSWORD 'secret'", 'GRANT CREATE ON SCHEMA public TO your_user');
+    const url = urlWith(at().server.url, { username: 'your_user', password: 'secret' });
+    const old = await startOld(at(), { url });
+    await runsOnce(old, 'invoice');
+    const report = await old.acquire('report');
+
+    const grant = printed(SQL_PAGE.text, /`(GRANT .*;)` before `COMMIT`/);
+    await runScript(at().server.url, statementsOf('move the table').replace('COMMIT', `${grant} COMMIT`));
+
+    const upgraded = await at().service({ url, table: 'nestlock.nestlock' }, LONG);
+    expect(await upgraded.tryAcquire('report')).toBeNull();
+    expect(await runsOnce(upgraded, 'invoice')).toBe(false);
+
+    await report.release();
+    await expectExclusion(old, upgraded);
+  });
 });
 
 describe('MySQL', () => {
@@ -105,8 +127,7 @@ describe('MySQL', () => {
     const token = await old.run('seat', ({ fencingToken }) => fencingToken);
     await old.close();
 
-    const move = readPage('docs/sql.md').blocks.find(({ notes }) => notes.get('run') === 'move the table in mysql');
-    await runScript(at().server.url, move!.text);
+    await runScript(at().server.url, statementsOf('move the table in mysql'));
 
     const moved = { table: 'shop_locks.nestlock' };
     const upgraded = await at().service(moved, LONG);
