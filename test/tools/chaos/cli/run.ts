@@ -50,7 +50,7 @@ export async function runCommands(options: RunOptions & { readonly ttl: number }
     const kindsOf = (index: number): readonly Kind[] => runners[index]!.kinds;
     const plan = schedule({ ...times, members, serverFaults: Object.keys(faults), kindsOf });
     await Promise.race([injectFaults(plan, { deployment, members: runners, seed, duration, disturbances }), working]);
-    await Promise.all([...runners.map((runner) => runner.end()), working]);
+    await Promise.all([...runners.map((runner) => runner.end(members - 1)), working]);
     await until('the end of all processes', () => marked(folder).length === 0, CLEANUP_TIMEOUT).catch(() => undefined);
     const left = marked(folder).map((pid) => `left behind: ${readFileSync(`/proc/${pid}/cmdline`, 'utf8')}`);
     const complaints = runners.flatMap((runner) => [...runner.complaints, ...runner.crashes()]);

@@ -12,8 +12,10 @@ import type { Fault, Kind } from '../schedule';
 import { crashesIn } from './check';
 import { ENDING, SIGNALS, type RunDisturbance } from './history';
 
-/** How long a run may take to exit after a fatal fault or at the end of the test, in ms. Longer than any program works. */
+/** How long a run may take to exit, apart from its wait for the lock, in ms. Longer than any program works. */
 const LIMIT = 60_000;
+/** How long a program works at most, as a multiple of the ttl. */
+const LONGEST_LIFE = 4;
 /** The faults that must make a run exit. */
 const FATAL: readonly string[] = [...ENDING, 'kill', 'Ctrl+C', 'close terminal'];
 const KEYS = ['a', 'b'];
@@ -89,9 +91,11 @@ export class Runner {
     if (FATAL.includes(kind)) await this.expectEnd(`after ${kind}`);
   }
 
-  async end(): Promise<void> {
+  /** Waits for the last run, which may first have to wait for one run of each of the `otherRunners`. */
+  async end(otherRunners: number): Promise<void> {
     this.shouldStop = true;
-    await this.expectEnd('though nothing happened to it any more');
+    const longestWait = otherRunners * LONGEST_LIFE * this.setting.ttl;
+    await this.expectEnd('though nothing happened to it any more', longestWait + LIMIT);
     this.terminal?.stdin!.end('exit\n');
     await Promise.all(this.setting.wires.map((wire) => wire.close()));
   }
@@ -109,14 +113,14 @@ export class Runner {
     return join(this.setting.folder, `${id}.jsonl`);
   }
 
-  private async expectEnd(when: string): Promise<void> {
+  private async expectEnd(when: string, limit = LIMIT): Promise<void> {
     const { id, pid } = await this.run!;
     // Type "fg" again whenever the run is found suspended: on a slow machine, the suspension may take effect only after the first "fg".
     const look = setInterval(() => this.terminal && !isGone(pid) && hasStopped(pid) && this.type('fg\n'), 2_000);
     try {
-      await until('its end', () => isGone(pid), LIMIT);
+      await until('its end', () => isGone(pid), limit);
     } catch {
-      this.complaints.push(`${id} did not end within ${LIMIT / 1_000} s, ${when}`);
+      this.complaints.push(`${id} did not end within ${limit / 1_000} s, ${when}`);
       send('SIGKILL', [pid]);
     } finally {
       clearInterval(look);
@@ -127,7 +131,7 @@ export class Runner {
     const { name, hasTerminal, folder, ttl, random, program } = this.setting;
     const id = `${name}${++this.count}`;
     const key = random.pick(KEYS);
-    const life = random.between(ttl / 10, random.pick([1, 4]) * ttl);
+    const life = random.between(ttl / 10, random.pick([1, LONGEST_LIFE]) * ttl);
     const shutdownTime = random.pick([0, 500, 2_000, 2_000, life]);
     const work = [this.historyOf(id), id, key, life, shutdownTime].join(' ');
     const words = `${program} ${work}`;
