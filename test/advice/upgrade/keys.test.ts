@@ -38,13 +38,14 @@ async function deploy(version: Version, decoratorsOf: (library: Library) => unkn
 describe("a job that had its data's key", () => {
   let daily: MethodDecorator;
   let counter: Counter;
+  let work: jest.Mock<Promise<void>, []>;
 
   beforeEach(() => {
     daily = dailyFromNow();
     counter = new Counter();
+    work = jest.fn(() => counter.increment());
   });
 
-  const work = () => counter.increment();
   const before = ({ OncePerTick }: Library) => [daily, OncePerTick('index')];
   const after = ({ OncePerTick, DistributedLock }: Library) => [
     daily,
@@ -58,7 +59,7 @@ describe("a job that had its data's key", () => {
 
     await Promise.all([old.run(), upgraded.run()]);
 
-    expect(counter.value).toBe(1);
+    expect(work).toHaveBeenCalledTimes(1);
   });
 
   it('runs a tick twice, without an overlap, if both keys are deployed at that tick', async () => {
@@ -77,13 +78,13 @@ describe("a job that had its data's key", () => {
 
     await Promise.all(upgraded.map((instance) => instance.run()));
 
-    expect(counter.value).toBe(1);
+    expect(work).toHaveBeenCalledTimes(1);
   });
 });
 
 it('a method with "once" that gets its data\'s lock repeats no work', async () => {
   const counter = new Counter();
-  const work = () => counter.increment();
+  const work = jest.fn(() => counter.increment());
   const once = { once: '7d' } as const;
   const original = await deploy(OLD, ({ DistributedLock }) => [DistributedLock('order:7', once)], work);
   await original.run(); // leaves a record under the data's key
@@ -100,10 +101,11 @@ it('a method with "once" that gets its data\'s lock repeats no work', async () =
   const reminding = await withDataLock('remind');
 
   await Promise.all([old.run(), shipping.run()]);
-  expect(counter.value).toBe(2);
+  expect(work).toHaveBeenCalledTimes(2);
 
   await old.stop();
   await Promise.all([shipping.run(), billing.run(), reminding.run()]);
+  expect(work).toHaveBeenCalledTimes(4);
   expect(counter.value).toBe(4);
 });
 
