@@ -3,7 +3,7 @@ import type { Lock } from 'nestlock';
 import { mysqlBackend } from 'nestlock/mysql';
 import { postgresBackend, type PostgresBackendOptions, postgresTable, transactionOf } from 'nestlock/postgres';
 import { Command } from '../cli/command';
-import { readPage } from '../docs/pages';
+import { blockToRun } from '../docs/pages';
 import { errorOf, log } from '../nest/support';
 import { LONG_TIMEOUT_OPTIONS } from '../support/processes/backend-choice';
 import { startMariaDb } from '../support/servers/mariadb';
@@ -43,8 +43,8 @@ it.each(['lease', 'transaction'] as const)(
     const token = await other.run('seat', ({ fencingToken }) => fencingToken);
     await Promise.all([own.close(), other.close()]);
 
-    const merge = readPage('docs/sql.md').blocks.find(({ notes }) => notes.get('run') === 'merge the tables');
-    await postgres().query(merge!.text);
+    const merge = blockToRun('docs/sql.md', 'merge the tables');
+    await postgres().query(merge.text);
 
     const one = await service({ strategy, table: 'nestlock.nestlock' });
     const another = await service({ strategy, table: 'nestlock.nestlock' });

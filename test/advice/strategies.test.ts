@@ -5,11 +5,11 @@ import { DistributedLock, getLockServiceToken, type Lock, LockModule, LockServic
 import { mysqlBackend } from 'nestlock/mysql';
 import { postgresBackend, transactionOf } from 'nestlock/postgres';
 import { once } from 'node:events';
-import { DataSource } from 'typeorm';
 import { boot, closeLater, errorOf, gate, thrownBy } from '../nest/support';
 import { LONG_TIMEOUT_OPTIONS } from '../support/processes/backend-choice';
 import { startMariaDb } from '../support/servers/mariadb';
 import { startPostgres } from '../support/servers/postgres';
+import { openDataSource } from './data-source';
 import {
   Counter,
   evaluate,
@@ -34,12 +34,6 @@ const serviceWith = (strategy: 'lease' | 'transaction' | 'optimistic') =>
     prefix: prefix(),
     waitTimeout: '5m',
   });
-
-async function openDataSource(): Promise<DataSource> {
-  const source = await new DataSource({ type: 'postgres', url: postgres().url }).initialize();
-  closeLater({ close: () => source.destroy() });
-  return source;
-}
 
 async function detach(locks: LockService): Promise<string> {
   const lock = await locks.acquire('stock');
@@ -105,7 +99,7 @@ it('the printed module runs acquireWithin, and its key moves there without a sec
   const named = evaluate<DynamicModule>(code, { LockModule, postgresBackend, url: postgres().url });
   const app = await boot({ imports: [named] });
   const ledger: LockService = app.get(getLockServiceToken(printed(message, /@InjectLockService\('(\w+)'\)/)));
-  const source = await openDataSource();
+  const source = await openDataSource(postgres().url);
 
   const inTransaction = (work: () => Promise<void>) =>
     source.transaction(async (tx) => {
@@ -135,7 +129,7 @@ it('methods with "once" whose locks are transactions take both keys in one trans
   const app = await boot({ imports, providers: [Orders] });
   expect(takeWarning()).toContain('take the old key too, in the same transaction');
 
-  const source = await openDataSource();
+  const source = await openDataSource(postgres().url);
   const counter = new Counter();
   const change = (operation: string) =>
     source.transaction(async (tx) => {

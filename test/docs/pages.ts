@@ -69,6 +69,14 @@ export function blockWith(path: string, text: string): Block {
 /** Returns the only TypeScript block of a guide that contains `text`. */
 export const example = (guide: string, text: string): Block => blockWith(`docs/guide/${guide}.md`, text);
 
+/** Returns the only block of a page that follows a marker such as `<!-- run: quick start -->`. */
+export function blockToRun(path: string, marker: string): Block {
+  const found = readPage(path).blocks.filter(({ notes }) => notes.get('run') === marker);
+  if (found.length !== 1)
+    throw new Error(`Expected one block of ${path} after <!-- run: ${marker} -->, got ${found.length}`);
+  return found[0]!;
+}
+
 export function parsePage(path: string, text: string): Page {
   const blocks: Block[] = [];
   const tables: { rows: string[][]; notes: ReadonlyMap<string, string>; where: string }[] = [];

@@ -14,7 +14,7 @@ import { type RedisServer, startRedis } from '../support/servers/redis';
 import { until } from '../support/servers/until';
 import { type ZooKeeperServer, startZooKeeper } from '../support/servers/zookeeper';
 import { GENERATED_FILES } from './generated-files';
-import { type Block, allPages, blockWith, readPage } from './pages';
+import { type Block, allPages, blockToRun, blockWith, readPage } from './pages';
 import { run } from './run';
 
 let redis: RedisServer;
@@ -42,15 +42,6 @@ afterAll(async () => {
   rmSync(folder, { recursive: true, force: true });
   await Promise.all([redis, zookeeper, postgres, mariadb, mongo].map(async (server) => server?.stop()));
 });
-
-/** Returns the block that follows a marker such as `<!-- run: quick start -->`. */
-function blockToRun(path: string, what: string): Block {
-  const blocks = readPage(path).blocks.filter(({ lang }) => lang === 'ts');
-  const block = blocks.find(({ notes }) => notes.get('run') === what);
-  if (!block || (what === 'quick start' && block !== blocks[0]))
-    throw new Error(`Expected ${path} to have a block with <!-- run: ${what} -->`);
-  return block;
-}
 
 /** Returns the source text of backend options, with a longer `commandTimeout` for busy machines. */
 const withLongTimeout = (target: object): string => JSON.stringify({ ...target, commandTimeout: '1m' });
@@ -189,7 +180,11 @@ describe('the quick start of each backend', () => {
   const runnable = quickStarts.filter(({ name }) => name !== 'mongodb' || HAS_MONGO);
 
   it.each(runnable)('gives locks: $name', async ({ name, excludesProcesses, replace }) => {
-    const block = blockToRun(`docs/backends/${name}.md`, 'quick start');
+    const page = `docs/backends/${name}.md`;
+    const block = blockToRun(page, 'quick start');
+    const firstExample = readPage(page).blocks.find(({ lang }) => lang === 'ts');
+    expect(firstExample).toEqual(block);
+
     const [one, other] = [await boot(block, replace()), await boot(block, replace())];
     expect(one.get<{ name: string }>(getLockBackendToken()).name).toContain(name);
     const [locks, otherLocks] = [one.get(LockService), other.get(LockService)];

@@ -1,5 +1,5 @@
 import ts from 'typescript';
-import { readPage } from '../docs/pages';
+import { blockToRun } from '../docs/pages';
 import { compiled, fixture } from './compiled';
 import { describeEntries, describeTypes } from './entries';
 import { describeHandlers } from './handler-cases';
@@ -37,10 +37,8 @@ export function describeOnNest(nest: '10' | '11', resolution: string, runner: Ru
     describeRunner(() => project, runner);
     describeHandlers(() => project);
     it('has the health check of docs/guide/health.md, with Terminus 11', async () => {
-      const controller = readPage('docs/guide/health.md').blocks.find(
-        ({ notes }) => notes.get('run') === 'health check',
-      );
-      const program = compiled(controller!.text + fixture('health'), ts.ModuleKind.CommonJS);
+      const controller = blockToRun('docs/guide/health.md', 'health check');
+      const program = compiled(controller.text + fixture('health'), ts.ModuleKind.CommonJS);
       const up = { locks: { status: 'up' } };
       const down = { locks: { status: 'down', message: 'LOCK_UNAVAILABLE' } };
       const answers = [200, 503, 200].map((status) => [status, status === 200 ? up : down]);

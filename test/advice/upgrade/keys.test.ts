@@ -1,11 +1,12 @@
 // Follows the steps for keys in "From 0.4.3" of upgrading.md, while an instance of 0.4.3 is running.
 import type * as nestlock from 'nestlock';
-import { DataSource } from 'typeorm';
+import type { DataSource } from 'typeorm';
 import { load } from '../../compat/load';
 import { present, releaseNamed, type Version } from '../../compat/versions';
 import { boot, closeLater } from '../../nest/support';
 import { LONG_TIMEOUT_OPTIONS } from '../../support/processes/backend-choice';
 import { startPostgres } from '../../support/servers/postgres';
+import { openDataSource } from '../data-source';
 import { Counter, dailyFromNow, expectNoLostUpdate, stacked, usePrefix, useServer } from '../support';
 
 type Library = typeof nestlock;
@@ -32,7 +33,7 @@ async function deploy(version: Version, decoratorsOf: (library: Library) => unkn
   }
 
   const app = await boot({ imports: [library.LockModule.forRoot(await optionsOf(version))], providers: [Service] });
-  return { run: () => app.get(Service).run(), stop: () => app.close(), locks: app.get(library.LockService) };
+  return { run: () => app.get(Service).run(), stop: () => app.close() };
 }
 
 describe("a job that had its data's key", () => {
@@ -113,9 +114,8 @@ describe('locks in transactions', () => {
   let source: DataSource;
 
   beforeEach(async () => {
-    source = await new DataSource({ type: 'postgres', url: postgres().url }).initialize();
+    source = await openDataSource(postgres().url);
   });
-  afterEach(() => source.destroy());
 
   async function open(version: Version, strategy: 'lease' | 'transaction'): Promise<nestlock.LockService> {
     const { LockService } = await load(version, 'nestlock');

@@ -9,15 +9,13 @@ import { closeLater, EXCLUSIVE, type Fixture, useDatabase } from '../../backends
 import { load } from '../../compat/load';
 import { closeAll, join } from '../../compat/service';
 import { releaseNamed } from '../../compat/versions';
-import { readPage } from '../../docs/pages';
+import { blockToRun, readPage } from '../../docs/pages';
 import { errorOf } from '../../nest/support';
 import { expectExclusion, printed, runsOnce } from '../support';
 
 const OLD = releaseNamed('0.4.3');
 const LONG = { ttl: '10m', warn: () => {} } as const;
-const SQL_PAGE = readPage('docs/sql.md');
-
-const statementsOf = (marker: string): string => SQL_PAGE.blocks.find(({ notes }) => notes.get('run') === marker)!.text;
+const SQL_PAGE = 'docs/sql.md';
 
 async function startOld({ database, server }: Fixture, options: Options): Promise<LockService> {
   const { postgresBackend } = await load(OLD, 'nestlock/postgres');
@@ -95,8 +93,9 @@ describe('PostgreSQL', () => {
     await runsOnce(old, 'invoice');
     const report = await old.acquire('report');
 
-    const grant = printed(SQL_PAGE.text, /`(GRANT .*;)` before `COMMIT`/);
-    await runScript(at().server.url, statementsOf('move the table').replace('COMMIT', `${grant} COMMIT`));
+    const grant = printed(readPage(SQL_PAGE).text, /`(GRANT .*;)` before `COMMIT`/);
+    const move = blockToRun(SQL_PAGE, 'move the table');
+    await runScript(at().server.url, move.text.replace('COMMIT', `${grant} COMMIT`));
 
     const upgraded = await at().service({ url, table: 'nestlock.nestlock' }, LONG);
     expect(await upgraded.tryAcquire('report')).toBeNull();
@@ -127,7 +126,8 @@ describe('MySQL', () => {
     const token = await old.run('seat', ({ fencingToken }) => fencingToken);
     await old.close();
 
-    await runScript(at().server.url, statementsOf('move the table in mysql'));
+    const move = blockToRun(SQL_PAGE, 'move the table in mysql');
+    await runScript(at().server.url, move.text);
 
     const moved = { table: 'shop_locks.nestlock' };
     const upgraded = await at().service(moved, LONG);

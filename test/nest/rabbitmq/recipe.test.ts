@@ -6,7 +6,7 @@ import { type Channel, type ChannelModel, connect } from 'amqplib';
 import { DistributedLock, LockModule, LockService } from 'nestlock';
 import { redisBackend } from 'nestlock/redis';
 import { randomUUID } from 'node:crypto';
-import { readPage } from '../../docs/pages';
+import { blockToRun } from '../../docs/pages';
 import { run } from '../../docs/run';
 import { closeLater, contended, gate, log, moduleOf } from '../support';
 import { startProxy } from '../../support/servers/proxy';
@@ -60,9 +60,9 @@ async function recipe(
   work: (id: string) => unknown = () => undefined,
   name = 'ShippingService',
 ): Promise<ModuleMetadata> {
-  const block = readPage('docs/guide/messages.md').blocks.find(({ notes }) => notes.get('run') === 'rabbitmq');
+  const block = blockToRun('docs/guide/messages.md', 'rabbitmq');
   const replace = { 'sleep(1_000)': 'sleep(50)', ShippingService: name };
-  const { [name]: ShippingService, OrdersConsumer } = await run(block!, { replace });
+  const { [name]: ShippingService, OrdersConsumer } = await run(block, { replace });
   ShippingService.prototype.send = async (id: string) => {
     await work(id);
     shipped.push(id);

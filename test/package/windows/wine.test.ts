@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { transformSync } from '@swc/core';
 import { Job } from '../../cli/job';
-import { blockWith, readPage } from '../../docs/pages';
+import { blockToRun, blockWith } from '../../docs/pages';
 import { root } from '../npm';
 import { makeProject, type Project } from '../project';
 import { SQLITE_CONFORMANCE } from '../../backends/sqlite/packed-conformance';
@@ -34,7 +34,7 @@ const write = (name: string, source: string): void => writeFileSync(join(project
 const node = (...args: string[]): WindowsProcess => wine.spawn(['node', ...args], project.dir);
 
 it("the README's quick start sends each report from one of two instances", async () => {
-  const { text } = readPage('README.md').blocks.find(({ notes }) => notes.get('run') === 'readme')!;
+  const { text } = blockToRun('README.md', 'readme');
   // Joins both files of the quick start, without the controller and the service that the Nest CLI generates.
   const appModule = blockWith('README.md', '// src/app.module.ts')
     .text.replace(/^import .* from '\.\/.*\n/gm, '')

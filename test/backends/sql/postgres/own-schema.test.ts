@@ -1,6 +1,6 @@
 import { LockService } from '../../../../lib/core/lock-service';
 import { postgresBackend, postgresTable } from '../../../../lib/backends/sql/postgres';
-import { readPage } from '../../../docs/pages';
+import { blockToRun } from '../../../docs/pages';
 import { DATABASES } from '../databases';
 import { closeLater, EXCLUSIVE, useDatabase } from '../support';
 
@@ -106,8 +106,8 @@ describe('the place of the lock table in PostgreSQL', () => {
   it.each(EXCLUSIVE)('can change while a lock is held, and a view stays in the old place (%s)', async (strategy) => {
     const [one, other] = [await on().service({ strategy }), await on().service({ strategy })];
     const lock = await one.acquire('held');
-    const { blocks } = readPage('docs/sql.md');
-    const moving = on().query(blocks.find(({ notes }) => notes.get('run') === 'move the table')!.text);
+    const move = blockToRun('docs/sql.md', 'move the table');
+    const moving = on().query(move.text);
     if (strategy === 'transaction') await lock.release(); // the migration waits for the lock's transaction
     await moving;
     if (strategy === 'lease') expect(await other.tryAcquire('held')).toBeNull();
