@@ -56,7 +56,9 @@ it('the printed "min-replicas-to-write" stops a replaced primary, whose error do
   await until('the replica', () => hasReplica(primary));
   await (await open(backendOn(primary.url, { grace: '30s' }))).close();
 
-  const setting = printed(takeWarning(), /Set "(.*?)" in redis\.conf/);
+  const warning = takeWarning();
+  expect(warning).toContain('with CONFIG SET');
+  const setting = printed(warning, /Set "(.*?)" in redis\.conf/);
   await primary.command('config', 'set', ...setting.split(' '));
   await replica.command('replicaof', 'no', 'one');
   await until('the loss of the replica', async () => !(await hasReplica(primary)));

@@ -90,7 +90,8 @@ function* warningsFor(info: string, client: RedisClient, { replicas, grace }: Re
     yield (
       'A primary that is cut off from its replicas keeps granting locks while a new primary replaces it. ' +
       `Set "min-replicas-to-write ${majorityOf(connected)}" in redis.conf: ` +
-      'then it stops, but it also refuses all writes while fewer replicas are connected.'
+      'then it stops, but it also refuses all writes while fewer replicas are connected. ' +
+      'Apply the setting to running servers with CONFIG SET, because a restart can lose locks.'
     );
   }
 

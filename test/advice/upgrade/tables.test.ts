@@ -1,10 +1,11 @@
 // Follows the steps for lock tables in "From 0.4.3" of upgrading.md, while instances of 0.4.3 are running.
 import { LockConfigError, type LockService } from 'nestlock';
 import { postgresTable } from 'nestlock/postgres';
+import { Client } from 'pg';
 import { urlWith } from '../../backends/sql/configuration/databases';
 import { DATABASES, type Options } from '../../backends/sql/databases';
 import { ALTERATIONS, type Alteration, alteredTable } from '../../backends/sql/mysql/altered-tables';
-import { refusedTablesOf, repairIn, runScript } from '../../backends/sql/repairs';
+import { refusedTablesOf, repairIn, repeatAfterLockTimeout, runScript } from '../../backends/sql/repairs';
 import { closeLater, EXCLUSIVE, type Fixture, useDatabase } from '../../backends/sql/support';
 import { load } from '../../compat/load';
 import { closeAll, join } from '../../compat/service';
@@ -85,8 +86,64 @@ describe('PostgreSQL', () => {
     await expectExclusion(first, second);
     expect(await runsOnce(second, 'invoice')).toBe(false);
   });
+});
 
-  it('a table that an administrator moves keeps serving an old instance of another user', async () => {
+describe('the move of a table in PostgreSQL', () => {
+  const at = useDatabase(DATABASES[0]!);
+  const move = blockToRun(SQL_PAGE, 'move the table').text;
+  const moved = { table: 'nestlock.nestlock' };
+
+  beforeEach(async () => {
+    await at().query('DROP SCHEMA IF EXISTS nestlock CASCADE'); // also drops the view in the old place
+    await at().query('DROP TABLE IF EXISTS public.nestlock', 'DROP SEQUENCE IF EXISTS public.nestlock_fence');
+  });
+
+  it('gives up behind a backup, instead of blocking the locks until the backup ends', async () => {
+    const old = await startOld(at(), {});
+    const report = await old.acquire('report');
+
+    const backup = new Client(at().server.url);
+    await backup.connect();
+    closeLater(() => backup.end());
+    await backup.query('BEGIN; LOCK TABLE nestlock IN ACCESS SHARE MODE'); // as pg_dump does
+
+    await expect(runScript(at().server.url, move)).rejects.toThrow('lock timeout');
+    expect(await runsOnce(old, 'invoice')).toBe(true);
+
+    await backup.query('COMMIT');
+    await repeatAfterLockTimeout(at().server.url, move);
+
+    const upgraded = await at().service(moved, LONG);
+    expect(await upgraded.tryAcquire('report')).toBeNull();
+    expect(await runsOnce(upgraded, 'invoice')).toBe(false);
+    await report.release();
+  });
+
+  it.each([
+    { table: 'nestlock', runsAgain: false },
+    { table: 'public.nestlock', runsAgain: true },
+  ])('is followed by a running instance only if "table" names no schema: $table', async ({ table, runsAgain }) => {
+    const old = await startOld(at(), { table });
+    await runsOnce(old, 'invoice');
+
+    await repeatAfterLockTimeout(at().server.url, move);
+
+    expect(await runsOnce(old, 'invoice')).toBe(runsAgain);
+  });
+
+  it('keeps the records if the instances whose "table" names a schema have stopped', async () => {
+    const old = await startOld(at(), { table: 'public.nestlock' });
+    await runsOnce(old, 'invoice');
+    await old.close();
+
+    await repeatAfterLockTimeout(at().server.url, move);
+
+    const upgraded = await at().service(moved, LONG);
+    expect(await runsOnce(upgraded, 'invoice')).toBe(false);
+    await expectExclusion(await startOld(at(), moved), upgraded);
+  });
+
+  it('by an administrator keeps serving an old instance of another user', async () => {
     await at().query("CREATE ROLE your_user LOGIN PASSWORD 'secret'", 'GRANT CREATE ON SCHEMA public TO your_user');
     const url = urlWith(at().server.url, { username: 'your_user', password: 'secret' });
     const old = await startOld(at(), { url });
@@ -94,10 +151,9 @@ describe('PostgreSQL', () => {
     const report = await old.acquire('report');
 
     const grant = printed(readPage(SQL_PAGE).text, /`(GRANT .*;)` before `COMMIT`/);
-    const move = blockToRun(SQL_PAGE, 'move the table');
-    await runScript(at().server.url, move.text.replace('COMMIT', `${grant} COMMIT`));
+    await repeatAfterLockTimeout(at().server.url, move.replace('COMMIT', `${grant} COMMIT`));
 
-    const upgraded = await at().service({ url, table: 'nestlock.nestlock' }, LONG);
+    const upgraded = await at().service({ url, ...moved }, LONG);
     expect(await upgraded.tryAcquire('report')).toBeNull();
     expect(await runsOnce(upgraded, 'invoice')).toBe(false);
 

@@ -56,3 +56,15 @@ export async function runScript(url: string, script: string): Promise<void> {
   await client.connect();
   await client.query(script).finally(() => client.end());
 }
+
+/** Runs a script in PostgreSQL, and repeats it after a lock timeout, which a busy machine can cause. */
+export async function repeatAfterLockTimeout(url: string, script: string): Promise<void> {
+  for (;;) {
+    try {
+      return await runScript(url, script);
+    } catch (error) {
+      const isLockTimeout = (error as { code?: string }).code === '55P03';
+      if (!isLockTimeout) throw error;
+    }
+  }
+}

@@ -2,6 +2,7 @@ import { LockService } from '../../../../lib/core/lock-service';
 import { postgresBackend, postgresTable } from '../../../../lib/backends/sql/postgres';
 import { blockToRun } from '../../../docs/pages';
 import { DATABASES } from '../databases';
+import { repeatAfterLockTimeout } from '../repairs';
 import { closeLater, EXCLUSIVE, useDatabase } from '../support';
 
 /** Selects the schema and the kind of each table or view named "nestlock". */
@@ -107,9 +108,8 @@ describe('the place of the lock table in PostgreSQL', () => {
     const [one, other] = [await on().service({ strategy }), await on().service({ strategy })];
     const lock = await one.acquire('held');
     const move = blockToRun('docs/sql.md', 'move the table');
-    const moving = on().query(move.text);
-    if (strategy === 'transaction') await lock.release(); // the migration waits for the lock's transaction
-    await moving;
+    if (strategy === 'transaction') await lock.release(); // the move cannot run during the lock's transaction
+    await repeatAfterLockTimeout(on().server.url, move.text);
     if (strategy === 'lease') expect(await other.tryAcquire('held')).toBeNull();
     await lock.release();
     expect(await other.run('held', ({ fencingToken }) => fencingToken > lock.fencingToken)).toBe(true);

@@ -1,0 +1,60 @@
+// Follows the step for "min-replicas-to-write" in "From 0.4.3" of upgrading.md, while an instance of 0.4.3 is running.
+import { readFileSync } from 'node:fs';
+import { join as joinPath } from 'node:path';
+import { load } from '../../compat/load';
+import { closeAll, join } from '../../compat/service';
+import { present, releaseNamed, type Version } from '../../compat/versions';
+import { blockToRun } from '../../docs/pages';
+import { LONG_TIMEOUT_OPTIONS } from '../../support/processes/backend-choice';
+import { type RedisServer, startRedis } from '../../support/servers/redis';
+import { until } from '../../support/servers/until';
+import { expectExclusion, runsOnce, useServer } from '../support';
+
+const primary = useServer(startRedis);
+const replica = useServer(() => startRedis({ conf: [`replicaof ${primary().host} ${primary().port}`] }));
+
+afterEach(closeAll);
+
+async function deploy(version: Version) {
+  const { redisBackend } = await load(version, 'nestlock/redis');
+  const { locks } = await join(version, redisBackend({ url: primary().url, ...LONG_TIMEOUT_OPTIONS }));
+  return locks;
+}
+
+async function hasReplica(): Promise<boolean> {
+  const info = await primary().command('info', 'replication');
+  return String(info).includes('state=online');
+}
+
+async function changeSetting(server: RedisServer): Promise<void> {
+  const { text } = blockToRun('docs/backends/redis.md', 'change a setting');
+  for (const line of text.trim().split('\n')) {
+    const [name, ...args] = line.split(' ');
+    await server.command(name!, ...args);
+  }
+}
+
+it('the restored "min-replicas-to-write" keeps the locks and records, and stops an isolated primary', async () => {
+  const old = await deploy(releaseNamed('0.4.3'));
+  const upgraded = await deploy(present);
+  await runsOnce(old, 'invoice');
+  const report = await old.acquire('report');
+
+  await until('the replica', hasReplica);
+  for (const server of [primary(), replica()]) {
+    await changeSetting(server);
+    const saved = readFileSync(joinPath(server.folder, 'redis.conf'), 'utf8');
+    expect(saved).toContain('min-replicas-to-write 1');
+  }
+
+  expect(await upgraded.tryAcquire('report')).toBeNull();
+  expect(await runsOnce(upgraded, 'invoice')).toBe(false);
+  await report.release();
+  await expectExclusion(old, upgraded);
+
+  await replica().command('replicaof', 'no', 'one');
+  await until('the loss of the replica', async () => !(await hasReplica()));
+  for (const locks of [old, upgraded]) {
+    await expect(locks.acquire('seat', { waitTimeout: 0 })).rejects.toThrow('NOREPLICAS');
+  }
+});
