@@ -17,10 +17,6 @@ async function start(options?: RedisOptions): Promise<RedisServer> {
   return server;
 }
 
-async function hasReplica(server: RedisServer): Promise<boolean> {
-  return String(await server.command('info', 'replication')).includes('state=online');
-}
-
 const backendOn = (url: string, options: RedisBackendOptions = {}) =>
   redisBackend({ url, ...LONG_TIMEOUT_OPTIONS, ...options });
 
@@ -53,7 +49,7 @@ it('a server that a cache has filled grants locks after the cache has moved and 
 it('the printed "min-replicas-to-write" stops a replaced primary, whose error does not advise to undo that', async () => {
   const primary = await start();
   const replica = await start({ conf: [`replicaof ${primary.host} ${primary.port}`] });
-  await until('the replica', () => hasReplica(primary));
+  await until('the replica', () => primary.countReplicas());
   await (await open(backendOn(primary.url, { grace: '30s' }))).close();
 
   const warning = takeWarning();
@@ -61,7 +57,7 @@ it('the printed "min-replicas-to-write" stops a replaced primary, whose error do
   const setting = printed(warning, /Set "(.*?)" in redis\.conf/);
   await primary.command('config', 'set', ...setting.split(' '));
   await replica.command('replicaof', 'no', 'one');
-  await until('the loss of the replica', async () => !(await hasReplica(primary)));
+  await until('the loss of the replica', async () => (await primary.countReplicas()) === 0);
 
   const stale = await open(backendOn(primary.url));
   const { message } = await errorOf(stale.acquire('seat', { waitTimeout: 0 }));
@@ -76,7 +72,7 @@ it('an added replica confirms the locks that "replicas.atLeast" has refused', as
   expect(takeWarning()).toContain('Restore or add replicas');
 
   const replica = await start({ conf: [`replicaof ${primary.host} ${primary.port}`] });
-  await until('the replica', () => hasReplica(primary));
+  await until('the replica', () => primary.countReplicas());
   await locks.run('seat', async () => expect(await replica.command('exists', '{nestlock:seat}')).toBe(1));
 });
 

@@ -21,11 +21,6 @@ async function deploy(version: Version) {
   return locks;
 }
 
-async function hasReplica(): Promise<boolean> {
-  const info = await primary().command('info', 'replication');
-  return String(info).includes('state=online');
-}
-
 async function changeSetting(server: RedisServer): Promise<void> {
   const { text } = blockToRun('docs/backends/redis.md', 'change a setting');
   for (const line of text.trim().split('\n')) {
@@ -40,7 +35,7 @@ it('the restored "min-replicas-to-write" keeps the locks and records, and stops 
   await runsOnce(old, 'invoice');
   const report = await old.acquire('report');
 
-  await until('the replica', hasReplica);
+  await until('the replica', () => primary().countReplicas());
   for (const server of [primary(), replica()]) {
     await changeSetting(server);
     const saved = readFileSync(joinPath(server.folder, 'redis.conf'), 'utf8');
@@ -53,7 +48,7 @@ it('the restored "min-replicas-to-write" keeps the locks and records, and stops 
   await expectExclusion(old, upgraded);
 
   await replica().command('replicaof', 'no', 'one');
-  await until('the loss of the replica', async () => !(await hasReplica()));
+  await until('the loss of the replica', async () => (await primary().countReplicas()) === 0);
   for (const locks of [old, upgraded]) {
     await expect(locks.acquire('seat', { waitTimeout: 0 })).rejects.toThrow('NOREPLICAS');
   }

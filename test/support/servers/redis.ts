@@ -22,7 +22,7 @@ export interface RedisOptions {
 /** The Unix socket in the server's folder, through which `command` reaches a server in another network namespace. */
 const SOCKET = 'socket';
 
-const OTHERWISE = 'Or use a server of your own: set REDIS_URL for tests that need no faults, pass --url to the demo.';
+const OTHERWISE = 'Or use a server of your own: pass --url to the demo.';
 
 export function redisProgram(): Promise<string> {
   return program('redis-server', 'redis-server', OTHERWISE);
@@ -33,12 +33,6 @@ export async function startRedis(options: RedisOptions = {}): Promise<RedisServe
   const binary = await redisProgram();
   const before = options.movableClock ? await movableClock() : () => [];
   return startOnFreePort((port) => new RedisServer(port, options, (folder) => [...before(folder), binary]));
-}
-
-/** Returns the server at REDIS_URL, or starts a new one. Use it for tests that inject no faults. */
-export async function anyRedis(): Promise<{ readonly url: string; stop(): Promise<void> }> {
-  const url = process.env['REDIS_URL'];
-  return url ? { url, stop: () => Promise.resolve() } : startRedis();
 }
 
 export class RedisServer extends Server {
@@ -87,6 +81,12 @@ export class RedisServer extends Server {
   setClock(offset: number): void {
     if (!this.options.movableClock) throw new Error('Expected a Redis that was started with "movableClock"');
     setClock(this.folder, offset);
+  }
+
+  /** Counts the replicas that have finished their first synchronisation and are connected. */
+  async countReplicas(): Promise<number> {
+    const info = (await this.command('info', 'replication')) as string;
+    return info.match(/^slave\d+:.*state=online/gm)?.length ?? 0;
   }
 
   /** Sends one command on a new connection. */

@@ -30,7 +30,7 @@ export async function startSentinel(options: SentinelOptions = {}): Promise<Sent
     const replicas = await all(2, (i) => start({ conf: [...conf, `replicaof ${host} ${port}`], on: hosts[i + 1] }));
     const nodes = [primary, ...replicas];
     // Wait for the replicas before starting the Sentinels, which discover the replicas by asking the primary.
-    await until('replicas in sync', async () => (await replicasOf(primary)) === replicas.length);
+    await until('replicas in sync', async () => (await primary.countReplicas()) === replicas.length);
     const watch = [
       `sentinel monitor ${NAME} ${host} ${port} 2`,
       `sentinel down-after-milliseconds ${NAME} ${downAfter}`,
@@ -114,11 +114,6 @@ export class SentinelGroup {
 async function stateOf(sentinel: RedisServer): Promise<ReadonlyMap<string, string>> {
   const list = (await sentinel.command('sentinel', 'master', NAME)) as string[];
   return new Map(list.flatMap((name, i) => (i % 2 === 0 ? [[name, list[i + 1]!]] : [])));
-}
-
-async function replicasOf(primary: RedisServer): Promise<number> {
-  const info = (await primary.command('info', 'replication')) as string;
-  return info.match(/^slave\d+:.*state=online/gm)?.length ?? 0;
 }
 
 function all<T>(count: number, start: (i: number) => Promise<T>): Promise<T[]> {

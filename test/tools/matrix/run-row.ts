@@ -95,6 +95,6 @@ function runtimeOf(installed: Installation['installed']): Runtime {
   const node = installed.get('Node.js') ?? THIS_NODE;
   const programs = [...installed].filter(([component]) => isServer(component)).map(([, { path }]) => path);
   // Remove the URL variables, which would make the tests use external servers instead of the servers that the row has installed.
-  const { REDIS_URL: _r, POSTGRES_URL: _p, MYSQL_URL: _m, ...env } = envWith(node);
+  const { POSTGRES_URL: _p, MYSQL_URL: _m, ...env } = envWith(node);
   return { node: node.path, env: { ...env, NESTLOCK_TEST_PROGRAMS: programs.join(delimiter) } };
 }

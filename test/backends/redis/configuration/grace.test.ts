@@ -66,7 +66,7 @@ describe('if WAIT fails on a primary with a replica', () => {
     primary = await startRedis({ conf: ['repl-diskless-sync-delay 0'] });
     replica = await startRedis();
     await follow(replica, primary);
-    await until('the replica', async () => String(await primary.command('info')).includes('state=online'));
+    await until('the replica', () => primary.countReplicas());
     proxy = new TcpProxy(primary, await freePort(), { rewriteReply });
     await proxy.restore();
     url = `redis://locks:pw@${proxy.host}:${proxy.port}`;
