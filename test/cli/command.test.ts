@@ -19,20 +19,20 @@ const { store } = setUp({ waitTimeout: '30s' });
 const begin = (...args: string[]): Command => new Command(args, { NESTLOCK_URL: store.redis.url });
 const command = (...args: string[]): Promise<CliResult> => begin(...args).ended;
 const node = (script: string): string[] => ['--', process.execPath, '-e', script];
-/** A script that runs until SIGTERM. It prints "here" at startup, and "told" on the signal. */
-const UNTIL_SIGTERM = `process.on('SIGTERM', () => { console.log('told'); process.exit(5) }); setInterval(() => {}, 1e3); console.log('here')`;
+/** A script that runs until SIGTERM. It prints "READY" at startup, and "told" on the signal. */
+const UNTIL_SIGTERM = `process.on('SIGTERM', () => { console.log('told'); process.exit(5) }); setInterval(() => {}, 1e3); console.log('READY')`;
 /** A script that runs until it receives input on stdin. */
-const UNTIL_INPUT = `process.stdin.once('data', () => process.exit()); console.log(process.pid, 'here')`;
+const UNTIL_INPUT = `process.stdin.once('data', () => process.exit()); console.log(process.pid, 'READY')`;
 
 describe('run', () => {
   test('runs one command at a time, and passes its output and exit code on', async () => {
     const first = begin('run', 'migrations', ...node(UNTIL_SIGTERM));
-    await first.waitForOutput('here');
+    await first.waitForOutput('READY');
     expect((await store.locks.inspect('migrations')).holders[0]!.label).toMatch(/\/node$/);
     const second = begin('run', 'migrations', ...node('console.log("mine"); process.exit(3)'));
     await second.waitForOutput('waiting for the lock "migrations", held by ');
     first.signal('SIGTERM');
-    await expect(first.ended).resolves.toMatchObject({ code: 5, stdout: 'here\ntold\n' });
+    await expect(first.ended).resolves.toMatchObject({ code: 5, stdout: 'READY\ntold\n' });
     await expect(second.ended).resolves.toMatchObject({ code: 3, stdout: 'mine\n' });
     expect(await store.locks.tryAcquire('migrations')).not.toBeNull();
   });
@@ -99,9 +99,9 @@ describe('run', () => {
     'with --once, does not remember what was told to end by %s, even if it ends with 0',
     async (signal) => {
       const once = ['run', `polite:${signal}`, '--once', '1h'];
-      const script = `process.on('${signal}', () => process.exit(0)); setInterval(() => {}, 1e3); console.log('here')`;
+      const script = `process.on('${signal}', () => process.exit(0)); setInterval(() => {}, 1e3); console.log('READY')`;
       const first = begin(...once, ...node(script));
-      await first.waitForOutput('here');
+      await first.waitForOutput('READY');
       first.signal(signal);
       await expect(first.ended).resolves.toMatchObject({
         code: 0,
@@ -116,9 +116,9 @@ describe('run', () => {
   test('stops the command, and what that has started, when the lock is lost', async () => {
     const script = `${UNTIL_SIGTERM}; process.on('SIGTERM', () => {}); require('node:child_process').spawn('sleep', ['1000'], { stdio: 'inherit' });`;
     const running = begin('run', 'lost', '--ttl', '15s', ...node(script));
-    await running.waitForOutput('here');
+    await running.waitForOutput('READY');
     await store.locks.free('lost');
-    await expect(running.ended).resolves.toMatchObject({ code: 76, stdout: 'here\ntold\n' });
+    await expect(running.ended).resolves.toMatchObject({ code: 76, stdout: 'READY\ntold\n' });
     expect(running.stderr).toContain('stopped the command. The lock is no longer held');
   });
 
@@ -127,7 +127,7 @@ describe('run', () => {
     [' with --once', ['--once', '1h'], 'The work was done, but may be repeated. The lock is no longer held'],
   ])('does not say that it has stopped a command that ended before the loss was noticed%s', async (_, once, stderr) => {
     const running = begin('run', 'late', '--ttl', '10m', ...once, ...node(UNTIL_INPUT));
-    await running.waitForOutput('here');
+    await running.waitForOutput('READY');
     await store.locks.free('late');
     running.writeStdin('end');
     await expect(running.ended).resolves.toMatchObject({ code: 0, stderr: expect.stringContaining(stderr) });
@@ -136,7 +136,7 @@ describe('run', () => {
 
   test('does not say so after it was suspended, either', async () => {
     const running = begin('run', 'suspended', '--ttl', '5s', ...node(UNTIL_INPUT));
-    await running.waitForOutput('here');
+    await running.waitForOutput('READY');
     running.signal('SIGSTOP');
     running.writeStdin('end');
     await until('the end of the command', () => isGone(Number.parseInt(running.stdout)));
@@ -231,7 +231,7 @@ test('list says nothing if its reader has gone', async () => {
 
 test('a key may begin with a dash, behind "--"', async () => {
   const running = begin('run', '--once', '1h', '--', '-x', ...node(UNTIL_INPUT), '--', 'more');
-  await running.waitForOutput('here');
+  await running.waitForOutput('READY');
   expect((await command('list', '--', '-')).stdout).toMatch(/^-x +\S+\/node /m);
   running.writeStdin('end');
   await running.ended;
@@ -252,7 +252,7 @@ describe('with a database', () => {
   test('runs under a lock of the table that the application uses', async () => {
     const options = ['--url', postgres.url, '--table', 'locks.mine', '--prefix', 'app:'];
     const running = begin('run', 'k', ...options, ...node(UNTIL_SIGTERM));
-    await running.waitForOutput('here');
+    await running.waitForOutput('READY');
     expect(await postgres.query('SELECT key FROM locks.mine WHERE holder IS NOT NULL')).toEqual([
       { key: 'lease:app:k' },
     ]);
@@ -276,7 +276,7 @@ describe('with a database', () => {
   test('free says that it needs the whole key if list shows only its beginning', async () => {
     const key = `long:${'x'.repeat(300)}`;
     const running = begin('run', key, '--url', postgres.url, ...node(UNTIL_INPUT));
-    await running.waitForOutput('here');
+    await running.waitForOutput('READY');
     const [shown] = /^long:x+…/m.exec((await command('list', '--url', postgres.url)).stdout)!;
     await expect(command('free', shown, '--url', postgres.url)).resolves.toMatchObject({
       stderr: `nestlock: nobody held the lock "${shown}". "list" shows only the beginning of a long key: pass the whole key\n`,
@@ -329,7 +329,7 @@ test('with ZooKeeper, connects again while the command runs', async () => {
   });
   try {
     const running = begin('run', 'k', '--url', `${proxy.host}:${proxy.port}`, ...node(UNTIL_SIGTERM));
-    await running.waitForOutput('here');
+    await running.waitForOutput('READY');
     proxy.cut();
     await proxy.restore();
     await operator.free('k');
@@ -352,7 +352,7 @@ test('with a file, works like an application that uses it, and list, free and fo
     }
     expect(existsSync(file)).toBe(false);
     const running = begin('run', 'k', '--url', `sqlite:${file}`, ...node(UNTIL_SIGTERM));
-    await running.waitForOutput('here');
+    await running.waitForOutput('READY');
     const application = new LockService({ backend: sqliteBackend({ file, commandTimeout: '15s' }) });
     expect(await application.tryAcquire('k')).toBeNull();
     await application.close();

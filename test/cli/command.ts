@@ -21,18 +21,22 @@ export class Command {
   stderr = '';
   readonly ended: Promise<CliResult>;
   private readonly child: ChildProcessWithoutNullStreams;
+  private hasEnded = false;
 
   /** @param node - the binary and the arguments that start the CLI */
   constructor(args: readonly string[], env: NodeJS.ProcessEnv, [node, ...main] = [process.execPath, ...MAIN]) {
     this.child = spawn(node, [...main, ...args], { cwd: ROOT, env: childEnv(env) });
     this.child.stdout.on('data', (data: Buffer) => (this.stdout += data.toString()));
     this.child.stderr.on('data', (data: Buffer) => (this.stderr += data.toString()));
+    this.child.once('close', () => (this.hasEnded = true));
     this.ended = once(this.child, 'close').then(([code]) => ({ code, stdout: this.stdout, stderr: this.stderr }));
   }
 
-  /** Waits until the CLI has printed the text to stdout or stderr. */
+  /** Waits until the CLI has printed the text to stdout or stderr. @throws Error with its stderr, if the CLI exits first */
   async waitForOutput(text: string): Promise<void> {
-    await until(`the command to say "${text}"`, () => (this.stdout + this.stderr).includes(text), 30_000);
+    const hasPrinted = (): boolean => (this.stdout + this.stderr).includes(text);
+    await until(`the command to say "${text}"`, () => hasPrinted() || this.hasEnded, 30_000);
+    if (!hasPrinted()) throw new Error(`The CLI exited without printing "${text}". Its stderr: ${this.stderr}`);
   }
 
   /** Writes to the CLI's stdin. */

@@ -94,8 +94,8 @@ test('what a command leaves in the background neither holds the lock nor ends wi
 test('a lock that comes back in time is kept, and so is the command', async () => {
   const proxy = await startProxy(store.redis);
   try {
-    const run = new Command(['run', 'back', '--ttl', '20s', '-c', 'echo here; sleep 12'], { NESTLOCK_URL: proxy.url });
-    await run.waitForOutput('here');
+    const run = new Command(['run', 'back', '--ttl', '20s', '-c', 'echo READY; sleep 12'], { NESTLOCK_URL: proxy.url });
+    await run.waitForOutput('READY');
     proxy.cut();
     await sleep(3_000);
     await proxy.restore();
@@ -138,8 +138,8 @@ test('with --once, a waiter does not repeat work that another process did while 
     proxy.cut();
     await second.waitForOutput('waiting for the store');
     await lock.release();
-    const first = begin(...once, 'echo here; read end');
-    await first.waitForOutput('here');
+    const first = begin(...once, 'echo READY; read end');
+    await first.waitForOutput('READY');
     // Sleeps longer than --once, `commandTimeout` and the retry delay together, so that the waiter's last attempt to acquire the lock
     // begins after the --once period.
     await sleep(5_000);

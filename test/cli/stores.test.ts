@@ -191,7 +191,7 @@ test('a misspelt keyPrefix would mean other locks', () => {
 test('a lock in a file outlives nestlock, since its command does, but a place in the queue does not', async () => {
   const folder = mkdtempSync(join(tmpdir(), 'nestlock-cli-'));
   const url = `sqlite:${join(folder, 'locks.db')}`;
-  const work = 'console.log("here"); setTimeout(() => 0, 1_000)';
+  const work = 'console.log("READY"); setTimeout(() => 0, 1_000)';
   const begin = (): Command =>
     new Command(['run', 'k', '--url', url, '--ttl', '10s', '--', process.execPath, '-e', work], {});
   const operator = commandAt(url);
@@ -206,7 +206,7 @@ test('a lock in a file outlives nestlock, since its command does, but a place in
     await lock.release();
 
     const holding = begin();
-    await holding.waitForOutput('here');
+    await holding.waitForOutput('READY');
     holding.signal('SIGKILL');
     await holding.ended;
     expect(await operator.tryAcquire('k')).toBeNull();
