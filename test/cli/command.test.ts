@@ -328,7 +328,8 @@ test('with ZooKeeper, connects again while the command runs', async () => {
     backend: zookeeperBackend({ connect: server.connectString, commandTimeout: '30s' }),
   });
   try {
-    const running = begin('run', 'k', '--url', `${proxy.host}:${proxy.port}`, ...node(UNTIL_SIGTERM));
+    const url = `${proxy.host}:${proxy.port}?commandTimeout=30s`;
+    const running = begin('run', 'k', '--url', url, ...node(UNTIL_SIGTERM));
     await running.waitForOutput('READY');
     proxy.cut();
     await proxy.restore();

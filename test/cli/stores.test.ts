@@ -99,7 +99,8 @@ describe('the command has the same locks as an application', () => {
     const server = await startZooKeeper();
     const { connectString: connect } = server;
     try {
-      await expectSameLocks(zookeeperBackend({ connect, root: '/shop' }), `${connect}?root=/shop`);
+      const application = zookeeperBackend({ connect, root: '/shop', commandTimeout: '30s' });
+      await expectSameLocks(application, `${connect}?root=/shop&commandTimeout=30s`);
     } finally {
       await server.stop();
     }

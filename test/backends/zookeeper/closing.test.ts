@@ -113,7 +113,7 @@ describe('close()', () => {
 
   it('allows the backend to be used again, in a new session', async () => {
     const { server } = zookeeper;
-    const backend = zookeeperBackend({ connect: server.connectString, sessionTimeout: 30_000 });
+    const backend = zookeeperBackend({ connect: server.connectString, sessionTimeout: 30_000, commandTimeout: '30s' });
     const tokens: bigint[] = [];
     for (let i = 0; i < 3; i++) {
       const locks = new LockService({ backend, ttl: SESSION });

@@ -9,7 +9,7 @@ import { zookeeper } from '../../package/consumer-sources';
 /** Returns the source of a script in which one service acquires a lock, and a second service waits for it and gets it. */
 const use = (connect: string): string => `
 async function main({ LockService }, { zookeeperBackend }) {
-  const [a, b] = [1, 2].map(() => new LockService({ backend: zookeeperBackend('${connect}') }));
+  const [a, b] = [1, 2].map(() => new LockService({ backend: zookeeperBackend('${connect}?commandTimeout=30s') }));
   try {
     await a.open();
     const lock = await a.acquire('k');

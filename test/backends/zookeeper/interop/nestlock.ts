@@ -20,6 +20,6 @@ export function startNestlock(connectString: string, options: NestlockOptions = 
   const { sessionTimeout = 10_000, curator = 'readWrite' } = options;
   return LockWorker.start([
     ...[process.execPath, '-e', SCRIPT, join(__dirname, 'nestlock.fixture.ts')],
-    JSON.stringify({ connect: connectString, sessionTimeout, curator, root: ROOT }),
+    JSON.stringify({ connect: connectString, sessionTimeout, curator, root: ROOT, commandTimeout: '30s' }),
   ]);
 }

@@ -8,7 +8,7 @@ const interop = useInterop();
 let locks: LockService;
 
 beforeAll(() => {
-  const backend = zookeeperBackend({ connect: interop.server.connectString, root: ROOT });
+  const backend = zookeeperBackend({ connect: interop.server.connectString, root: ROOT, commandTimeout: '30s' });
   locks = new LockService({ backend, prefix: '', maxLocalHandoffs: 0 });
 });
 afterAll(() => locks?.close());
