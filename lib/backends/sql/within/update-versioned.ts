@@ -1,5 +1,5 @@
 import { checkNames, show } from '../../../core/input/checks';
-import { sameInAllCopies } from '../../../core/runtime/copies';
+import { sameInAllVersions } from '../../../core/runtime/copies';
 import { LockConfigError, LockConflictError } from '../../../core/errors';
 
 /** A single value for the default column, or an object that maps column names to values. */
@@ -36,7 +36,7 @@ export class StaleVersionError extends LockConflictError {
     super(row, { attempts: 1, message });
   }
 }
-sameInAllCopies('StaleVersionError', StaleVersionError);
+sameInAllVersions('StaleVersionError', StaleVersionError);
 
 const NAMES: Record<keyof VersionedUpdate, true> = { table: true, id: true, version: true, set: true };
 
