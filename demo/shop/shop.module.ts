@@ -39,7 +39,7 @@ export class ShopModule {
       pod,
     } = settings;
     // The long timeouts let waiting buyers complete their purchases, even during a shutdown.
-    const common = { waitTimeout, shutdownTimeout: '30s', reentry: 'explicit', prefix } as const;
+    const common = { waitTimeout, shutdownTimeout: '30s', prefix } as const;
     const backend = (strategy?: SqlStrategy) => createBackend(lockBackend, { url, ttl, strategy });
     const hasLedger = keepsLedger(lockStrategy);
     const database = isDatabase(lockBackend) ? loadDatabase() : undefined;

@@ -1,9 +1,10 @@
 // Follows the messages about keys, nested calls and lazy results.
 import { Controller, Inject, Param, Sse } from '@nestjs/common';
-import type { DistributedLockOptions, Lock, LockModuleOptions } from 'nestlock';
+import type { DistributedLockOptions, Lock, LockModuleOptions, RunOptions } from 'nestlock';
 import { DistributedLock, getLockServiceToken, Leader, LockModule, LockService } from 'nestlock';
 import { redisBackend } from 'nestlock/redis';
 import { once } from 'node:events';
+import { setTimeout as sleep } from 'node:timers/promises';
 import * as rxjs from 'rxjs';
 import { example } from '../docs/pages';
 import { run } from '../docs/run';
@@ -112,18 +113,15 @@ describe('a nested call for the same key', () => {
   const FIVE = [1, 2, 3, 4, 5];
 
   /** Returns the options that the message prints for the call and for the module. */
-  function optionsIn({ message }: Error): [DistributedLockOptions, LockModuleOptions] {
-    const forCall = printed(message, /(\{ reentrant: \w+ \})/);
-    const forModule = printed(message, /the module option (\w+: '\w+')/);
-    return [evaluate(forCall), evaluate(`{ ${forModule} }`)];
-  }
+  const optionsIn = ({ message }: Error): Pick<RunOptions, 'reentrant'> =>
+    evaluate(printed(message, /(\{ reentrant: \w+ \})/));
 
   it.each([
     ['LOCK_REENTRY', {}],
     ['LOCK_TIMEOUT', { waitTimeout: 0 }],
   ])('loses no update under Promise.all with the options of the error %s', async (code, options) => {
     const counter = new Counter();
-    async function addAll(callOptions: DistributedLockOptions, moduleOptions: LockModuleOptions = {}) {
+    async function addAll(callOptions: DistributedLockOptions) {
       class Cart {
         @DistributedLock('cart')
         async addAll() {
@@ -134,15 +132,42 @@ describe('a nested call for the same key', () => {
           return counter.increment();
         }
       }
-      const app = await boot({ imports: [lockModule(moduleOptions)], providers: [Cart] });
+      const app = await boot({ imports: [lockModule()], providers: [Cart] });
       await app.get(Cart).addAll();
     }
 
     const error = await errorOf(addAll(options));
     expect(error.code).toBe(code);
 
-    await addAll(...optionsIn(error));
+    await addAll(optionsIn(error));
     expect(counter.value).toBe(5);
+  });
+
+  it.each([
+    ['the same "permits"', { permits: 3 }],
+    ['more "permits"', { permits: 10 }],
+    ['no limit', { mode: 'shared' }],
+  ] as const)('admits no more calls than its "permits" if the caller had %s', async (_, original) => {
+    const locks = await open(backend(), { prefix: prefix(), waitTimeout: '5m' });
+    let running = 0;
+    let most = 0;
+    const request = async (): Promise<void> => {
+      running++;
+      most = Math.max(most, running);
+      await sleep(20);
+      running--;
+    };
+    const chargeAll = (outer: RunOptions, inner: RunOptions): Promise<unknown> => {
+      const charge = () => locks.run('partner', request, { permits: 3, ...inner });
+      return locks.run('partner', () => Promise.all([charge(), charge()]), outer);
+    };
+
+    const error = await errorOf(locks.run('partner', () => locks.run('partner', request, { permits: 3 }), original));
+    const outer = error.message.includes('Give that critical section the same "permits"') ? { permits: 3 } : original;
+    await Promise.all(FIVE.map(() => chargeAll(outer, optionsIn(error))));
+
+    expect(most).toBeGreaterThan(0);
+    expect(most).toBeLessThanOrEqual(3);
   });
 
   it('loses no update under Promise.all with the options that acquire() names', async () => {
@@ -152,10 +177,10 @@ describe('a nested call for the same key', () => {
         await before.acquire('cart');
       }),
     );
-    const [callOptions, moduleOptions] = optionsIn(error);
+    const callOptions = optionsIn(error);
 
     const counter = new Counter();
-    const locks = await open(backend(), { prefix: prefix(), waitTimeout: '5m', reentry: moduleOptions.reentry });
+    const locks = await open(backend(), { prefix: prefix(), waitTimeout: '5m' });
     const add = () => locks.run('cart', () => counter.increment(), callOptions);
     await locks.run('cart', () => Promise.all(FIVE.map(add)));
     expect(counter.value).toBe(5);

@@ -36,7 +36,7 @@ export interface Use {
   missingSince?: number | undefined;
 }
 
-const isShared = ({ spec }: Pick<Call, 'spec'>): boolean => 'mode' in spec.options || 'permits' in spec.options;
+export const isShared = ({ spec }: Pick<Call, 'spec'>): boolean => 'mode' in spec.options || 'permits' in spec.options;
 
 export class Calls {
   /** The calls that have no lock yet, oldest first. */
@@ -168,7 +168,6 @@ export class Calls {
       const isOverdue =
         other.queuedSince === Infinity &&
         world.now - other.since < 2_500 && // after 2.5 s, a waiter may have removed the mark that reserves its turn in the store
-        !program.isMixed &&
         !isShared(other) && // a waiter for a shared lock reserves its turn in the store only when it is next woken
         claim.wait &&
         this.system.claimedAt(claim.holder) > other.since + minHold + 500 + slack;
@@ -189,12 +188,12 @@ export class Calls {
 
   /** Checks that no call waits for a lock that nobody uses. */
   check(): void {
-    const { world, program } = this.system;
+    const { world } = this.system;
     for (const call of this.waiting) if (call.owner.isDead) this.waiting.delete(call);
     // A critical section keeps all its keys until its re-entrant calls have settled.
     for (const { spec, parent, owner } of [...this.keeping, ...[...this.uses].map(({ call }) => call)])
       for (const key of owner.isDead ? [] : [...spec.keys, ...(parent?.spec.keys ?? [])]) this.markUsed(key);
-    if (!this.system.hasOnlyExits || program.isMixed) return;
+    if (!this.system.hasOnlyExits) return;
     // Count the keys of a waiting multi-key call as used, because the call may already hold some of them.
     for (const { spec } of this.waiting) if (spec.keys.length > 1) for (const key of spec.keys) this.markUsed(key);
     for (const call of this.waiting) {
@@ -216,7 +215,6 @@ export class Calls {
     // `queuedSince`. Other waiters are then no evidence that the lock was busy.
     const since = (isCalm ? call.since : Math.min(call.since, call.queuedSince)) - slack;
     const records = [this.#usedUntil, isCalm ? this.#awaitedAt : this.#storedAt];
-    if (program.isMixed) records.push(this.#storedAt);
     const wasBusy = (key: string): boolean =>
       records.some((times) => (times.get(key) ?? -Infinity) >= since) ||
       (isCalm && [...this.waiting].some((other) => other !== call && other.spec.keys.includes(key)));

@@ -1,7 +1,7 @@
 // The invariants of held locks: mutual exclusion, fencing tokens, deadlines and signals.
 import type { Hold } from '../../lib/core/holding/hold';
 import type { Lock } from '../../lib/core/lock';
-import type { Call, Calls, Use } from './calls';
+import { type Call, type Calls, isShared, type Use } from './calls';
 import type { Instance, System } from './system';
 
 /** A guarantee that no other caller gets the key before the time `until`. */
@@ -168,10 +168,15 @@ export class Holders {
   #mayShare({ call, hold }: Use, other: Use): boolean {
     if (call === other.call || (call.ticket && call.ticket === other.call.ticket)) return true;
     if (hold !== other.hold) return false;
-    const joins = [call, other.call].filter(({ spec }) => spec.options['reentrant']).length;
-    return (
-      hold.mode === 'shared' || joins === 1 || (joins === 2 && this.system.program.settings.reentry !== 'explicit')
-    );
+
+    const joined = [call, other.call].filter(({ spec }) => spec.options['reentrant']);
+    if (joined.length === 0) return hold.mode === 'shared';
+    if (joined.length === 1) return true;
+    if (call.owner.options.isOld) return joined.some(isShared); // the previous release orders only exclusive calls
+
+    const areReaders = joined.every(({ spec }) => 'mode' in spec.options);
+    const isPermit = hold.mode === 'shared' && this.#limits.get(hold)!.permits !== Infinity;
+    return areReaders && !isPermit;
   }
 
   /** How long a holder may need to detect that the store has lost its lock: until its next renewal or, at worst, its deadline. */

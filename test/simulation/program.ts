@@ -107,7 +107,7 @@ export interface Program {
   latency: number;
   /** The one-way latency of the first process, if that process is further from the store than the others. */
   distance?: number;
-  settings: { ttl: number; maxLocalHandoffs?: number; reentry?: 'explicit' | 'infer'; shutdownTimeout?: number };
+  settings: { ttl: number; maxLocalHandoffs?: number; shutdownTimeout?: number };
   /** The schedule of the `tick` calls. Each call belongs to the last tick of a cron expression, unless `isInterval` is set. */
   job?: { period: number; isInterval: boolean; takeover: boolean; catchUp?: number | undefined };
   calls: CallSpec[];
@@ -173,7 +173,7 @@ export function generate(seed: number): Program {
     if (op !== 'request' && !(op === 'run' && maybe('nested', 50))) return spec;
     const inner = (): CallSpec => ({
       ...base('run', pick(0, 0, 5, 200), pick(keys, keys, ['c'], [...new Set([...keys, 'c'])])),
-      options: { waitTimeout: pick(0, 500, 10_000), ...(op === 'run' ? { reentrant: true } : sharing()) },
+      options: { waitTimeout: pick(0, 500, 10_000), ...sharing(), ...(op === 'run' && { reentrant: true }) },
     });
     if (op === 'request' && random.chance(30)) spec.keeps = pick(3, 100, ttl);
     return { ...spec, inner: list(1, 2, inner), ...flag('awaitsInner', 70) };
@@ -227,7 +227,7 @@ export function generate(seed: number): Program {
     ...{ seed, store, processes, latency, ...flag('isMixed', store === 'memory' ? 0 : 20) },
     ...(forcesBatches && { forcesBatches }),
     ...(hasTrigger && { hasTrigger }),
-    settings: { ttl, maxLocalHandoffs: pick(0, 2, 32, 32), reentry: pick('explicit', 'infer'), shutdownTimeout },
+    settings: { ttl, maxLocalHandoffs: pick(0, 2, 32, 32), shutdownTimeout },
     ...{ ...(job && { job }), calls, faults: kinds.length === 0 ? [] : list(1, 6, () => (previous = fault())) },
   };
   if (seed % 19 === 0 && !job) return withDistantProcess(program);

@@ -253,7 +253,9 @@ export class System {
       if (PROGRAMMING_ERROR.test(text)) world.fail('logged exception', text);
     };
     const Service = instance.copy.get<typeof LockService>('core/lock-service', 'LockService');
-    instance.locks = new Service({ ...settings, prefix: '', backend, warn });
+    // Without this option, the previous release lets reentrant calls overlap.
+    const reentry = instance.options.isOld ? 'explicit' : undefined;
+    instance.locks = new Service({ ...settings, reentry, prefix: '', backend, warn });
     instance.after(0, () => instance.locks.open());
     this.instances.push(instance);
     return instance;

@@ -617,18 +617,15 @@ describe('a section that has joined a lock', () => {
   });
 });
 
-test.each(['infer', 'explicit'] as const)(
-  'a reentrant call does not start if it loses the re-entered lock while it waits for another key; reentry: %p',
-  async (reentry) => {
-    const { clock, backend, locks } = withMemory({ reentry });
-    const other = new LockService({ backend });
-    const second = await other.acquire('b');
-    const work = jest.fn();
-    const outer = track(locks.run('a', () => locks.run(['a', 'b'], work, { reentrant: true }), { maxHold: 500 }));
-    await clock.advance(1_000);
-    await second.release();
-    await clock.advance(0);
-    expect([outer.error, work.mock.calls]).toEqual([expect.objectContaining({ code: 'LOCK_LOST', key: 'a' }), []]);
-    await expect(other.tryAcquire(['a', 'b'])).resolves.not.toBeNull();
-  },
-);
+test('a reentrant call does not start if it loses the re-entered lock while it waits for another key', async () => {
+  const { clock, backend, locks } = withMemory();
+  const other = new LockService({ backend });
+  const second = await other.acquire('b');
+  const work = jest.fn();
+  const outer = track(locks.run('a', () => locks.run(['a', 'b'], work, { reentrant: true }), { maxHold: 500 }));
+  await clock.advance(1_000);
+  await second.release();
+  await clock.advance(0);
+  expect([outer.error, work.mock.calls]).toEqual([expect.objectContaining({ code: 'LOCK_LOST', key: 'a' }), []]);
+  await expect(other.tryAcquire(['a', 'b'])).resolves.not.toBeNull();
+});

@@ -1,7 +1,7 @@
 import { types } from 'node:util';
 import type { Clock } from '../runtime/clock';
 import { LockConfigError } from '../errors';
-import { adviceOn } from './option-names';
+import { adviceOn, offeredNames } from './option-names';
 import { visible } from '../runtime/visible';
 
 /** Checks a value and converts it to its final form. @throws LockConfigError */
@@ -65,7 +65,7 @@ function ownOptions<T extends object>(given: T, known: object): T {
  */
 export function checkNames<T extends object>(caller: string, given: T, known: object): T {
   const fail = (what: string): never => {
-    throw new LockConfigError(`${what} Known: ${Object.keys(known).join(', ')}.`);
+    throw new LockConfigError(`${what} Known: ${offeredNames(known).join(', ')}.`);
   };
 
   const options = isObject(given) ? ownOptions(given, known) : {};

@@ -45,7 +45,6 @@ const CHECKLIST: LockModuleOptions = {
   ttl: '3m',
   waitTimeout: '1m',
   shutdownTimeout: '1m',
-  reentry: 'explicit',
 };
 
 /** Returns a migration that fails if it runs twice, and the index migration of migrations.md. */

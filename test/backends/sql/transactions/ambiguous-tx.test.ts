@@ -25,7 +25,7 @@ describe('in PostgreSQL', () => {
   async function start(transactions: Transactions): Promise<{ locks: LockService; warnings: string[] }> {
     const warnings: string[] = [];
     const warn = (message: string): unknown => warnings.push(message);
-    const locks = await at().service({ strategy: 'transaction' }, { transactions, reentry: 'explicit', warn });
+    const locks = await at().service({ strategy: 'transaction' }, { transactions, warn });
     return { locks, warnings };
   }
 
@@ -86,7 +86,7 @@ describe('in PostgreSQL', () => {
 it('a stub for the transactions causes no warning with the test backend', async () => {
   const warn = jest.fn();
   const transactions: Transactions = { tx: {}, withTransaction: (work) => work() };
-  const locks = new LockService({ backend: new TestLockBackend(), transactions, reentry: 'explicit', warn });
+  const locks = new LockService({ backend: new TestLockBackend(), transactions, warn });
   await locks.run('k', () => undefined);
   await locks.close();
   expect(warn).not.toHaveBeenCalled();

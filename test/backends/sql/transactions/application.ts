@@ -16,12 +16,7 @@ export interface Application {
 }
 
 /** @param size - the size of the pool for the application's transactions */
-export async function startApplication(
-  at: Fixture,
-  database: Database,
-  size: number,
-  reentry: 'explicit' | 'infer' = 'infer',
-): Promise<Application> {
+export async function startApplication(at: Fixture, database: Database, size: number): Promise<Application> {
   const pool = at.pool(size);
   const current = new AsyncLocalStorage<UserConnection>();
   const requiresNew: Application['requiresNew'] = async (work) => {
@@ -34,6 +29,6 @@ export async function startApplication(
     },
     withTransaction: async (work) => (current.getStore() ? work() : requiresNew(work)),
   };
-  const locks = await at.service({ strategy: 'transaction' }, { transactions, reentry });
+  const locks = await at.service({ strategy: 'transaction' }, { transactions });
   return { pool, transactions, locks, requiresNew, query: (sql) => current.getStore()!.query(sql) };
 }

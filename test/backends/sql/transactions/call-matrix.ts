@@ -17,8 +17,8 @@ const ARRANGEMENTS = {
     locks.run('k', () => transactional(body)),
 };
 
-/** The lock configuration under test: the `lease` strategy, or the `transactions` option with `reentry` set to 'infer' or 'explicit'. */
-type Rule = 'leases' | 'infer' | 'explicit';
+/** The lock configuration under test: the `lease` strategy, or the `transactions` option. */
+type Setup = 'leases' | 'transactions';
 
 const emitter = new EventEmitter();
 
@@ -44,58 +44,48 @@ type Call = keyof typeof CALLS;
 
 const isAwaited = (call: Call): boolean => call === 'awaited' || call === 'Promise.all';
 
-function outcomeOf(call: Call, rule: Rule): string {
-  if (isAwaited(call)) return rule === 'leases' ? 'is refused' : 'joins';
-  return rule === 'infer' && call === 'helper that is not awaited' ? 'waits or warns' : 'waits';
-}
-
-/** How long the critical section keeps running after the call, in ms. `SLOW` is longer than the timer of `reentry: 'infer'`. */
-const [FAST, SLOW] = [30, 1_300];
-
-function cellsOf(rule: Rule, hasSlowCells: boolean) {
-  return (Object.keys(CALLS) as Call[]).flatMap((call) => {
-    const cell = { call, outcome: outcomeOf(call, rule) };
-    const fast = Object.keys(ARRANGEMENTS).map((arrangement) => ({ ...cell, arrangement, ms: FAST }));
-    return hasSlowCells && !isAwaited(call) ? [...fast, { ...cell, arrangement: 'locked above', ms: SLOW }] : fast;
-  });
-}
+/** The cases of one setup. An awaited call joins only with `reentrant: true`. */
+const CELLS = (Object.keys(CALLS) as Call[]).flatMap((call) => {
+  const outcomes = isAwaited(call) ? ['joins', 'is refused'] : ['waits'];
+  return outcomes.flatMap((outcome) =>
+    Object.keys(ARRANGEMENTS).map((arrangement) => ({ call, outcome, arrangement })),
+  );
+});
 
 /**
  * Tests each way to call a method with the key of the current critical section: the call joins, waits, or is refused.
  *
- * @param isComplete - also runs the cases that do not depend on the ORM: slow critical sections, and MySQL
+ * @param isComplete - also runs the cases that do not depend on the ORM: those of MySQL
  */
 export function describeCalls(
   libraries: readonly (keyof typeof LIBRARIES)[],
-  rules: readonly Rule[],
+  setups: readonly Setup[],
   { isComplete = false } = {},
 ): void {
   const databases = DATABASES.filter(({ name }) => isComplete || name === 'PostgreSQL');
-  const setups = libraries.flatMap((library) => rules.map((rule) => ({ library, rule })));
+  const variants = libraries.flatMap((library) => setups.map((setup) => ({ library, setup })));
 
   describe.each(databases)('in $name, a call with the key of the critical section that makes it', (database) => {
     const at = useDatabase(database);
     const type = database.name === 'PostgreSQL' ? 'postgres' : 'mysql';
 
-    describe.each(setups)('$library, $rule', ({ library: name, rule }) => {
+    describe.each(variants)('$library, $setup', ({ library: name, setup }) => {
       let library: Library;
       beforeEach(async () => {
         library = await LIBRARIES[name]({ type, url: at().server.url });
       });
       afterEach(() => library?.close());
 
-      const cells = cellsOf(rule, isComplete && type === 'postgres');
-      test.each(cells)('$call, $arrangement, $ms ms: $outcome', async ({ call, arrangement, ms, outcome }) => {
-        const warn = jest.fn();
-        const locks = await (rule === 'leases'
+      test.each(CELLS)('$call, $arrangement: $outcome', async ({ call, arrangement, outcome }) => {
+        const locks = await (setup === 'leases'
           ? at().service({ strategy: 'lease' })
-          : at().service({ strategy: 'transaction' }, { transactions: library.transactions, reentry: rule, warn }));
+          : at().service({ strategy: 'transaction' }, { transactions: library.transactions }));
         await at().query("INSERT INTO counters VALUES ('n', 0)");
         const order: string[] = [];
         const work = (section: string) => async (): Promise<void> => {
           order.push(section);
           // With leases, the application manages its transactions itself.
-          const query = rule === 'leases' ? (sql: string) => at().query(sql) : library.query;
+          const query = setup === 'leases' ? (sql: string) => at().query(sql) : library.query;
           const [row] = await query('SELECT number FROM counters');
           await sleep(5);
           await query(`UPDATE counters SET number = ${Number(row!['number']) + 1}`);
@@ -104,10 +94,10 @@ export function describeCalls(
         const unawaited: Promise<void>[] = [];
         const method = ARRANGEMENTS[arrangement as keyof typeof ARRANGEMENTS](locks, library, async () => {
           order.push('method');
-          const reentrant = rule === 'explicit' && isAwaited(call);
+          const reentrant = outcome === 'joins';
           const inner = (): Promise<void> => locks.run('k', work('call'), { reentrant });
           await CALLS[call](inner, (promise) => unawaited.push(promise));
-          await sleep(ms);
+          await sleep(30);
           await work('rest')();
           order.push('/method');
         });
@@ -117,10 +107,6 @@ export function describeCalls(
         }
         await method;
         await Promise.all(unawaited);
-        if (outcome === 'waits or warns' && warn.mock.calls.length > 0) {
-          expect(warn).toHaveBeenCalledWith(expect.stringContaining('can lose updates'));
-          return;
-        }
         const calls = Array.from({ length: call === 'Promise.all' ? 2 : 1 }, () => ['call', '/call']).flat();
         const rest = ['rest', '/rest', '/method'];
         expect(order).toEqual(['method', ...(outcome === 'joins' ? [...calls, ...rest] : [...rest, ...calls])]);

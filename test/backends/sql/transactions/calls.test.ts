@@ -1,4 +1,4 @@
 import { describeCalls } from './call-matrix';
 
-// Runs every lock configuration, both databases and the slow cases with a single ORM. `npm run test:node24` also runs this file.
-describeCalls(['@nestjs-cls/transactional'], ['leases', 'infer', 'explicit'], { isComplete: true });
+// Runs every lock configuration and both databases with a single ORM. `npm run test:node24` also runs this file.
+describeCalls(['@nestjs-cls/transactional'], ['leases', 'transactions'], { isComplete: true });

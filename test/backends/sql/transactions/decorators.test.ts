@@ -7,7 +7,7 @@ import { useDatabase } from '../support';
 import { load } from '../../../support/orms/install';
 
 /** The long `waitTimeout` lets twenty calls for one key finish on a busy machine. */
-const OPTIONS = { reentry: 'explicit', waitTimeout: '1m' } as const;
+const OPTIONS = { waitTimeout: '1m' } as const;
 
 /** A library for declarative transactions on a TypeORM DataSource. */
 interface Library {

@@ -67,7 +67,7 @@ describe.each(DATABASES)("the application's transaction in $name", (database) =>
 
   if (isPostgres) {
     it('a caught error releases the lock, while lock.held stays true', async () => {
-      const { locks, query } = await startApplication(on(), database, 1, 'explicit');
+      const { locks, query } = await startApplication(on(), database, 1);
       await locks.run('k', async (lock) => {
         await faults['a duplicate key'](query);
         await expectFree('k');
@@ -87,7 +87,7 @@ describe.each(DATABASES)("the application's transaction in $name", (database) =>
   } else {
     const allFaults: Fault[] = IS_MYSQL ? commonFaults : [...commonFaults, 'error 1020'];
     it.each(allFaults)('after %s, later writes and the record of once commit without the lock', async (fault) => {
-      const { locks, query } = await startApplication(on(), database, 1, 'explicit');
+      const { locks, query } = await startApplication(on(), database, 1);
       await locks.once(
         fault,
         async (lock) => {
@@ -109,7 +109,7 @@ describe.each(DATABASES)("the application's transaction in $name", (database) =>
   }
 
   it('if one branch of Promise.all fails, another can commit without the lock', async () => {
-    const { locks, transactions } = await startApplication(on(), database, 1, 'explicit');
+    const { locks, transactions } = await startApplication(on(), database, 1);
     const rolledBack = gate();
     let writing!: Promise<unknown>;
     const running = locks.run('k', () => {
@@ -190,7 +190,7 @@ describe.each(DATABASES)("the application's transaction in $name", (database) =>
     });
   } else {
     it('the idle limit stays on the pooled connection', async () => {
-      const { requiresNew, query } = await startApplication(on(), database, 1, 'explicit');
+      const { requiresNew, query } = await startApplication(on(), database, 1);
       const variable = idleLimit.split(' ')[1]!;
       await requiresNew(() => query(`SET ${variable} = 300`));
       expect(await requiresNew(() => query(`SELECT @@${variable} AS seconds`))).toEqual([{ seconds: 300 }]);

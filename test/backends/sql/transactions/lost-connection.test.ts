@@ -14,10 +14,7 @@ describe.each(DATABASES)('after $name has ended the connection of a critical sec
   afterEach(() => library.close());
   const at = useDatabase(database);
 
-  describe.each([
-    ['typeorm-transactional', 'explicit'],
-    ['@nestjs-cls/transactional', 'infer'],
-  ] as const)('with %s and reentry: %p', (name, reentry) => {
+  describe.each(['typeorm-transactional', '@nestjs-cls/transactional'] as const)('with %s', (name) => {
     it.each([
       ['a reentrant call', 'account', { reentrant: true }, false],
       ['a call for another key', 'ledger', {}, false],
@@ -28,7 +25,7 @@ describe.each(DATABASES)('after $name has ended the connection of a critical sec
         url: at().server.url,
       });
       const { transactions, transactional, requiresNew, query } = library;
-      const locks = await at().service({ strategy: 'transaction' }, { transactions, reentry });
+      const locks = await at().service({ strategy: 'transaction' }, { transactions });
       const credit = jest.fn(() => query("INSERT INTO writes VALUES ('credit')"));
       let failure: unknown;
       const transfer = async (): Promise<void> => {

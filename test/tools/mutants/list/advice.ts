@@ -51,14 +51,6 @@ export const advice: readonly Mutant[] = [
     suspects: ['advice/strategies.test.ts'],
   },
   {
-    name: 'advice-joined-calls-overlap',
-    breaks: 'The printed options keep joined calls from overlapping.',
-    file: 'core/errors.ts',
-    from: "the module option reentry: 'explicit'",
-    to: "the module option reentry: 'infer'",
-    suspects: ['advice/methods.test.ts'],
-  },
-  {
     name: 'advice-observable-loses-steps',
     breaks: 'The printed function lets an Observable do all its steps.',
     file: 'core/input/checks.ts',
