@@ -26,7 +26,7 @@ it.each([
   'dist/index.js.map',
   'dist/core/deleted-source.js',
   'docs/locks.db',
-  'test/compat/releases/nestlock-0.4.0.tgz',
+  'test/compat/releases/nestlock-0.4.4.tgz',
 ])('reports the unexpected file %s', (path) => {
   expect(comparePackedFiles([...INTENDED, path], SOURCES)).toEqual({ unexpected: [path], missing: [] });
 });

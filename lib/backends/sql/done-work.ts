@@ -40,8 +40,7 @@ export interface DoneStatements {
 
 /**
  * Records successful runs for the `once` option, in one extra row per key. The column `version` holds the run's
- * start time. `expires_at` and `used_at` both hold the record's expiry, so that no version of nestlock purges the
- * row too early.
+ * start time. `expires_at` and `used_at` both hold the record's expiry, so that the purge keeps the row until then.
  */
 export class DoneWork {
   readonly #find: (request: { readonly row: string }) => Promise<Answer>;

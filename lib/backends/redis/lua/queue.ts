@@ -131,7 +131,7 @@ export const GRANT_STEP = `
           removeWaiter(id)
         elseif claim.onTrial then
           -- It has not confirmed its trial grant: skipped until it sends its claim again.
-          stays = passOver(id, claim, from)
+          stays = true
         elseif retries > 0 or not isFree(claim.mode, claim.permits) then
           leaseEnd = leaseEnd or nextExpiry()
           if id == caller or retries == 4 or leaseEnd >= claim.askedAt + claim.ttl / 3 then return token, false end

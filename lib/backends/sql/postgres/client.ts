@@ -26,8 +26,6 @@ export interface PostgresPool {
   connect(callback: (error: Error | undefined, client: PostgresPoolClient | undefined) => void): void;
   /** Adds an event listener. */
   on(event: string, listener: Listener): unknown;
-  /** Removes an event listener. */
-  removeListener(event: string, listener: Listener): unknown;
   /** Emits an event. */
   // eslint-disable-next-line @typescript-eslint/no-explicit-any -- as in Node's EventEmitter
   emit?(event: string, ...args: any[]): unknown;
@@ -35,8 +33,4 @@ export interface PostgresPool {
   readonly options?: { readonly max?: number };
   /** The number of clients in the pool. */
   readonly totalCount: number;
-  /** The number of idle clients. */
-  readonly idleCount?: number;
-  /** The number of requests waiting for a client. */
-  readonly waitingCount?: number;
 }

@@ -10,7 +10,7 @@ import { essentials } from '../../../support/conformance/case-samples';
 
 const sorted = (commands: Iterable<string>): string[] => [...new Set(commands)].sort();
 
-test('the documentation lists exactly the commands that are used, all of which the first release needed', () => {
+test('the documentation lists exactly the commands that are used, all of which existing users have', () => {
   const docs = readFileSync(join(__dirname, '../../../../docs/backends/redis.md'), 'utf8');
   const [line] = /(?<=^ACL SETUSER locks ).*$/m.exec(docs)!;
   const inScript = [...SCRIPT.matchAll(/\bp?call\('(\w+)'/g)].map(([, command]) => `+${command!.toLowerCase()}`);
@@ -19,7 +19,7 @@ test('the documentation lists exactly the commands that are used, all of which t
   expect(RIGHTS.split(' ')).toEqual(expect.arrayContaining(used));
 });
 
-describe('a user with the rights of the first release', () => {
+describe('a user with the documented rights', () => {
   let server: RedisServer;
   const place = (): RedisDeployment => ({
     nodes: [server],
