@@ -1,0 +1,122 @@
+// Follows the changelog's steps for the view that the previous release has left in PostgreSQL.
+import type { LockService } from 'nestlock';
+import { urlWith } from '../../backends/sql/configuration/databases';
+import { DATABASES, type Options } from '../../backends/sql/databases';
+import { repeatAfterLockTimeout, runScript } from '../../backends/sql/repairs';
+import { closeLater, useDatabase } from '../../backends/sql/support';
+import { load } from '../../compat/load';
+import { closeAll, join } from '../../compat/service';
+import { previous } from '../../compat/versions';
+import { blockToRun } from '../../docs/pages';
+import { runsOnce } from '../support';
+
+const at = useDatabase(DATABASES[0]!);
+const drop = blockToRun('CHANGELOG.md', 'drop the view').text;
+
+const start = (options: Options): Promise<LockService> => at().service(options, { ttl: '10m' });
+const tokenOf = (locks: LockService): Promise<bigint> => locks.run('account', (lock) => lock.fencingToken);
+const viewsIn = (): Promise<unknown[]> => at().query("SELECT schemaname FROM pg_views WHERE viewname = 'nestlock'");
+
+async function startOld(strategy: 'lease' | 'transaction'): Promise<LockService> {
+  const { postgresBackend } = await load(previous, 'nestlock/postgres');
+  closeLater(closeAll);
+  const { locks } = await join(previous, postgresBackend({ url: at().server.url, commandTimeout: '1m', strategy }));
+  return locks;
+}
+
+async function expectIncreasingTokens(services: readonly LockService[], after = 0n): Promise<bigint> {
+  let last = after;
+  for (const locks of services) {
+    const token = await tokenOf(locks);
+    expect(token).toBeGreaterThan(last);
+    last = token;
+  }
+  return last;
+}
+
+beforeEach(async () => {
+  await at().query('DROP SCHEMA IF EXISTS nestlock, drizzle CASCADE', 'DROP SEQUENCE IF EXISTS public.nestlock_fence');
+  await at().query('DROP TABLE IF EXISTS public.nestlock');
+  await at().query('CREATE SCHEMA drizzle'); // makes nestlock choose its own schema
+});
+
+it('tokens increase beside the previous release and, after the drop, with any spelling of "table"', async () => {
+  const strategy = 'transaction';
+  const old = await startOld(strategy);
+  await runsOnce(old, 'invoice');
+  expect(await viewsIn()).toEqual([{ schemaname: 'public' }]);
+
+  const withSchema = await start({ strategy, table: 'nestlock.nestlock' });
+  await tokenOf(withSchema);
+  const api = await start({ strategy });
+  const last = await expectIncreasingTokens([old, api, old, api]);
+
+  await old.close();
+  await repeatAfterLockTimeout(at().server.url, drop);
+
+  await expectIncreasingTokens([api, withSchema, api, withSchema], last);
+  expect(await runsOnce(api, 'invoice')).toBe(false);
+  expect(await viewsIn()).toEqual([]);
+});
+
+it('a rollback after the drop shares the table and its sequence', async () => {
+  const strategy = 'transaction';
+  const old = await startOld(strategy);
+  const last = await tokenOf(old);
+  await old.close();
+  await repeatAfterLockTimeout(at().server.url, drop);
+
+  const upgraded = await start({ strategy });
+  const rolledBack = await startOld(strategy);
+
+  await expectIncreasingTokens([upgraded, rolledBack, upgraded, rolledBack], last);
+  expect(await viewsIn()).toEqual([]);
+});
+
+it('a lease of another database user stays held during the drop', async () => {
+  const old = await startOld('lease');
+  await runsOnce(old, 'invoice');
+  await old.close();
+  await at().query(
+    "CREATE ROLE worker LOGIN PASSWORD 'secret'",
+    'GRANT SELECT, INSERT, UPDATE, DELETE ON public.nestlock TO worker',
+    'GRANT USAGE, SELECT, UPDATE ON public.nestlock_fence TO worker',
+  );
+  const worker = await start({ url: urlWith(at().server.url, { username: 'worker', password: 'secret' }) });
+  const api = await start({});
+  const report = await worker.acquire('report');
+
+  await at().query(
+    'GRANT USAGE ON SCHEMA nestlock TO worker',
+    'GRANT SELECT, INSERT, UPDATE, DELETE ON nestlock.nestlock TO worker',
+    'GRANT USAGE, SELECT, UPDATE ON nestlock.nestlock_fence TO worker',
+  );
+  await repeatAfterLockTimeout(at().server.url, drop);
+
+  expect(await api.tryAcquire('report')).toBeNull();
+  await report.release();
+  expect(await api.tryRun('report', () => 'ran')).toEqual({ ran: true, result: 'ran' });
+  expect(await runsOnce(worker, 'invoice')).toBe(false);
+});
+
+it('the drop gives up behind a held transaction lock, instead of blocking all other locks', async () => {
+  const old = await startOld('transaction');
+  await tokenOf(old);
+  await old.close();
+  const api = await start({ strategy: 'transaction' });
+
+  await api.run('report', async () => {
+    await expect(runScript(at().server.url, drop)).rejects.toThrow('lock timeout');
+  });
+});
+
+it('the statements change nothing if the default schema has the table itself', async () => {
+  await at().query('DROP SCHEMA drizzle');
+  const api = await start({ strategy: 'transaction' });
+  await runsOnce(api, 'invoice');
+
+  await expect(runScript(at().server.url, drop)).rejects.toThrow('is not a view');
+
+  expect(await at().query("SELECT 1 FROM pg_class WHERE relname = 'nestlock_fence'")).toHaveLength(1);
+  expect(await runsOnce(api, 'invoice')).toBe(false);
+});
