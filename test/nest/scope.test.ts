@@ -255,6 +255,13 @@ describe.each(PLATFORMS)('on %s', (platform) => {
     expect((await ask().answer).text).toBe('ok');
   });
 
+  it('a call with permits in an interceptor does not borrow a lock without a limit', async () => {
+    const limited = () => locks.run('k', () => undefined, { permits: 3 });
+    const ask = await route({ options: { mode: 'shared' }, around: [after(limited)] });
+    expect((await ask().answer).text).toBe('ok');
+    expect(backend.acquired('k').map(({ permits }) => permits)).toEqual([Infinity, 3]);
+  });
+
   it('an exclusive call in an interceptor does not borrow a shared lock', async () => {
     const ask = await route({ options: { mode: 'shared' }, around: [after(() => service.work())] });
     expect((await ask().answer).text).toBe('ok');

@@ -51,6 +51,8 @@ export class Holders {
       if (isNew) this.#limits.set(hold, { permits, endsAt: hold.since + (options.maxHold ?? Infinity) });
       if (!this.#isHeld(hold) || (hold.mode === 'shared' && !options['mode'] && !options.permits))
         this.calls.fail(call, 'start without the lock', hold.key);
+      const admitsMore = hold.mode === 'shared' && this.#limits.get(hold)!.permits > permits;
+      if (admitsMore && !call.owner.options.isOld) this.calls.fail(call, 'start without a permit', hold.key);
       if (isNew) this.#onAcquired(use);
       this.calls.uses.add(use);
     }

@@ -1,6 +1,6 @@
 import type { LockMode, Outcome } from '../backend';
 import type { Hold } from '../holding/hold';
-import type { ResolvedOptions } from '../input/options';
+import { isAsStrict, type ResolvedOptions } from '../input/options';
 
 /** The state of one key that the request handler has asked to lock. */
 interface Slot {
@@ -76,7 +76,8 @@ export class RetainedLocks {
    * Lets a call reuse the request's locks on these keys.
    * If `retains` is true, the request also keeps the locks that the call acquires.
    */
-  lend(owner: object, keys: readonly string[], { mode, minHold }: ResolvedOptions, retains: boolean): Loan {
+  lend(owner: object, keys: readonly string[], options: ResolvedOptions, retains: boolean): Loan {
+    const { mode, minHold } = options;
     this.isRequested ||= retains;
     if (retains) this.key ??= keys[0];
 
@@ -85,8 +86,7 @@ export class RetainedLocks {
     for (const slot of this.#slotsOf(owner, keys)) {
       if (slot.isInUse || lent.some(({ key }) => key === slot.key)) continue;
 
-      const coversMode = slot.mode === 'exclusive' || mode === 'shared';
-      const canReuse = coversMode && (retains || minHold === 0);
+      const canReuse = isAsStrict(slot.hold!, options) && (retains || minHold === 0);
       if (slot.hold!.hasEnded) {
         this.#remove([slot]); // the application has called release()
       } else if (canReuse) {

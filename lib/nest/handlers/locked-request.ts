@@ -284,7 +284,7 @@ const RELEASED_FOR_CALL =
   'was released before its interceptors had finished, so it did not protect their commit: ' +
   'an interceptor or pipe needs the same key for acquire(), for "minHold", or in a stronger mode. ' +
   'There, use run() without "minHold", which borrows the lock. ' +
-  "If that call needs a stronger mode, give the handler's lock that mode. " +
+  'If that call needs a stronger mode or fewer "permits", give the handler\'s lock the same. ' +
   USE_METHOD_SCOPE;
 
 const CANCELLED =
