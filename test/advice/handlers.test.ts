@@ -168,7 +168,7 @@ it("an interceptor that needs the handler's key in a stronger mode commits under
   }
 
   await statusesOf(await deploy({ mode: 'shared' }), ['']);
-  expect(takeWarning()).toContain("give the handler's lock that mode");
+  expect(takeWarning()).toContain("give the handler's lock the same");
 
   await statusesOf(await deploy({ mode: 'exclusive' }), ['', '', '']);
   expect(committed).toBe(4);

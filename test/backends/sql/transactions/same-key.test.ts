@@ -32,7 +32,9 @@ describe.each(DATABASES)('the option transactions in $name: callers of one key',
 
   it('do not deadlock with a caller that waits for their transaction', async () => {
     const { transactions, locks } = await application(3);
-    await transactions.withTransaction(() => locks.run('k', () => locks.run('k', () => undefined)));
+    await transactions.withTransaction(() =>
+      locks.run('k', () => locks.run('k', () => undefined, { reentrant: true })),
+    );
     const { opened, open } = gate();
     const holding = transactions.withTransaction(async () => {
       await locks.run('k', () => undefined);
