@@ -288,6 +288,7 @@ describe('options of the service', () => {
         prefix: '',
       }),
     ).not.toThrow();
+    expect(build({ prefix: 'x'.repeat(256) })).not.toThrow();
     expect(build({ ttl: undefined, waitTimeout: undefined, prefix: undefined })).not.toThrow();
   });
 

@@ -1,6 +1,7 @@
 import { Redis, type RedisOptions } from 'ioredis';
 import { Redis as Redis5 } from 'ioredis5';
 import { Redis as Valkey } from 'iovalkey';
+import type { RedisClient } from '../../../lib/backends/redis';
 import { createClient } from '../../../lib/backends/redis/connection/connect';
 import { resolveRedisOptions } from '../../../lib/backends/redis/connection/options';
 import { LockUnavailableError } from '../../../lib/core/errors';
@@ -163,6 +164,33 @@ describe('a client that was passed in', () => {
       await locks.run('during', async () => expect(await other.tryAcquire('during')).toBeNull());
     });
     await other.run('k', async () => expect(await locks.tryAcquire('k')).toBeNull());
+  });
+
+  it('does not pass on the user of an auth() call', async () => {
+    const { server } = redis;
+    await server.command('acl', 'setuser', 'reader', 'on', '>secret', '~*', '+get');
+    const client = clientOf(server.url);
+    await client.ping();
+    await client.auth('reader', 'secret');
+
+    const locks = await serviceOn(client);
+    const stored = await locks.run('k', () => server.command('exists', '{nestlock:k}'));
+
+    expect(stored).toBe(1);
+    await expect(client.set('k', 1)).rejects.toThrow('NOPERM');
+  });
+
+  it('may be a wrapper with only the members of RedisClient', async () => {
+    const { server } = redis;
+    const client = clientOf(server.url);
+    const names = ['evalsha', 'eval', 'info', 'publish', 'pipeline', 'duplicate', 'on', 'removeListener'] as const;
+    const methods = names.map((name) => [name, (client[name] as () => unknown).bind(client)]);
+    const wrapper = { status: 'ready', ...Object.fromEntries(methods) } as RedisClient;
+
+    const locks = await serviceOn({ client: wrapper });
+    const stored = await locks.run('k', () => server.command('exists', '{nestlock:k}'));
+
+    expect(stored).toBe(1);
   });
 
   it('may get another password', async () => {

@@ -223,6 +223,22 @@ describe('PostgreSQL: the pool of the application', () => {
     }
   });
 
+  it('may be a wrapper that hides its options', async () => {
+    const pool = new Pool({ connectionString: on().server.url });
+    closeLater(() => pool.end());
+    const wrapper = {
+      connect: pool.connect.bind(pool),
+      query: pool.query.bind(pool),
+      on: pool.on.bind(pool),
+      removeListener: pool.removeListener.bind(pool),
+      totalCount: 0,
+    };
+    const locks = await on().service({ pool: wrapper });
+    const other = await on().service();
+
+    expect(await locks.run('k', () => other.tryAcquire('k'))).toBeNull();
+  });
+
   it('may have parsers of its own', async () => {
     const types = { getTypeParser: () => () => ({ parsed: true }) };
     const pool = new Pool({ connectionString: on().server.url, types });

@@ -70,6 +70,13 @@ describe.each<[string, Create, string]>([
   });
 });
 
+test.each([
+  ['postgresql://db/app', postgresBackend],
+  ['mariadb://db/app', mysqlBackend],
+])('the scheme of %s is accepted', (url, create) => {
+  expect(() => create(url)).not.toThrow();
+});
+
 test('postgresBackend refuses an invalid "notifications", and any with the strategy "transaction"', () => {
   expect(() => postgresBackend({ url: 'postgres://db/app', notifications: 1 as never })).toThrow(/"notifications"/);
   expect(() => postgresBackend({ url: 'postgres://db/app', strategy: 'transaction', notifications: false })).toThrow(

@@ -1,0 +1,22 @@
+import { redisBackend } from '../../../lib/backends/redis';
+import { claimOf, serviceOn, useRedis } from './support';
+
+const redis = useRedis();
+
+it('the limit of a dead holder ends with its lease', async () => {
+  const { url } = redis.server;
+  const locks = await serviceOn(url);
+  const dead = redisBackend({ url, commandTimeout: '10s' });
+
+  // This holder keeps the lock's key alive, so only the script can remove the dead holder's limit.
+  const first = await locks.acquire('k', { permits: 3 });
+  const grant = await dead.acquire(claimOf({ key: 'nestlock:k', mode: 'shared', permits: 2, ttl: 1_000 }));
+  await dead.close!();
+  expect(grant).not.toBeNull();
+
+  const second = await locks.acquire('k', { permits: 3 });
+  const third = await locks.tryAcquire('k', { permits: 3 });
+  expect(third).not.toBeNull();
+
+  for (const lock of [first, second, third!]) await lock.release();
+});
