@@ -1,4 +1,3 @@
-import { types } from 'node:util';
 import type { ModulesContainer } from '@nestjs/core';
 import { LockConfigError } from '../../core/errors';
 import { isOfOtherVersion, VERSION } from '../../core/runtime/copies';
@@ -11,19 +10,25 @@ import { nameOf, parent, wrappersOf } from '../container/provided-instances';
  * @throws LockConfigError
  */
 export function rejectOtherVersions(modules: ModulesContainer): void {
-  const prototypes = new Set<object>();
-  for (const { instance } of wrappersOf(modules)) {
-    if (types.isProxy(instance)) continue; // a proxy may throw outside a request
-    for (let level = parent(Object(instance) as object); level; level = parent(level)) prototypes.add(level);
-  }
+  const classes = new Set([...wrappersOf(modules)].flatMap(({ instance }) => foreignClassesOf(instance)));
+  if (classes.size === 0) return;
 
-  const foreign = [...prototypes].filter((prototype) => Object.getOwnPropertySymbols(prototype).some(isOfOtherVersion));
-  if (foreign.length === 0) return;
-
-  const classes = new Set(foreign.map(nameOf));
   classes.delete('SetupCheck'); // the interceptor that each decorator adds
   throw new LockConfigError(
     `LockModule is of nestlock ${VERSION}, but these classes use another version: ${[...classes].join(', ')}. ` +
       'Depend on one version in all packages. "npm ls nestlock" lists the installed versions.',
   );
+}
+
+/** Returns the names of the instance's class and its base classes, if they have a decorator of another version. */
+function foreignClassesOf(instance: unknown): string[] {
+  const names: string[] = [];
+  try {
+    for (let level = parent(Object(instance) as object); level; level = parent(level)) {
+      if (Object.getOwnPropertySymbols(level).some(isOfOtherVersion)) names.push(nameOf(level));
+    }
+  } catch {
+    // A proxy may throw outside a request.
+  }
+  return names;
 }
