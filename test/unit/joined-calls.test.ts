@@ -75,7 +75,25 @@ describe('calls that join the same critical section', () => {
     const { order, value } = await play(WRITER, () => Promise.allSettled(calls()));
 
     expect(order).toBe('a /a b /b');
-    expect(value).toMatchObject([{}, { reason: { code: 'LOCK_TIMEOUT' } }, {}]);
+    expect(value).toMatchObject([
+      {},
+      { reason: { code: 'LOCK_TIMEOUT', message: expect.stringContaining('another reentrant call') } },
+      {},
+    ]);
+  });
+
+  test('start once the writer before them has timed out, if they are readers beside a reader', async () => {
+    const { step, play } = setUp();
+    const calls = () => [step('a', READER, 100), step('late', { waitTimeout: 20 }), step('b', READER)];
+    const { order } = await play(WRITER, () => Promise.allSettled(calls()));
+    expect(order).toBe('a b /b /a');
+  });
+
+  test('do not wait for a writer that waits for their own caller', async () => {
+    const { sleep, join, step, play } = setUp();
+    const reader = () => join(READER, () => sleep(10).then(() => step('inner', READER)));
+    const { order } = await play(WRITER, () => Promise.all([reader(), step('w', WRITER)]));
+    expect(order).toBe('inner /inner w /w');
   });
 
   test('find the lock free after an awaited sibling, even if they do not wait', async () => {
@@ -94,7 +112,17 @@ describe('calls that join the same critical section', () => {
 
     const { order } = await play(WRITER, () => Promise.allSettled([failing(), step('sibling', WRITER)]));
 
-    expect(order).toBe('a /a b /b sibling /sibling');
+    expect(order).toBe('a /a sibling /sibling b /b');
+  });
+
+  test('exclude each other after their joined caller has ended', async () => {
+    const { sleep, join, step, play } = setUp();
+    const twoLevels = () =>
+      join(WRITER, () => sleep(30).then(() => Promise.all([step('a', WRITER), step('b', WRITER)])));
+
+    const { order } = await play(WRITER, () => join(WRITER, () => void twoLevels()));
+
+    expect(order).toBe('a /a b /b');
   });
 
   test('neither start nor acquire their other keys if the lock was lost while they waited', async () => {
@@ -142,29 +170,28 @@ describe('a call that needs a stricter lock than its caller has', () => {
     const { error } = await play({ permits: 1 }, () => step('writer', WRITER));
     expect(error).toMatchObject({ code: 'LOCK_REENTRY', message: expect.stringContaining('cannot become exclusive') });
   });
+});
 
-  test.each([
-    [WRITER, 'cannot become exclusive'],
-    [LIMITED, 'the same "permits"'],
-  ])('is refused inside a joined reader, which has other readers beside it: %j', async (inner, advice) => {
-    const { join, step, play } = setUp();
-    const { error, order } = await play(WRITER, () => join(READER, () => step('inner', inner)));
-    expect(error).toMatchObject({ code: 'LOCK_REENTRY', message: expect.stringContaining(advice) });
-    expect(order).toBe('');
+describe('a writer inside a reader that has joined an exclusive lock', () => {
+  test('waits for the other readers, and keeps new ones out', async () => {
+    const { sleep, join, step, play } = setUp();
+    const upgrade = () => join(READER, () => step('w', WRITER, 50));
+    const lateReader = () => sleep(50).then(() => step('late', READER));
+
+    const { order } = await play(WRITER, () => Promise.all([step('r', READER, 30), upgrade(), lateReader()]));
+
+    expect(order).toBe('r /r w /w late /late');
   });
 
-  test('waits for a lock of its own if it is not awaited', async () => {
-    const { clock, order, sleep, join, step, play } = setUp();
-    const read = async (): Promise<void> => {
-      void step('writer', WRITER);
-      await sleep(50);
-      order.push('/reader');
-    };
+  test('times out instead of overlapping with the writer of another reader', async () => {
+    const { sleep, join, step, play } = setUp();
+    const upgrade = (name: string, waitTimeout: number) =>
+      join(READER, () => sleep(10).then(() => step(name, { waitTimeout })));
 
-    await play(WRITER, () => join(READER, read));
-    await clock.advance(100);
+    const { order, value } = await play(WRITER, () => Promise.allSettled([upgrade('a', 50), upgrade('b', 500)]));
 
-    expect(order).toEqual(['/reader', 'writer', '/writer']);
+    expect(order).toBe('b /b');
+    expect(value).toMatchObject([{ reason: { code: 'LOCK_TIMEOUT' } }, { status: 'fulfilled' }]);
   });
 });
 
