@@ -54,7 +54,7 @@ it('tokens increase beside the previous release and, after the drop, with any sp
   await old.close();
   await repeatAfterLockTimeout(at().server.url, drop);
 
-  await expectIncreasingTokens([api, withSchema, api, withSchema], last);
+  await expectIncreasingTokens([withSchema, api, withSchema, api], last);
   expect(await runsOnce(api, 'invoice')).toBe(false);
   expect(await viewsIn()).toEqual([]);
 });
