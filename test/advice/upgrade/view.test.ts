@@ -17,10 +17,13 @@ const start = (options: Options): Promise<LockService> => at().service(options, 
 const tokenOf = (locks: LockService): Promise<bigint> => locks.run('account', (lock) => lock.fencingToken);
 const viewsIn = (): Promise<unknown[]> => at().query("SELECT schemaname FROM pg_views WHERE viewname = 'nestlock'");
 
-async function startOld(strategy: 'lease' | 'transaction'): Promise<LockService> {
+async function startOld(strategy: 'lease' | 'transaction', table?: string): Promise<LockService> {
   const { postgresBackend } = await load(previous, 'nestlock/postgres');
   closeLater(closeAll);
-  const { locks } = await join(previous, postgresBackend({ url: at().server.url, commandTimeout: '1m', strategy }));
+  const { locks } = await join(
+    previous,
+    postgresBackend({ url: at().server.url, commandTimeout: '1m', strategy, table }),
+  );
   return locks;
 }
 
@@ -57,6 +60,22 @@ it('tokens increase beside the previous release and, after the drop, with any sp
   await expectIncreasingTokens([withSchema, api, withSchema, api], last);
   expect(await runsOnce(api, 'invoice')).toBe(false);
   expect(await viewsIn()).toEqual([]);
+});
+
+it('the statements work for a table whose name has capitals', async () => {
+  const strategy = 'transaction';
+  const old = await startOld(strategy, 'AppLocks');
+  const api = await start({ strategy, table: 'AppLocks' });
+  const last = await expectIncreasingTokens([old, api]);
+  await old.close();
+
+  const renamed = drop
+    .replace(/\.nestlock(_fence)?/g, '."AppLocks$1"')
+    .replace("('nestlock_fence')", "('AppLocks_fence')");
+  await repeatAfterLockTimeout(at().server.url, renamed);
+
+  const withSchema = await start({ strategy, table: 'nestlock.AppLocks' });
+  await expectIncreasingTokens([withSchema, api, withSchema], last);
 });
 
 it('a rollback after the drop shares the table and its sequence', async () => {
