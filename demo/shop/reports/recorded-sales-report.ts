@@ -1,5 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Inject, Injectable } from '@nestjs/common';
+import { LockService } from 'nestlock';
 import type { SalesReportService } from '../../../sample-app/src/reports/sales-report.service';
 import { POD } from '../inventory-client/inventory.module';
 import { InventoryClient } from '../inventory-client/inventory.client';
@@ -29,13 +30,14 @@ export class RecordedSalesReport implements Pick<SalesReportService, 'write'> {
   constructor(
     private readonly inventory: InventoryClient,
     private readonly stock: StockRepository,
+    private readonly locks: LockService,
     @Inject(POD) private readonly pod: string,
   ) {}
 
   async write(): Promise<void> {
     const began = Date.now();
-    // Round down to the scheduled time of the tick. The added 50 ms allow for a cron timer that fires slightly early.
-    const tick = Math.floor((began + 50) / REPORT_INTERVAL) * REPORT_INTERVAL;
+    // On a busy machine, a locked run can begin after the next tick, so its start does not identify its tick.
+    const tick = this.locks.currentTick()?.scheduledAt ?? lastTickAt(began);
     const [sales] = await Promise.all([this.stock.sales(), sleep(WRITE_TIME)]);
     const seatsSold = sales.reduce((sum, { seats }) => sum + seats, 0);
     const run: ReportRun = { tick, pod: this.pod, began, ended: Date.now(), seatsSold };
@@ -45,4 +47,9 @@ export class RecordedSalesReport implements Pick<SalesReportService, 'write'> {
   runs(): Promise<ReportRun[]> {
     return this.inventory.get(['runs']);
   }
+}
+
+/** Rounds a time down to a tick. The added 50 ms allow for a cron timer that fires slightly early. */
+function lastTickAt(time: number): number {
+  return Math.floor((time + 50) / REPORT_INTERVAL) * REPORT_INTERVAL;
 }
