@@ -1,6 +1,7 @@
 // Calls with `reentrant: true` share one lock in the store, so only the process can make them exclude each other.
 import { LockService } from '../../lib/core/lock-service';
 import type { RunOptions } from '../../lib/core/options';
+import { sleep as sleepOn } from '../../lib/core/runtime/clock';
 import { FakeClock, TestLockBackend } from '../../lib/testing';
 import { track } from './support';
 
@@ -14,7 +15,7 @@ function setUp() {
   const locks = new LockService({ backend });
   const order: string[] = [];
 
-  const sleep = (ms: number): Promise<void> => new Promise((resolve) => void clock.setTimeout(resolve, ms));
+  const sleep = (ms: number): Promise<void> => sleepOn(clock, ms);
   const join = (options: RunOptions, work: () => unknown): Promise<unknown> =>
     locks.run('k', work, { ...options, reentrant: true });
 
