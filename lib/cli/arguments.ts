@@ -1,5 +1,5 @@
 import { parseArgs } from 'node:util';
-import { butGot, warnOfMistake } from '../core/input/checks';
+import { butGot } from '../core/input/checks';
 import { duration } from '../core/input/duration';
 import { LockConfigError } from '../core/errors';
 import { CALL_OPTIONS, oncePeriod, SERVICE_OPTIONS } from '../core/input/options';
@@ -53,7 +53,7 @@ export function readArguments(args: readonly string[], env: NodeJS.ProcessEnv): 
 
   const { words, command } = splitAtDashes(positionals, args.slice(end + 1), values.command !== undefined);
   const { name, key } = subcommandOf(words);
-  if (name !== 'run') warnOfRunOnlyOption(name, values);
+  if (name !== 'run') rejectRunOnlyOption(name, values);
   if (name === 'list' && STORE_URL.test(key)) {
     throw new LockConfigError('Expected the start of a key, got a URL. Write --url before it.');
   }
@@ -105,10 +105,10 @@ function subcommandOf(words: readonly string[]): Pick<CliOptions, 'name' | 'key'
   return { name, key };
 }
 
-function warnOfRunOnlyOption(name: CliOptions['name'], values: OptionValues): void {
+function rejectRunOnlyOption(name: CliOptions['name'], values: OptionValues): void {
   const runOnlyOption = Object.keys(RUN_OPTIONS).find((option) => Object.hasOwn(values, option));
   if (runOnlyOption !== undefined) {
-    warnOfMistake('ARGUMENT', `--${runOnlyOption} has no effect with ${name}, only with run.`);
+    throw new LockConfigError(`Expected --${runOnlyOption} only with run, got it with ${name}. Remove the option.`);
   }
 }
 

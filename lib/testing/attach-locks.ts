@@ -1,4 +1,4 @@
-import { expected, warnOfExtraArguments } from '../core/input/checks';
+import { expected } from '../core/input/checks';
 import { jobsOf, testBackends } from '../core/jobs/jobs';
 import { checkInstance } from '../nest/container/lock.tokens';
 import { attachRef, type Locks, LockServiceRef } from '../nest/container/lock-service-ref';
@@ -16,7 +16,6 @@ import { attachRef, type Locks, LockServiceRef } from '../nest/container/lock-se
  * const service = attachLocks(new TicketService(), locks);
  */
 export function attachLocks<T extends object>(object: T, locks: Locks, instance?: string): T {
-  warnOfExtraArguments('attachLocks()', arguments, 3);
   if (typeof object !== 'object' || object === null) {
     throw expected('object', 'an instance, such as new TicketService()', object);
   }

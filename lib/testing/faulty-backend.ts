@@ -1,5 +1,5 @@
 import type { Claim, Grant, Holding, LockBackend, Loss, Outcome, ReleaseAnswer } from '../core/backend';
-import { checkNames, warnOfExtraArguments } from '../core/input/checks';
+import { checkNames } from '../core/input/checks';
 import { type Clock, systemClock } from '../core/runtime/clock';
 import { LockUnavailableError } from '../core/errors';
 import { deriveClaim } from './derive-claim';
@@ -50,7 +50,6 @@ export interface BackendFaults {
  * faults.renew = { lose: 'reply' };
  */
 export function faultyBackend(inner: LockBackend, faults: BackendFaults): LockBackend {
-  warnOfExtraArguments('faultyBackend()', arguments, 2);
   checkNames('faultyBackend()', faults, { acquire: 1, renew: 1, release: 1, inspect: 1, remember: 1 });
   return new FaultyBackend(inner, faults);
 }

@@ -1,5 +1,5 @@
 import { type DynamicModule, Module } from '@nestjs/common';
-import { checkNames, warnOfExtraArguments } from '../core/input/checks';
+import { checkNames } from '../core/input/checks';
 import type { Clock } from '../core/runtime/clock';
 import type { OrUndefined } from '../core/options';
 import { FOR_ROOT, type LockModuleExtras, type LockModuleOptions } from '../nest/lock-module.options';
@@ -32,7 +32,6 @@ export class LockTestingModule {
    * @throws LockConfigError if an option is invalid
    */
   static forRoot(input: OrUndefined<LockTestingModuleOptions> = {}): DynamicModule {
-    warnOfExtraArguments('LockTestingModule.forRoot()', arguments, 1);
     const { clock, ...options } = checkNames('LockTestingModule.forRoot()', input, { clock: 1, ...FOR_ROOT });
     const { prefix, isGlobal = true } = options;
 

@@ -1,6 +1,6 @@
 import type { Claim, Grant, Holding, LockBackend, LockState, Recollection, ReleaseAnswer } from '../../core/backend';
 import { holderPrefixOf, provableUntil } from '../../core/backend';
-import { clock, option, resolveOptions, warnOfSecondArgument } from '../../core/input/checks';
+import { clock, option, resolveOptions } from '../../core/input/checks';
 import { Alarm } from '../../core/runtime/alarm';
 import { type Clock, epochMicros, systemClock } from '../../core/runtime/clock';
 import { LockLostError } from '../../core/errors';
@@ -22,7 +22,6 @@ export interface MemoryBackendOptions {
  * @throws LockConfigError if an option is invalid
  */
 export function memoryBackend(input: OrUndefined<MemoryBackendOptions> = {}): LockBackend {
-  warnOfSecondArgument('memoryBackend', arguments, 'clock');
   return new MemoryBackend(resolveOptions('memoryBackend', input, OPTIONS).clock);
 }
 

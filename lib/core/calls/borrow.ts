@@ -25,8 +25,6 @@ export async function borrow(
   const loan = retained.lend(engine, keys, options, retains);
   const own = [...loan.holds];
   try {
-    if (loan.releases.length > 0) await Promise.all(loan.releases);
-
     const others = keys.filter((key) => !own.some((hold) => hold.key === key));
     if (others.length === 1) {
       const hold = await engine.hold(others[0]!, options, since);

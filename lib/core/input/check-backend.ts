@@ -1,6 +1,6 @@
 import type { LockBackend } from '../backend';
 import { LockConfigError } from '../errors';
-import { backendFor, backendForOption } from './backend-advice';
+import { backendFor, backendForOption, NO_BACKEND } from './backend-advice';
 import { checkNames, expected } from './checks';
 
 function isBackend(value: unknown): value is LockBackend {
@@ -43,8 +43,9 @@ function rejectStoreOptions(caller: string, options: object | undefined, known: 
 /** @throws LockConfigError if the value is not a `LockBackend` */
 export function checkBackend(backend: unknown): LockBackend {
   if (isBackend(backend)) return backend;
+  if (backend === undefined) throw new LockConfigError(NO_BACKEND);
 
-  const example = backendFor(backend) ?? 'memoryBackend()';
+  const example = backendFor(backend) ?? 'redisBackend(url)';
   const { message } = expected('backend', `a LockBackend, such as ${example}`, backend);
   throw new LockConfigError('then' in Object(backend) ? `${message} Await it.` : message);
 }

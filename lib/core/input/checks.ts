@@ -2,7 +2,7 @@ import { types } from 'node:util';
 import type { Clock } from '../runtime/clock';
 import { LockConfigError } from '../errors';
 import { adviceOn, offeredNames } from './option-names';
-import { visible } from '../runtime/visible';
+import { visibleLines } from '../runtime/visible';
 
 /** Checks a value and converts it to its final form. @throws LockConfigError */
 export type Check<T> = (name: string, value: unknown) => T;
@@ -109,32 +109,32 @@ export function warnOfLazyResult(result: unknown): void {
   warnOfMistake('RESULT', `A function that runs under a lock returned ${what}, which runs without it. ${remedy}.`);
 }
 
-/** How often each kind of warning has been emitted. */
+/** How often each warning has been emitted. */
 const warnings = new Map<string, number>();
 
 /**
  * Warns about input that is valid but probably a mistake.
  * Emits each warning at most five times, because the call may be frequent.
- *
- * @param kind - warnings of the same kind share the limit of five. Default: the message
  */
-export function warnOfMistake(code: 'ARGUMENT' | 'KEY' | 'RESULT', message: string, kind = message): void {
-  const times = warnings.get(kind) ?? 0;
+export function warnOfMistake(code: 'ARGUMENT' | 'KEY' | 'RESULT', message: string): void {
+  const times = warnings.get(message) ?? 0;
   if (times >= 5 || warnings.size >= 100) return;
-  warnings.set(kind, times + 1);
+  warnings.set(message, times + 1);
   emitWarning(code, message);
 }
 
 /** Emits a process warning with the code `NESTLOCK_<code>`. */
-export function emitWarning(code: string, message: string): void {
-  process.emitWarning(visible(message), { type: 'NestlockWarning', code: `NESTLOCK_${code}` });
+export function emitWarning(code: string, ...lines: string[]): void {
+  process.emitWarning(visibleLines(lines), { type: 'NestlockWarning', code: `NESTLOCK_${code}` });
 }
 
 /**
- * Warns about extra arguments, which only JavaScript callers can pass.
- * Ignores the index and array that `Array.map()` adds.
+ * Rejects further arguments, which only JavaScript callers can pass. Use it where dropping such an argument would change
+ * the result, as with options in the wrong place. Ignores the index and array that `Array.map()` adds.
+ *
+ * @throws LockConfigError
  */
-export function warnOfExtraArguments(call: string, args: ArrayLike<unknown>, known: 1 | 2 | 3, advice = ''): void {
+export function rejectExtraArguments(call: string, args: ArrayLike<unknown>, known: 1 | 2, advice: string): void {
   if (args.length <= known) return;
 
   const { 0: value, 1: index, 2: list } = args;
@@ -144,18 +144,24 @@ export function warnOfExtraArguments(call: string, args: ArrayLike<unknown>, kno
   const hasExtraValue = Array.from(args).some((arg, i) => i >= known && arg !== undefined);
   if (!hasExtraValue) return;
 
-  const has = ['one argument', 'two arguments', 'three arguments'][known - 1]!;
-  warnOfMistake('ARGUMENT', `${call} has ${has}, and ignores any further arguments. ${advice}`.trimEnd());
+  const count = known === 1 ? 'one argument' : 'at most two arguments';
+  throw new LockConfigError(`Expected ${call} to have ${count}, got ${args.length}. ${advice}`);
 }
 
 /**
- * Warns about a second argument to a backend factory.
+ * Rejects a second argument to a backend factory.
  *
  * @param option - the option name under which to pass the first argument instead
+ * @throws LockConfigError
  */
-export function warnOfSecondArgument(call: string, args: ArrayLike<unknown>, option: string): void {
-  warnOfExtraArguments(`${call}()`, args, 1, `Write ${call}({ ${option}, … }).`);
+export function rejectSecondArgument(call: string, args: ArrayLike<unknown>, option: string): void {
+  rejectExtraArguments(`${call}()`, args, 1, `Write ${call}({ ${option}, … }). ${IF_ALREADY_DEPLOYED}`);
 }
+
+/** The advice for options in a further argument, such as a `prefix` or `table` that running instances do not use. */
+export const IF_ALREADY_DEPLOYED =
+  'If instances have already run with this call, only remove the further arguments, which had no effect: ' +
+  'applying them can move the locks.';
 
 /** Whitespace, including zero-width characters. */
 const SPACE = '[\\s\\u200B-\\u200D\\u2060]*';
@@ -174,13 +180,15 @@ export function unwrapped(text: string): string {
  * Warns if a name that locates locks has quotes or whitespace around it, as an env file that is read literally leaves
  * them. The name is used as it is, because running instances may hold locks under it.
  */
-export function warnIfWrapped(option: string, value: string, warn?: (message: string) => void): void {
+export function warnIfWrapped(
+  option: string,
+  value: string,
+  warn = (message: string): void => warnOfMistake('ARGUMENT', message),
+): void {
   if (value === unwrapped(value)) return;
-  const message =
-    `The ${option} ${show(value)} has quotes or spaces around it. ` +
-    `Instances whose ${option} lacks them use other locks.`;
-  if (warn) warn(message);
-  else warnOfMistake('ARGUMENT', message);
+  warn(
+    `The ${option} ${show(value)} has quotes or spaces around it. Instances whose ${option} lacks them use other locks.`,
+  );
 }
 
 /**

@@ -1,5 +1,5 @@
 import { LockKeyError } from '../errors';
-import { show, warnOfMistake } from './checks';
+import { show } from './checks';
 
 /** The longest key, in UTF-16 code units. */
 export const MAX_KEY_LENGTH = 1_024;
@@ -58,14 +58,8 @@ const MISSING_WORD = /(?<=^|[\s:/|#,=])(?:undefined|null|NaN|Invalid Date)(?=$|[
  */
 const FAILED_INTERPOLATION = /(?<=^\w+[-_.])(?:undefined|NaN)$|\[object \w+\]|\{(?:\w+\.)*(?:id|\w+(?:Id|_id))\}/;
 
-/**
- * Matches leading or trailing whitespace, a trailing separator left by an empty variable, or an unexpanded
- * shell variable.
- */
-const MALFORMED = /^\s|[\s:|,]$|(?<=^|[\s:/|#,=])\$[A-Z_]{2}/;
-
 /** A pre-filter for the patterns above. It is five times as fast, which matters because every call checks its key. */
-const SUSPICIOUS = /undefined|null|NaN|Invalid Date|\[object |\{|^\s|[\s:|,]$|\$/;
+const SUSPICIOUS = /undefined|null|NaN|Invalid Date|\[object |\{/;
 
 /** Returns the trace of a failed interpolation in a prefix or key template. These strings contain no user input. */
 export function failedInterpolationIn(text: string): string | undefined {
@@ -78,15 +72,6 @@ function failedInterpolationInKey(key: string): string | undefined {
   return segments.find((segment) => MISSING_SEGMENT.test(segment)) ?? FAILED_INTERPOLATION.exec(key)?.[0];
 }
 
-/** Warns about a key that is probably malformed: a caller that spells it correctly would get a different lock. */
-export function warnOfMalformedKey(key: string): void {
-  const found = MALFORMED.exec(key)?.[0] ?? failedInterpolationInKey(key);
-  if (found === undefined) return;
-  const problem = found.trim() === '' ? 'has leading or trailing whitespace' : 'seems to be missing a value';
-  // Only a warning: the space may be intended.
-  warnOfMistake('KEY', `The lock key ${show(key)} ${problem}. It is used unchanged.`, found);
-}
-
 /**
  * Rejects a key such as `order:undefined`, because all callers would share its lock.
  * Not used for the key templates of decorators, whose values are checked separately. @throws LockKeyError
@@ -96,10 +81,7 @@ export function rejectFailedInterpolation(keys: readonly string[]): readonly str
     if (!SUSPICIOUS.test(key)) continue;
 
     const found = failedInterpolationInKey(key);
-    if (found === undefined) {
-      warnOfMalformedKey(key);
-      continue;
-    }
+    if (found === undefined) continue;
 
     const message = `Expected the lock key to contain a value, got one with "${found}", ${explanationOf(found)}`;
     throw new LockKeyError(message, { key });

@@ -1,4 +1,5 @@
 import type { LockMode, Outcome } from '../backend';
+import { LockReentryError } from '../errors';
 import type { Hold } from '../holding/hold';
 import { isAsStrict, type ResolvedOptions } from '../input/options';
 
@@ -19,11 +20,6 @@ interface Slot {
 export interface Loan {
   /** The locks that the request already holds and the call reuses. The call acquires its other keys itself. */
   readonly holds: readonly Hold[];
-  /**
-   * The pending releases of the request's locks that the call cannot reuse.
-   * The call must await them before it acquires those keys.
-   */
-  readonly releases: readonly Promise<unknown>[];
   /**
    * Ends the call's use of its locks (`holds`).
    * Returns the locks that the request does not keep, which the call must release.
@@ -51,12 +47,6 @@ export class RetainedLocks {
   key: string | undefined;
 
   /**
-   * @param onEarlyRelease - called when a lease is released before `release()`, because a call needs its key but
-   *   cannot reuse it
-   */
-  constructor(private readonly onEarlyRelease: () => void) {}
-
-  /**
    * Checks whether a call must wait because another call of this request is using one of its keys.
    * Readers do not wait for each other.
    */
@@ -75,6 +65,8 @@ export class RetainedLocks {
   /**
    * Lets a call reuse the request's locks on these keys.
    * If `retains` is true, the request also keeps the locks that the call acquires.
+   *
+   * @throws LockReentryError if the call needs a stricter or longer lock than the request has
    */
   lend(owner: object, keys: readonly string[], options: ResolvedOptions, retains: boolean): Loan {
     const { mode, minHold } = options;
@@ -82,7 +74,6 @@ export class RetainedLocks {
     if (retains) this.key ??= keys[0];
 
     const lent: Slot[] = [];
-    const releases: Promise<unknown>[] = [];
     for (const slot of this.#slotsOf(owner, keys)) {
       if (slot.isInUse || lent.some(({ key }) => key === slot.key)) continue;
 
@@ -92,7 +83,7 @@ export class RetainedLocks {
       } else if (canReuse) {
         lent.push(slot);
       } else {
-        releases.push(this.giveUp(owner, [slot.key])!);
+        throw new LockReentryError(slot.key, 'request');
       }
     }
 
@@ -109,19 +100,13 @@ export class RetainedLocks {
       }
     }
 
-    return { holds, releases, end: (all, outcome) => this.#takeBack(lent, all, outcome) };
+    return { holds, end: (all, outcome) => this.#takeBack(lent, all, outcome) };
   }
 
-  /**
-   * Releases the request's locks on these keys, so that a call can acquire them.
-   * A lock in use is released after its critical section.
-   */
-  giveUp(owner: object, keys: readonly string[]): Promise<unknown> | undefined {
-    const slots = this.#slotsOf(owner, keys);
-    if (slots.length === 0) return undefined;
-
-    this.onEarlyRelease();
-    return this.#release(slots);
+  /** Rejects a call that cannot borrow, and would wait for a lock of its own request. @throws LockReentryError */
+  rejectKept(owner: object, keys: readonly string[]): void {
+    const kept = this.#slotsOf(owner, keys).find(({ hold }) => !hold?.hasEnded);
+    if (kept) throw new LockReentryError(kept.key, 'request');
   }
 
   /**

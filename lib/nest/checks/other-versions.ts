@@ -1,22 +1,19 @@
 import type { ModulesContainer } from '@nestjs/core';
-import { LockConfigError } from '../../core/errors';
 import { isOfOtherVersion, VERSION } from '../../core/runtime/copies';
 import { nameOf, parent, wrappersOf } from '../container/provided-instances';
 
 /**
- * Rejects the decorators of other versions of nestlock. This `LockModule` would ignore them, so that a leader, for
- * example, would never run.
- *
- * @throws LockConfigError
+ * Yields a message if classes have decorators of another version of nestlock. This `LockModule` would ignore them, so
+ * that a leader, for example, would never run.
  */
-export function rejectOtherVersions(modules: ModulesContainer): void {
+export function* findOtherVersions(modules: ModulesContainer): Generator<string> {
   const classes = new Set([...wrappersOf(modules)].flatMap(({ instance }) => foreignClassesOf(instance)));
   if (classes.size === 0) return;
 
   classes.delete('SetupCheck'); // the interceptor that each decorator adds
-  throw new LockConfigError(
+  yield (
     `LockModule is of nestlock ${VERSION}, but these classes use another version: ${[...classes].join(', ')}. ` +
-      'Depend on one version in all packages. "npm ls nestlock" lists the installed versions.',
+    'Depend on one version in all packages. "npm ls nestlock" lists the installed versions.'
   );
 }
 

@@ -3,6 +3,8 @@
 import 'reflect-metadata';
 
 export const NEST_METADATA = {
+  injected: 'self:paramtypes', // @Inject on constructor parameters, on the class
+  injectedProperties: 'self:properties_metadata', // @Inject on properties, on the class
   interceptors: '__interceptors__', // @UseInterceptors
   route: 'path', // @Get, @Post …
   sse: '__sse__', // @Sse

@@ -1,4 +1,4 @@
-import { show, warnOfExtraArguments } from '../../core/input/checks';
+import { show } from '../../core/input/checks';
 import { LockConfigError } from '../../core/errors';
 import type { AnyMethod } from '../keys/method-key';
 
@@ -47,8 +47,6 @@ export function checkCalled(decorator: string, args: ArrayLike<unknown>): void {
   const isClass = typeof target === 'function' && /^class\b/.test(String(target));
   const isMethod = args.length === 3 && typeof target === 'object' && typeof property === 'string';
   if (isClass || isMethod) throw new LockConfigError(`${decorator} needs a key: ${decorator}('report').`);
-
-  warnOfExtraArguments(decorator, args, 2);
 }
 
 function className(target: unknown): string {

@@ -137,7 +137,6 @@ export function lockDecorator(name: string, key: unknown, options: DistributedLo
       isQuiet: checked.onBusy !== 'throw',
       keyOf: compileKey(key, { method, target, property }, where),
       requestKeyOf: checked.scope === 'request' ? compileRequestKey(key, where) : undefined,
-      hasBusyPolicy: (options.once ?? options.onBusy ?? options.waitTimeout) !== undefined,
       returns: options.returns ?? declaredReturn(target, property, where),
     };
     checkReturns(method, locked, options.returns);

@@ -53,7 +53,7 @@ export class LockedRequest implements RequestProgress, Observer<unknown> {
   #isStream: boolean;
   /** Whether the sender of the message gets no reply, and so will not repeat it. */
   readonly #isOneWay: boolean;
-  readonly #retained = new RetainedLocks(() => this.#warn(RELEASED_FOR_CALL));
+  readonly #retained = new RetainedLocks();
   readonly #commits = new Set<Promise<unknown>>();
   /** The functions that record the success of `once`. */
   readonly #records: (() => Promise<void>)[] = [];
@@ -279,13 +279,6 @@ const SLOW_RELEASE =
   'If waiting requests hold all connections of a pool that those interceptors need, they deadlock. ' +
   "Set scope: 'request', so that requests wait before they begin a transaction: " +
   `see ${manualPage('guide/handlers.md#scope')}. ${USE_METHOD_SCOPE}`;
-
-const RELEASED_FOR_CALL =
-  'was released before its interceptors had finished, so it did not protect their commit: ' +
-  'an interceptor or pipe needs the same key for acquire(), for "minHold", or in a stronger mode. ' +
-  'There, use run() without "minHold", which borrows the lock. ' +
-  'If that call needs a stronger mode or fewer "permits", give the handler\'s lock the same. ' +
-  USE_METHOD_SCOPE;
 
 const CANCELLED =
   'did not handle a message, because its sender disconnected, which cancels an Observable. ' +

@@ -22,8 +22,6 @@ export interface LockedMethod extends LockedBy {
   /** With `scope: 'request'`: computes the key from the request alone. */
   readonly requestKeyOf: KeyOf | undefined;
   readonly scope: DistributedLockOptions['scope'];
-  /** Whether `once`, `onBusy` or `waitTimeout` is set, so that the user has chosen what happens if the lock is busy. */
-  readonly hasBusyPolicy: boolean;
   readonly instance: string | undefined;
   readonly onBusy: NonNullable<DistributedLockOptions['onBusy']>;
   readonly options: RunOptions;
@@ -68,6 +66,7 @@ export class MethodCall {
   readonly body: MethodBody;
   options: RunOptions;
   runOnce: LockedMethod['runOnce'];
+  onBusy: LockedMethod['onBusy'];
   /** The locks of the method's outer lock decorators, or else those of `scope: 'request'`. */
   earlier: readonly (Lock | undefined)[] | undefined;
   /** The current request, if Nest is calling the method as its handler. */
@@ -87,6 +86,7 @@ export class MethodCall {
     this.locks = locksOf(self, method.where, method.instance);
     this.key = keyOf();
     this.options = method.options;
+    this.onBusy = method.onBusy;
     this.runOnce = this.locks.once && method.runOnce; // a mock may have no once()
 
     const held: (Lock | undefined)[] = [];

@@ -17,8 +17,8 @@ export async function runOnce({ method, locks, key, body, options }: MethodCall)
  *
  * @throws the error, if the call may not be skipped
  */
-export function answerRefusal({ method, self, locks, key, request }: MethodCall, error: unknown): unknown {
-  const { where, property, once, onBusy, job } = method;
+export function answerRefusal({ method, self, locks, key, request, onBusy }: MethodCall, error: unknown): unknown {
+  const { where, property, once, job } = method;
   const maySkip = !request && (once !== undefined || onBusy === 'skip');
 
   // Leave a scheduled job to another process. Throwing would log an error on every deployment.

@@ -1,6 +1,4 @@
-import { warnOfMistake } from '../../../core/input/checks';
 import { LockConfigError } from '../../../core/errors';
-import { adviceOn } from '../../../core/input/option-names';
 import { takeParameters } from '../../kit/connection-url';
 import { loadDriver } from '../../kit/driver';
 import {
@@ -19,6 +17,7 @@ import { connectLike } from './node-redis/connect';
 import { NodeRedisConnection } from './node-redis/connection';
 import type { RedisAddress, RedisSettings } from './options';
 import { connectTimeoutAdjuster } from './connect-timeout';
+import { rejectIgnoredOptions, rejectUnknownOptions } from './ignored-options';
 import { followNewestPrimary } from './sentinel-connector';
 
 /** The part of ioredis that nestlock uses. */
@@ -103,11 +102,12 @@ export function createClient({
     );
   }
 
-  warnOfUnknown(Object.keys({ ...takeParameters(url ?? '').taken, ...options }), Redis);
+  rejectUnknownOptions({ ...takeParameters(url ?? '').taken, ...options }, Redis.defaultOptions);
   const tls = sentinels && url?.startsWith('rediss:') && tlsOfSentinels(options);
   const all = { ...DEFAULTS, ...timeouts, failoverDetector: true, ...tls, ...options, lazyConnect, ...retries };
   const create = (rest: object): OwnRedisClient => (url === undefined ? new Redis(rest) : new Redis(url, rest));
   const created = followNewestPrimary(create, sentinels ? { ...all, sentinels, name } : all);
+  rejectIgnoredOptions(options, created);
   return keepReconnecting(created);
 }
 
@@ -125,22 +125,6 @@ function loadIoredis(): Driver {
       }
     },
   });
-}
-
-/** Matches the valid ioredis options that have no default value, and are therefore missing from `defaultOptions`. */
-const WITHOUT_DEFAULT = /^(path|tls|Connector|scripts|monitor|preferredSlaves|himport.*|.*Queue|sentinel.*|.*Timeout)$/;
-
-/**
- * Warns of unknown options, which ioredis silently ignores.
- * A misspelt option may put the locks on another server or under other keys.
- */
-function warnOfUnknown(names: readonly string[], { defaultOptions: known }: Partial<Driver['default']>): void {
-  if (!known) return;
-
-  for (const name of names) {
-    if (Object.hasOwn(known, name) || WITHOUT_DEFAULT.test(name)) continue;
-    warnOfMistake('ARGUMENT', `ioredis has no option "${name}", and ignores it. ${adviceOn(name, known)}`.trimEnd());
-  }
 }
 
 /** Creates a client for the Cluster that a node belongs to, with the connection settings of that node's client. */

@@ -1,6 +1,7 @@
 import { readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { driverClassOf, loadDriver } from '../../kit/driver';
+import { rejectOverriddenOptions } from '../../kit/sources';
 import type { Connection, Result, StatementDetails } from '../database/database';
 import { withValues } from '../database/names';
 import { poolSizeFor, type SqlSettings } from '../database/options';
@@ -41,7 +42,11 @@ export class MysqlPools implements PoolDriver<MysqlPool> {
   readonly #address: ReturnType<typeof resolveTls> | undefined;
 
   constructor(private readonly settings: SqlSettings<unknown>) {
-    if (settings.url !== undefined) this.#address = resolveTls(settings.url);
+    const { url, options } = settings;
+    if (url === undefined) return;
+
+    this.#address = resolveTls(url);
+    rejectOverriddenOptions(options, { uri: url }, ['uri']); // mysql2 prefers all other options to the URL
   }
 
   createPool(): CorePool {

@@ -1,5 +1,6 @@
 import { createHash } from 'node:crypto';
 import { driverClassOf, loadDriver } from '../../kit/driver';
+import { rejectOverriddenOptions } from '../../kit/sources';
 import type { Connection, Result, StatementDetails } from '../database/database';
 import { literal, withValues } from '../database/names';
 import { poolSizeFor, type SqlSettings } from '../database/options';
@@ -53,6 +54,8 @@ export class PostgresPools implements PoolDriver<Pool> {
   createPool(): Pool {
     const { url, options, commandTimeout, strategy } = this.settings;
     const { Pool, Client } = loadPg();
+    if (url !== undefined) rejectOptionsBeside(url, options, Client);
+
     return ignoreIdleErrors(
       new Pool({
         application_name: 'nestlock',
@@ -188,6 +191,17 @@ export class PostgresPools implements PoolDriver<Pool> {
     );
     return abandoned.filter((_, i) => Number(result!.rows[0]![i]) > 0).map(({ connection }) => connection);
   }
+}
+
+/** Rejects an address beside a URL: `pg` ignores it, even if the URL omits that part. @throws LockConfigError */
+function rejectOptionsBeside(url: string, options: object, Client: ClientClass): void {
+  rejectOverriddenOptions(options, { connectionString: url }, ['connectionString']);
+
+  const names = ['host', 'port', 'database'].filter((name) => name in options);
+  if (names.length === 0) return;
+
+  const unconnected = new Client({ ...options, connectionString: urlForPg(url) });
+  rejectOverriddenOptions(options, unconnected, names);
 }
 
 /**

@@ -1,4 +1,3 @@
-import { warnOfExtraArguments } from '../../../core/input/checks';
 import { statementsIn } from '../within/application-transaction';
 import { checkUpdated, type Notation, versionedUpdate, type VersionedUpdate } from '../within/update-versioned';
 
@@ -19,7 +18,6 @@ const NOTATION: Notation = { quote: '"', parameter: (position) => `$${position}`
  * @throws LockConfigError if `update` is invalid, or if several rows were changed. Roll back in that case
  */
 export async function updateVersioned(client: unknown, update: VersionedUpdate): Promise<void> {
-  warnOfExtraArguments('updateVersioned()', arguments, 2);
   const { sql, values } = versionedUpdate(update, NOTATION);
   const run = statementsIn(client, 'updateVersioned()');
   const rows = await run(`${sql} RETURNING 1 AS updated`, values);

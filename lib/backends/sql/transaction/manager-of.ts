@@ -1,4 +1,4 @@
-import { emitWarning, expected, warnOfExtraArguments } from '../../../core/input/checks';
+import { expected } from '../../../core/input/checks';
 import { LockConfigError } from '../../../core/errors';
 import type { Lock } from '../../../core/lock';
 import { isDataSource } from '../database/data-source';
@@ -8,7 +8,7 @@ import { transactionGrantOf } from './transaction-of';
  * Returns a TypeORM `EntityManager` for the lock's transaction. Writes through its repositories, query builders and
  * nested transactions are committed when the lock is released, and rolled back if the critical section throws or the
  * lock is lost. Do not use other managers or repositories in the critical section: they write through separate
- * connections. Subscribers' hooks for this transaction, such as `afterTransactionCommit`, are not called.
+ * connections.
  *
  * @example
  * await locks.run(`account:${id}`, async (lock) => {
@@ -16,15 +16,14 @@ import { transactionGrantOf } from './transaction-of';
  * });
  *
  * @param dataSource - the `DataSource` with your entities. Default: the `DataSource` that was passed to the backend
- * @throws LockConfigError if the lock has no transaction or was returned by `acquire()`, or if no
- *   `DataSource` is available
+ * @throws LockConfigError if the lock has no transaction or was returned by `acquire()`, if no `DataSource` is available,
+ *   or if one of its subscribers has a transaction hook, such as `afterTransactionCommit`
  * @throws LockLostError if the lock is no longer held
  */
 export function managerOf<Manager>(
   lock: Lock,
   dataSource?: { createQueryRunner(): { readonly manager: Manager } },
 ): Manager {
-  warnOfExtraArguments('managerOf()', arguments, 2);
   const grant = transactionGrantOf(lock, 'managerOf()');
 
   const source = dataSource ?? grant.pool;
@@ -35,30 +34,31 @@ export function managerOf<Manager>(
     );
   }
 
-  (source as { subscribers?: object[] }).subscribers?.forEach(warnOfHooks);
-
   const { managers, client } = grant;
   if (!managers.has(source)) {
+    (source as { subscribers?: object[] }).subscribers?.forEach(rejectHooks);
     const runner = source.createQueryRunner() as QueryRunner;
     managers.set(source, attach(runner, client));
   }
   return managers.get(source) as Manager;
 }
 
-const checked = new WeakSet<object>();
+const HOOKS = ['Commit', 'Rollback', 'Start'].flatMap((end) => [`beforeTransaction${end}`, `afterTransaction${end}`]);
 
 /**
- * Warns once about a subscriber with transaction hooks.
- * TypeORM has no public way to end a transaction that it has not begun.
+ * Rejects a subscriber with transaction hooks, whose work would be lost: TypeORM has no public way to end a transaction
+ * that it has not begun.
+ *
+ * @throws LockConfigError
  */
-function warnOfHooks(subscriber: object): void {
-  if (checked.has(subscriber)) return;
-  checked.add(subscriber);
+function rejectHooks(subscriber: object): void {
+  const hooks = HOOKS.filter((hook) => hook in subscriber);
+  if (hooks.length === 0) return;
 
-  const all = ['Commit', 'Rollback', 'Start'].flatMap((end) => [`beforeTransaction${end}`, `afterTransaction${end}`]);
-  const hooks = all.filter((hook) => hook in subscriber).join(', ');
-  const problem = `managerOf() does not call ${hooks} of the subscriber ${subscriber.constructor?.name}.`;
-  if (hooks) emitWarning('SUBSCRIBER', `${problem} Use acquireWithin() in dataSource.transaction() instead.`);
+  throw new LockConfigError(
+    `managerOf() cannot call ${hooks.join(', ')} of the subscriber ${subscriber.constructor?.name}. ` +
+      'Use acquireWithin() with the same key in dataSource.transaction() instead.',
+  );
 }
 
 type QueryRunner = { manager: unknown } & Record<'connect' | 'release' | 'query', (...args: unknown[]) => unknown>;

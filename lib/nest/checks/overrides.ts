@@ -1,0 +1,58 @@
+import 'reflect-metadata';
+import type { ModulesContainer } from '@nestjs/core';
+import type { LockServiceRef } from '../container/lock-service-ref';
+import { getServiceRefKey, LOCKED_BY } from '../container/lock.tokens';
+import { classesWith, nameOf, parent } from '../container/provided-instances';
+import { locksOn } from '../methods/method-locks';
+
+/** Yields a message for each method that overrides a locked method, and would run without a lock. */
+export function* findUnlockedOverrides(modules: ModulesContainer, ref: LockServiceRef): Generator<string> {
+  // In a module of `@nestjs/testing`, such a method is a fake or a spy.
+  const isTest = [...modules.values()].some(({ name }) => name === 'RootTestModule');
+  if (isTest) return;
+
+  for (const prototype of classesWith(modules, ref)) {
+    for (const { property, subclass, base } of unlockedOverrides(prototype, getServiceRefKey(ref.instance))) {
+      const name = String(property);
+      yield (
+        `${nameOf(subclass)}.${name} overrides the locked ${nameOf(base)}.${name} but is not locked itself. ` +
+        'Give it the same lock decorators, with the same keys and options. A call of "super" then joins its locks.'
+      );
+    }
+  }
+}
+
+interface Override {
+  readonly property: PropertyKey;
+  /** The prototype that has the undecorated method. */
+  readonly subclass: object;
+  /** The prototype that has the locked method. */
+  readonly base: object;
+}
+
+/** Yields the undecorated methods that override a method with a lock of the `LockModule` that `refKey` names. */
+function* unlockedOverrides(prototype: object, refKey: symbol): Generator<Override> {
+  const unlocked = new Map<PropertyKey, object>();
+  const locked = new Set<PropertyKey>();
+
+  for (let level: object | null = prototype; level && level !== Object.prototype; level = parent(level)) {
+    for (const property of Reflect.ownKeys(level)) {
+      if (locked.has(property)) continue;
+
+      const lockedBy: unknown = Reflect.getOwnMetadata(LOCKED_BY, level, property);
+      if (lockedBy === undefined) {
+        if (!wrapsLockedMethod(level, property)) unlocked.set(property, level);
+        continue;
+      }
+
+      locked.add(property);
+      const subclass = unlocked.get(property);
+      if (subclass && lockedBy === refKey) yield { property, subclass, base: level };
+    }
+  }
+}
+
+/** Checks for the wrapper that a tracing library puts around an inherited method, with a copy of its metadata. */
+function wrapsLockedMethod(prototype: object, property: PropertyKey): boolean {
+  return locksOn(Object.getOwnPropertyDescriptor(prototype, property)?.value).length > 0;
+}
