@@ -1,4 +1,11 @@
-import type { INestApplication, LoggerService, ModuleMetadata, NestInterceptor, Type } from '@nestjs/common';
+import type {
+  DynamicModule,
+  INestApplication,
+  LoggerService,
+  ModuleMetadata,
+  NestInterceptor,
+  Type,
+} from '@nestjs/common';
 import { Module, applyDecorators } from '@nestjs/common';
 import { type AbstractHttpAdapter, NestFactory } from '@nestjs/core';
 import { ExpressAdapter } from '@nestjs/platform-express';
@@ -112,6 +119,11 @@ async function create(
 export function withBackend(options: Omit<LockModuleOptions, 'backend'> & LockModuleExtras = {}) {
   const backend = new TestLockBackend();
   return { backend, locks: LockModule.forRoot({ backend, ...options }) };
+}
+
+/** Creates a `LockModule`, with a new memory backend unless the options have a backend. */
+export function lockModule(options: Partial<LockModuleOptions> & LockModuleExtras = {}): DynamicModule {
+  return LockModule.forRoot({ backend: memoryBackend(), ...options });
 }
 
 /** A memory backend that records claims and counts the calls of `open()` and `close()`. */
