@@ -15,13 +15,13 @@ export interface DateTime {
   toMillis(): number;
 }
 
-/** The longest time by which a time zone sets its clocks back, in minutes. */
-const MAX_SHIFT = 120;
+/** In minutes. Only Antarctica/Troll shifts by more, and there `cron` may fire only at the second occurrence. */
+const MAX_SHIFT = 60;
 
 /** @param fields - the fields of the cron expression, from the seconds on, each as `*` or as a list of numbers */
 export function isExtraFiring(firing: DateTime, [seconds, minutes, hours]: readonly string[]): boolean {
   const shift = firing.minus({ minutes: MAX_SHIFT }).offset - firing.offset;
-  if (shift <= 0 || hours === '*') return false;
+  if (shift <= 0 || shift > MAX_SHIFT || hours === '*') return false;
 
   const isNamedHour = hours!.split(',').includes(String(firing.hour));
   if (!isNamedHour) return true;

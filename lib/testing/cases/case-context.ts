@@ -101,6 +101,7 @@ export class CaseContext extends TimedExpectations {
       ttl: this.longTtl,
       waitTimeout: Infinity,
       shutdownTimeout: 0,
+      warn: () => undefined, // the cases lose locks on purpose
       ...others,
     });
 
