@@ -102,11 +102,11 @@ export function createClient({
     );
   }
 
-  rejectUnknownOptions({ ...takeParameters(url ?? '').taken, ...options }, Redis.defaultOptions);
   const tls = sentinels && url?.startsWith('rediss:') && tlsOfSentinels(options);
   const all = { ...DEFAULTS, ...timeouts, failoverDetector: true, ...tls, ...options, lazyConnect, ...retries };
   const create = (rest: object): OwnRedisClient => (url === undefined ? new Redis(rest) : new Redis(url, rest));
   const created = followNewestPrimary(create, sentinels ? { ...all, sentinels, name } : all);
+  rejectUnknownOptions({ ...takeParameters(url ?? '').taken, ...options }, url, created, Redis.defaultOptions);
   rejectIgnoredOptions(options, created);
   return keepReconnecting(created);
 }

@@ -2,7 +2,7 @@
 // locks are, they would be on another server or under other keys than the user expects.
 import { LockConfigError } from '../../../core/errors';
 import { suggestName } from '../../../core/input/option-names';
-import { ignoredOption, rejectOverriddenOptions } from '../../kit/sources';
+import { differs, ignoredOption, rejectOverriddenOptions } from '../../kit/sources';
 import type { RedisClient } from './client';
 
 /** The ioredis options that say where the locks are. */
@@ -11,30 +11,37 @@ const PLACE = ['host', 'port', 'path', 'db', 'keyPrefix', 'name'];
 /** Matches the options in which other clients take a URL. */
 const URL_OPTION = /^(url|uri|connectionString)$/i;
 
+/** Options of other clients that are no misspellings of `path` and `port`. */
+const UNRELATED = ['pass', 'pool'];
+
 /**
- * Rejects an option that ioredis does not know, and whose name resembles one in `PLACE`.
+ * Rejects an option that ioredis does not know, if its name resembles one in `PLACE` and it names another place than the
+ * client uses.
  *
  * @param known - the default options of ioredis. A mock may have none
  * @throws LockConfigError
  */
-export function rejectUnknownOptions(options: object, known: object | undefined): void {
+export function rejectUnknownOptions(
+  options: object,
+  url: string | undefined,
+  client: RedisClient,
+  known: object | undefined,
+): void {
   if (!known) return;
 
-  const names = [...Object.keys(known), ...PLACE, 'tls'];
+  const names = [...Object.keys(known), ...PLACE, ...UNRELATED, 'tls'];
   for (const [name, value] of Object.entries(options)) {
-    if (value === undefined || names.includes(name)) continue;
+    if (names.includes(name)) continue;
 
-    const howToMove = howToMoveWith(name, names);
-    if (howToMove !== undefined) throw ignoredOption(`"${name}" is not an option of ioredis`, howToMove);
+    const problem = `"${name}" is not an option of ioredis`;
+    if (URL_OPTION.test(name) && differs(value, url)) {
+      throw ignoredOption(problem, 'pass the URL as the option "url" of redisBackend()');
+    }
+
+    const meant = name === 'hostname' ? 'host' : suggestName(name, names);
+    if (meant === undefined || !PLACE.includes(meant)) continue;
+    if (differs(value, Reflect.get(client.options ?? {}, meant))) throw ignoredOption(problem, `write "${meant}"`);
   }
-}
-
-/** Returns what to write instead of an unknown option, or `undefined` if the option does not say where the locks are. */
-function howToMoveWith(name: string, names: readonly string[]): string | undefined {
-  if (URL_OPTION.test(name)) return 'pass the URL as the option "url" of redisBackend()';
-
-  const meant = name === 'hostname' ? 'host' : suggestName(name, names);
-  return meant !== undefined && PLACE.includes(meant) ? `write "${meant}"` : undefined;
 }
 
 /** Rejects an option that the unconnected client has replaced, usually with a part of the URL. @throws LockConfigError */

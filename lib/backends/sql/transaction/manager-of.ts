@@ -57,7 +57,7 @@ function rejectHooks(subscriber: object): void {
 
   throw new LockConfigError(
     `managerOf() cannot call ${hooks.join(', ')} of the subscriber ${subscriber.constructor?.name}. ` +
-      'Use acquireWithin() with the same key in dataSource.transaction() instead.',
+      'Use acquireWithin() with the same key in dataSource.transaction() instead. It needs the strategy "transaction".',
   );
 }
 
