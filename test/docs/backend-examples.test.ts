@@ -17,7 +17,7 @@ import { NestFactory } from '@nestjs/core';
 import { sql as drizzleSql } from 'drizzle-orm';
 import { knex } from 'knex';
 import { sql as kyselySql } from 'kysely';
-import { type Lock, type LockBackend, LockModule, LockService, getLockServiceToken } from 'nestlock';
+import { type Lock, type LockBackend, LockModule, LockService, getLockServiceToken, memoryBackend } from 'nestlock';
 import { transactionOf as mysqlTransactionOf } from 'nestlock/mysql';
 import { postgresBackend, postgresTable, transactionOf } from 'nestlock/postgres';
 import { zookeeperBackend } from 'nestlock/zookeeper';
@@ -142,7 +142,7 @@ async function expectBothStrategies(module: Type, connectionOf: (lock: Lock) => 
 describe('memory and SQLite', () => {
   it('a second registration without an instance name fails', async () => {
     const { AppModule } = await example('backends/memory', 'class AppModule');
-    @Module({ imports: [AppModule as Type, LockModule.forRoot()] })
+    @Module({ imports: [AppModule as Type, LockModule.forRoot({ backend: memoryBackend() })] })
     class Twice {}
 
     await expect(boot(Twice)).rejects.toThrow('imported twice');

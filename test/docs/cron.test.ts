@@ -38,6 +38,19 @@ it("a manual run needs the job's lock, and does not count as a tick", async () =
   expect(printed).toEqual(['export', 'export']);
 });
 
+it('a class that is provided once for each region runs for each of them', async () => {
+  const works = { 'async send() {}': 'async send() { console.log(this.region); }' };
+  const { RegionalReport } = await load(example('cron', 'RegionalReport'), works);
+  const regions = ['eu', 'us'];
+  const providers = regions.map((region) => ({ provide: region, useValue: new RegionalReport(region) }));
+  const app = await boot({ imports: [locked()], providers });
+  jest.spyOn(Date, 'now').mockReturnValue(Date.UTC(2027, 0, 4, 3, 0));
+
+  for (const region of [...regions, ...regions]) await app.get(region).send();
+
+  expect(printed).toEqual(regions);
+});
+
 it('with takeover, another instance repeats a failed run', async () => {
   const { BackupJob } = await load(example('cron', 'BackupJob'), {
     'async backUp() {}': 'async backUp() { await this.work(); }',

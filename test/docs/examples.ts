@@ -52,7 +52,7 @@ export const load = (block: Block, replace: Record<string, string> = {}, options
   run(block, { ...options, replace: { ...stores(block), ...replace } });
 
 /** Creates a `LockModule` with its own backend, as if each application were a separate process. */
-export const locked = (options: LockModuleOptions = {}) =>
+export const locked = (options: Partial<LockModuleOptions> = {}) =>
   LockModule.forRoot({ backend: redisBackend({ url: redis.url, commandTimeout: '1m' }), ...options });
 
 /** Creates a service on the same Redis, which stands for another instance. */

@@ -29,7 +29,7 @@ async function recipe(name: string, work: Record<string, unknown>, replace: Reco
 }
 
 /** Creates a `LockModule` with its own backend, as if each application were a separate process. */
-const locked = (options: LockModuleOptions = {}) =>
+const locked = (options: Partial<LockModuleOptions> = {}) =>
   LockModule.forRoot({ backend: redisBackend({ url: redis.url, commandTimeout: '20s' }), ...options });
 
 describe('continuing without the lock', () => {

@@ -89,7 +89,7 @@ export const modules = [
 ];
 const ttl: string | undefined = process.env['LOCK_TTL'];
 export const fromEnvironment = [
-  LockModule.forRoot({ ttl, instance: process.env['LOCK_SETUP'] }),
+  LockModule.forRoot({ backend: postgresBackend(options), ttl, instance: process.env['LOCK_SETUP'] }),
   LockModule.forRootAsync({ useFactory: () => ({ ttl, backend: postgresBackend({ url: 'postgres://db/app', commandTimeout: ttl }) }) }),
 ];
 export const ddl: string = postgresTable('app.locks') + mysqlTable();

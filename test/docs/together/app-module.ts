@@ -40,7 +40,7 @@ interface Shop {
 const NO_WORK: Work = { afterSale() {}, runJob() {}, fulfil() {} };
 
 /** The settings of both lock modules. The timeouts suit a busy machine, but still end a test whose locks are stuck. */
-const CHECKLIST: LockModuleOptions = {
+const CHECKLIST: Partial<LockModuleOptions> = {
   prefix: 'shop:',
   ttl: '3m',
   waitTimeout: '1m',
