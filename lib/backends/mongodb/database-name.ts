@@ -8,7 +8,7 @@ const NAME_DATABASE: Advice = {
     'If instances have already run with these settings, keep their locks: set options.dbName to "test". ' +
     `Otherwise, set it to the database of your application. ${STOP_ALL_INSTANCES}`,
   inCommand:
-    `Add the database of the application's locks to the URL, which is "test" if its settings have named none. ` +
+    `Add the database of the application's locks to the URL. That is "test" if the application has named none. ` +
     'If the user is defined in "admin" and the URL has no "authSource", also add "authSource=admin".',
 };
 
