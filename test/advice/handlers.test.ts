@@ -2,7 +2,7 @@
 import type { CallHandler, ExecutionContext, NestInterceptor, PipeTransform, Type } from '@nestjs/common';
 import { Controller, Get, NotFoundException, Param, UseInterceptors } from '@nestjs/common';
 import { APP_INTERCEPTOR } from '@nestjs/core';
-import type { DistributedLockOptions, LockModuleOptions } from 'nestlock';
+import type { DistributedLockOptions, LockModuleOptions, RunOptions } from 'nestlock';
 import { DistributedLock, LockModule, LockService } from 'nestlock';
 import { postgresBackend } from 'nestlock/postgres';
 import { redisBackend } from 'nestlock/redis';
@@ -20,7 +20,7 @@ const redis = useServer(startRedis);
 const postgres = useServer(startPostgres);
 const prefix = usePrefix();
 
-function lockModule(options: LockModuleOptions = {}) {
+function lockModule(options: Partial<LockModuleOptions> = {}) {
   const backend = redisBackend({ url: redis().url, ...LONG_TIMEOUT_OPTIONS });
   return LockModule.forRoot({ backend, prefix: prefix(), waitTimeout: '5m', ...options });
 }
@@ -147,32 +147,89 @@ it('a handler whose lock is a transaction loses no update after its commit has m
   expect(counter.value).toBe(3);
 });
 
-it("an interceptor that needs the handler's key in a stronger mode commits under the handler's lock", async () => {
-  async function deploy(handlerOptions: DistributedLockOptions) {
-    const audit: NestInterceptor = {
-      intercept: (_: ExecutionContext, next: CallHandler) =>
-        next.handle().pipe(concatMap((value) => locks.run('account', () => value))),
-    };
-    @Controller()
-    class Deposits {
-      @Get()
-      @UseInterceptors(commit, audit)
-      @stacked(DistributedLock('account', handlerOptions))
-      async deposit() {
-        return committed + 1;
-      }
-    }
-    const { app, url } = await serve({ imports: [lockModule()], controllers: [Deposits] });
-    const locks: LockService = app.get(LockService);
-    return url;
+describe("after the error for a call that cannot borrow its handler's lock", () => {
+  type Call = (locks: LockService, work: () => Promise<void>) => Promise<unknown>;
+
+  const run =
+    (options: RunOptions = {}): Call =>
+    (locks, work) =>
+      locks.run('account', work, options);
+
+  const acquire: Call = async (locks, work) => {
+    const lock = await locks.acquire('account');
+    await work().finally(() => lock.release());
+  };
+
+  interface Program {
+    readonly handler: DistributedLockOptions;
+    readonly call: Call;
+    /** Whether an outer interceptor commits the handler's result. Default: true. */
+    readonly commits?: boolean;
   }
 
-  await statusesOf(await deploy({ mode: 'shared' }), ['']);
-  expect(takeWarning()).toContain("give the handler's lock the same");
+  describe.each(['an interceptor', 'a pipe'] as const)('in %s', (caller) => {
+    /** Sends three concurrent deposits. Returns their statuses, and the number of the calls that were counted. */
+    async function depositThrice({ handler, call, commits = true }: Program) {
+      const audits = new Counter();
+      const audit = async (value: unknown): Promise<unknown> => {
+        await call(locks, () => audits.increment());
+        return value;
+      };
+      const isPipe = caller === 'a pipe';
+      const interceptors = [...(commits ? [commit] : []), ...(isPipe ? [] : [piping(concatMap(audit))])];
+      const pipes = isPipe ? [{ transform: audit }] : [];
 
-  await statusesOf(await deploy({ mode: 'exclusive' }), ['', '', '']);
-  expect(committed).toBe(4);
-  expect(log.warnings).toEqual([]);
+      @Controller()
+      class Deposits {
+        @Get(':id')
+        @UseInterceptors(...interceptors)
+        @stacked(DistributedLock('account', { scope: isPipe ? 'request' : 'handler', ...handler }))
+        async deposit(@Param('id', ...pipes) _id: string) {
+          if (commits) return committed + 1;
+
+          const before = committed;
+          await sleep(30);
+          committed = before + 1;
+          return committed;
+        }
+      }
+      const { app, url } = await serve({ imports: [lockModule()], controllers: [Deposits] });
+      const locks: LockService = app.get(LockService);
+
+      const statuses = await statusesOf(url, ['7', '7', '7']);
+      return { statuses, audits: audits.value };
+    }
+
+    const USE_RUN = 'In an interceptor or pipe, use run() without "minHold".';
+    const SAME_LOCK = `If the call needs a stronger mode or fewer "permits", give the handler's lock the same.`;
+    const METHOD_SCOPE = "set scope: 'method' on the handler's lock";
+
+    it.each<[string, string, Program, Partial<Program>]>([
+      ['acquire() becomes run()', USE_RUN, { handler: {}, call: acquire }, { call: run() }],
+      ['minHold is removed', USE_RUN, { handler: {}, call: run({ minHold: 1 }) }, { call: run() }],
+      ['the handler gets the stronger mode', SAME_LOCK, { handler: { mode: 'shared' }, call: run() }, { handler: {} }],
+      [
+        'the handler gets the same permits',
+        SAME_LOCK,
+        { handler: { permits: 3 }, call: run({ permits: 1 }) },
+        { handler: { permits: 1 } },
+      ],
+      [
+        "the handler gets scope: 'method'",
+        METHOD_SCOPE,
+        { handler: {}, call: acquire, commits: false },
+        { handler: { scope: 'method' } },
+      ],
+    ])('no update is lost if %s', async (_, remedy, program, change) => {
+      expect(await depositThrice(program)).toEqual({ statuses: [500, 500, 500], audits: 0 });
+      expect(log.errors.splice(0)).toEqual(Array(3).fill(expect.stringContaining(remedy)));
+
+      committed = 0;
+      expect(await depositThrice({ ...program, ...change })).toEqual({ statuses: [200, 200, 200], audits: 3 });
+      expect(committed).toBe(3);
+      expect([...log.warnings, ...log.errors]).toEqual([]);
+    });
+  });
 });
 
 it("scope: 'method' loses no update behind an interceptor that only responds early", async () => {

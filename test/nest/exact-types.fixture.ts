@@ -54,6 +54,8 @@ export const modules = [
   LockModule.forRootAsync({ useFactory: () => ({ backend, ttl: ms }) }),
   LockModule.forRootAsync({ useClass: Factory }),
   LockTestingModule.forRoot({ ttl: ms }),
+  // @ts-expect-error: `backend` is required
+  LockModule.forRoot({ backend: undefined }),
 ];
 
 export const services = [

@@ -4,7 +4,7 @@ import { Test } from '@nestjs/testing';
 import { DistributedLock, LockInterceptor, LockModule, LockService, memoryBackend } from 'nestlock';
 import { attachLocks } from 'nestlock/testing';
 import { from, of, raceWith } from 'rxjs';
-import { boot, closeLater, gate, log, serve, withBackend } from './support';
+import { boot, closeLater, gate, lockModule, log, serve, withBackend } from './support';
 
 const globalsOf = async (parts: Parameters<typeof boot>[0]) =>
   (await boot(parts)).get(ApplicationConfig).getGlobalInterceptors();
@@ -37,7 +37,7 @@ it('a standalone application boots without an ApplicationConfig, which early ver
 });
 
 it('globalInterceptor must be a boolean', () => {
-  expect(() => LockModule.forRoot({ globalInterceptor: 'no' as never })).toThrow('Expected "globalInterceptor" to be');
+  expect(() => lockModule({ globalInterceptor: 'no' as never })).toThrow('Expected "globalInterceptor" to be');
 });
 
 @Controller()

@@ -53,12 +53,6 @@ describe('the boot says in one line where the locks are kept', () => {
     log.messages = [];
     expect(await bootLine(new SpyBackend())).toEqual(['Locks are kept in the backend "spy".']);
   });
-
-  it('not again after the warning that there is no backend', async () => {
-    await boot({ imports: [LockModule.forRoot()] });
-    expect(log.warnings).toEqual([expect.stringContaining('locks are kept in memory')]);
-    expect(log.messages.filter((message) => message.startsWith('Locks'))).toEqual([]);
-  });
 });
 
 @Injectable()

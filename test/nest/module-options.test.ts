@@ -9,7 +9,7 @@ import {
 import { Pool } from 'pg';
 import { SpyBackend, boot, errorOf, thrownBy } from './support';
 
-const forRoot = (options: object) => () => LockModule.forRoot(options);
+const forRoot = (options: object) => () => LockModule.forRoot(options as never);
 
 describe('forRoot refuses', () => {
   it.each<[object, string]>([
@@ -44,10 +44,7 @@ describe('forRoot refuses', () => {
     [{ instance: '' }, 'Expected "instance" to be a non-empty string, got ""'],
     [{ instance: 5 }, 'Expected "instance" to be a non-empty string, got 5'],
     [{ isGlobal: 'no' }, 'Expected "isGlobal" to be true or false, not a string, got "no"'],
-    [
-      { backend: undefined },
-      'Expected "backend" to be a LockBackend, got undefined. Is an environment variable unset?',
-    ],
+    [{ waitTimeout: '300' }, 'Write "300ms" for milliseconds, or "300s" for seconds.'],
     [{ waitTimeOut: 1 }, 'Unknown option "waitTimeOut" of LockModule.forRoot(). Did you mean "waitTimeout"?'],
     [{ backend: memoryBackend(), port: 3000 }, 'Unknown option "port" of LockModule.forRoot().'],
     [{ name: 'ledger' }, 'Did you mean "instance"?'],
@@ -72,12 +69,59 @@ describe('forRoot refuses', () => {
   });
 });
 
+describe('a missing backend', () => {
+  function expectAdvice(error: Error): void {
+    expect(error).toBeInstanceOf(LockConfigError);
+    expect(error.message).toContain('Expected "backend" to be a LockBackend, got undefined.');
+    expect(error.message).toContain('redisBackend("redis://…"), from "nestlock/redis"');
+    expect(error.message).toContain('Only for a single process, pass memoryBackend().');
+    expect(error.message).toContain('In a test, import LockTestingModule.forRoot() instead.');
+  }
+
+  it.each([undefined, {}, { ttl: '5s' }, { backend: undefined }, { instance: 'ledger' }])(
+    'is refused by forRoot(%p)',
+    (options) => {
+      expectAdvice(thrownBy(() => LockModule.forRoot(options as never)));
+    },
+  );
+
+  it.each([{}, { backend: undefined }])('fails the boot if a factory returns %p', async (options) => {
+    class Factory {
+      createLockOptions() {
+        return options as never;
+      }
+    }
+    for (const factory of [{ useFactory: () => options as never }, { useClass: Factory }]) {
+      expectAdvice(await errorOf(boot({ imports: [LockModule.forRootAsync(factory)] })));
+    }
+  });
+});
+
+it('forRoot accepts a promise of a backend', async () => {
+  const backend = new SpyBackend();
+  await boot({ imports: [LockModule.forRoot({ backend: Promise.resolve(backend) as never })] });
+  expect(backend.opened).toBe(1);
+});
+
+it.each([
+  ['forRoot', { backend: memoryBackend() }],
+  ['forRootAsync', { useFactory: () => ({ backend: memoryBackend() }) }],
+] as const)('%s refuses a second argument, unless it is undefined', (name, options) => {
+  const callWith = (second: unknown): unknown => Reflect.apply(LockModule[name], LockModule, [options, second]);
+
+  const error = thrownBy(() => callWith({ prefix: 'shop:' }));
+  expect(error).toBeInstanceOf(LockConfigError);
+  expect(error.message).toContain(`Expected LockModule.${name}() to have one argument, got 2.`);
+  expect(error.message).toContain('applying them can move the locks');
+  expect(() => callWith(undefined)).not.toThrow();
+});
+
 it.each<[unknown, string]>([
-  [null, 'memoryBackend(), got null.'],
+  [null, 'redisBackend(url), got null.'],
   ['redis://:s3cret@cache', 'redisBackend("redis://…"), from "nestlock/redis", got "redis://…".'],
   ['mysql', 'mysqlBackend("mysql://…"), from "nestlock/mysql", got "mysql".'],
   [new Pool(), 'postgresBackend("postgres://…"), from "nestlock/postgres", got an instance of BoundPool.'],
-  [memoryBackend, 'memoryBackend(), got function memoryBackend.'],
+  [memoryBackend, 'redisBackend(url), got function memoryBackend.'],
 ])('an invalid backend is refused, by forRoot at once and from a factory at boot: %p', async (backend, end) => {
   const fromFactory = LockModule.forRootAsync({ useFactory: () => ({ backend }) as never });
   for (const error of [thrownBy(forRoot({ backend })), await errorOf(boot({ imports: [fromFactory] }))]) {
@@ -99,7 +143,7 @@ it.each<[object, string]>([
     'expects an object with a backend: redisBackend("redis://…"), from "nestlock/redis".',
   ],
 ])('the options of other modules are refused, with what to write: %p', async (options, message) => {
-  const fromFactory = LockModule.forRootAsync({ useFactory: () => options });
+  const fromFactory = LockModule.forRootAsync({ useFactory: () => options as never });
   for (const error of [thrownBy(forRoot(options)), await errorOf(boot({ imports: [fromFactory] }))]) {
     expect(error).toBeInstanceOf(LockConfigError);
     expect(error.message).toContain(message);

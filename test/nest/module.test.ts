@@ -76,7 +76,9 @@ describe('forRootAsync', () => {
 
   it('needs exactly one factory', () => {
     expect(() => LockModule.forRootAsync({})).toThrow('exactly one of useFactory, useClass, useExisting');
-    expect(() => LockModule.forRootAsync({ useFactory: () => ({}), useClass: Factory })).toThrow(LockConfigError);
+    expect(() =>
+      LockModule.forRootAsync({ useFactory: () => ({ backend: memoryBackend() }), useClass: Factory }),
+    ).toThrow(LockConfigError);
   });
 
   it.each<[string, unknown, string]>([
@@ -86,12 +88,7 @@ describe('forRootAsync', () => {
       { ttl: 'soon' },
       'Expected "ttl" to be a duration of at least 100 ms, such as "30s" or "5m", got "soon"',
     ],
-    [
-      'an unset backend',
-      { backend: undefined },
-      'Expected "backend" to be a LockBackend, got undefined. Is an environment variable unset?',
-    ],
-    ['a promise as backend', { backend: Promise.resolve() }, 'memoryBackend(), got undefined.'],
+    ['an empty promise as backend', { backend: Promise.resolve() }, 'got undefined. Pass the store'],
     ['instance in the wrong place', { instance: 'x' }, 'Unknown option "instance" of LockModule.'],
   ])('fails the boot if the factory returns %s', async (_, options, message) => {
     const error = await errorOf(boot({ imports: [LockModule.forRootAsync({ useFactory: () => options as never })] }));
@@ -200,23 +197,7 @@ it('LockService in "providers" fails the boot, with advice to remove the provide
 });
 
 describe('the backend', () => {
-  it('is memory by default, with one warning', async () => {
-    const app = await boot({ imports: [LockModule.forRoot()], providers: [Service] });
-    expect(await app.get(Service).work()).toEqual(['k']);
-    expect(log.warnings).toEqual([expect.stringContaining('do not exclude other processes')]);
-  });
-
-  it('is memory by default in a worker of PM2, too, with a warning that names the cure', async () => {
-    process.env['NODE_APP_INSTANCE'] = '1';
-    try {
-      await boot({ imports: [LockModule.forRoot()] });
-    } finally {
-      delete process.env['NODE_APP_INSTANCE'];
-    }
-    expect(log.warnings).toEqual([expect.stringMatching(/do not exclude the other workers.*sqliteBackend\(/)]);
-  });
-
-  it('is memory without a warning if that is chosen', async () => {
+  it('can be memory, without a warning', async () => {
     await boot({ imports: [LockModule.forRoot({ backend: memoryBackend() })] });
     expect(log.warnings).toEqual([]);
   });

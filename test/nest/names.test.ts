@@ -1,9 +1,9 @@
 import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import { hostname } from 'node:os';
 import { Injectable } from '@nestjs/common';
-import { DistributedLock, Leader, type LockEvent, LockModule, LockService } from 'nestlock';
+import { DistributedLock, Leader, type LockEvent, LockService } from 'nestlock';
 import { until } from '../support/servers/until';
-import { boot } from './support';
+import { boot, lockModule } from './support';
 
 @Injectable()
 class Orders {
@@ -28,7 +28,7 @@ it('the label of a holder contains its method, and events have the key template 
   const note = (message: unknown): void => void names.push((message as LockEvent).name);
   subscribe('nestlock:acquire', note);
   try {
-    const app = await boot({ imports: [LockModule.forRoot()], providers: [Orders] });
+    const app = await boot({ imports: [lockModule()], providers: [Orders] });
     await until('the leader', () => names.length > 0);
     const orders = app.get(Orders);
     const labels = [await orders.pay(7), await orders.refund(7)].map(({ holders }) => holders[0]!.label);

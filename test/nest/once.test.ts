@@ -3,7 +3,7 @@ import { Cron } from '@nestjs/schedule';
 import { DistributedLock, LockConfigError, LockModule, LockService } from 'nestlock';
 import { of } from 'rxjs';
 import { MOVE_WHOLE_KEY } from '../../lib/core/runtime/manual';
-import { boot, gate, log, moduleOf, serve, settle, SpyBackend, thrownBy, until, withBackend } from './support';
+import { boot, errorOf, gate, log, moduleOf, serve, settle, SpyBackend, thrownBy, until, withBackend } from './support';
 
 interface Event {
   readonly id: string;
@@ -93,19 +93,16 @@ test('an override and the method that it calls are one piece of work', async () 
   await expect(service.receive({ id: '7' })).resolves.toBeUndefined();
 });
 
-test('a text without a unit causes one warning, and "mode" can be set to what it is', async () => {
-  const emitWarning = jest.spyOn(process, 'emitWarning').mockReturnValue();
+test('"once" accepts the default values of "mode" and "permits"', async () => {
   @Injectable()
   class Job {
-    @DistributedLock('job', { once: '43200', mode: 'exclusive', permits: undefined })
+    @DistributedLock('job', { once: '12h', mode: 'exclusive', permits: undefined })
     async run(): Promise<string | undefined> {
       return 'done';
     }
   }
   const job = (await boot({ imports: [withBackend().locks], providers: [Job] })).get(Job);
   expect(await job.run()).toBe('done');
-  expect(emitWarning.mock.calls.map(([text]) => text)).toEqual([expect.stringContaining('"once": "43200" is read as')]);
-  emitWarning.mockRestore();
 });
 
 test.each(['handler', 'request'] as const)(
@@ -115,7 +112,7 @@ test.each(['handler', 'request'] as const)(
     class Reports {
       @Get()
       @Cron('0 3 * * *')
-      @DistributedLock('report', { onBusy: 'skip', scope })
+      @DistributedLock('report', { onBusy: 'skip', minHold: 0, scope })
       async send(): Promise<void> {}
     }
     const { app, url } = await serve({ imports: [withBackend().locks], controllers: [Reports] });
@@ -139,7 +136,7 @@ test('a scheduled job that waits when the application shuts down ends without an
     @DistributedLock('report', { waitTimeout: Infinity })
     async always(): Promise<void> {}
 
-    @DistributedLock('report', { once: '12h', waitTimeout: Infinity })
+    @DistributedLock(() => 'report', { once: '12h', waitTimeout: Infinity })
     async webhook(): Promise<void> {}
   }
   const { locks, backend } = withBackend();
@@ -167,6 +164,8 @@ test('"once" is refused where it could not be kept', async () => {
     });
   for (const [key, options] of [
     ['k', { once: '1' }],
+    ['k', { once: '43200' }],
+    ['k', { once: '1M' }],
     ['k', { once: '1d', mode: 'shared' }],
     ['k', { once: '1d', permits: 3 }],
     ['k', { once: '1d', returns: 'observable' }],
@@ -179,7 +178,7 @@ test('"once" is refused where it could not be kept', async () => {
   await expect((await webhook(Webhook)).streams()).rejects.toThrow('cannot be used with "once"');
 });
 
-test('an application whose backend remembers nothing boots, with one warning that names the methods with "once"', async () => {
+test('an application whose backend remembers nothing fails the boot, with an error that names the methods with "once"', async () => {
   @Injectable({ scope: Scope.REQUEST })
   class Jobs {
     @DistributedLock(() => 'nightly', { once: '12h' })
@@ -192,11 +191,13 @@ test('an application whose backend remembers nothing boots, with one warning tha
   const forgetful = LockModule.forRoot({ backend: new SpyBackend() });
   const other = withBackend({ instance: 'other', prefix: 'other:' }).locks;
   const providers = [Webhook, Jobs];
-  const app = await boot({ imports: [forgetful, other, moduleOf({ providers })], providers });
-  expect(log.warnings).toEqual([
-    'Webhook.receive and Webhook.streams and Jobs.nightly cannot run: "once" needs a backend that remembers what was done, and "spy" ' +
-      "does not. Use Redis, MongoDB, SQLite, or a SQL backend with the strategy 'lease' or 'transaction'. " +
-      MOVE_WHOLE_KEY,
-  ]);
-  await expect(app.get(Webhook).receive({ id: '7' })).rejects.toThrow(LockConfigError);
+  const error = await errorOf(boot({ imports: [forgetful, other, moduleOf({ providers })], providers }));
+
+  const mistakes = ['Webhook.receive', 'Webhook.streams', 'Jobs.nightly'].map(
+    (where, i) =>
+      `${i + 1}. The option "once" of ${where} cannot be used with the backend "spy", which cannot record completed work. ` +
+      `Use Redis, MongoDB, SQLite, or a SQL backend with the strategy 'lease' or 'transaction'. ${MOVE_WHOLE_KEY}`,
+  );
+  expect(error).toBeInstanceOf(LockConfigError);
+  expect(error.message.split('\n')).toEqual(['Found 3 mistakes in the lock decorators:', ...mistakes]);
 });

@@ -1,6 +1,7 @@
-import { Injectable, Scope } from '@nestjs/common';
-import { DistributedLock } from 'nestlock';
-import { boot, log, withBackend } from './support';
+import { Injectable, type Provider, Scope } from '@nestjs/common';
+import { Test } from '@nestjs/testing';
+import { DistributedLock, type DistributedLockOptions, LockConfigError } from 'nestlock';
+import { boot, closeLater, errorOf, log, withBackend } from './support';
 
 class Base {
   @DistributedLock('base')
@@ -11,26 +12,32 @@ class Base {
   async free() {}
 }
 
-const overrideWarnings = () => log.warnings.filter((warning) => warning.includes('overrides'));
-
-async function warningsOf(...providers: any[]): Promise<string[]> {
-  await boot({ imports: [withBackend().locks, withBackend({ instance: 'other' }).locks], providers });
-  return overrideWarnings();
+/** Boots an application with two lock modules. Returns the mistakes that fail the boot. */
+async function mistakesOf(...providers: Provider[]): Promise<string[]> {
+  try {
+    await boot({ imports: [withBackend().locks, withBackend({ instance: 'other' }).locks], providers });
+  } catch (error) {
+    if (!(error instanceof LockConfigError)) throw error;
+    return error.message.replace(/^Found .*\n|^\d+\. /gm, '').split('\n');
+  }
+  expect(log.warnings).toEqual([]);
+  return [];
 }
 
 const text = (child: string, base: string) =>
-  `${child}.work overrides the locked ${base}.work but is not locked itself. Decorate it too, or rename it.`;
+  `${child}.work overrides the locked ${base}.work but is not locked itself. ` +
+  'Give it the same lock decorators, with the same keys and options. A call of "super" then joins its locks.';
 
-it('an override without a lock causes one warning', async () => {
+it('an override without a lock fails the boot, and is reported once', async () => {
   class Child extends Base {
     override async work() {
       return 'child';
     }
   }
-  expect(await warningsOf(Child, { provide: 'second', useClass: Child })).toEqual([text('Child', 'Base')]);
+  expect(await mistakesOf(Child, { provide: 'second', useClass: Child })).toEqual([text('Child', 'Base')]);
 });
 
-it('overrides in request-scoped and ready-made providers cause a warning as well', async () => {
+it('overrides in request-scoped and ready-made providers fail the boot as well', async () => {
   @Injectable({ scope: Scope.REQUEST })
   class Scoped extends Base {
     override async work() {
@@ -42,11 +49,11 @@ it('overrides in request-scoped and ready-made providers cause a warning as well
       return 'made';
     }
   }
-  const warnings = await warningsOf(Scoped, { provide: Made, useFactory: () => new Made() });
-  expect(warnings.sort()).toEqual([text('Made', 'Base'), text('Scoped', 'Base')]);
+  const mistakes = await mistakesOf(Scoped, { provide: Made, useFactory: () => new Made() });
+  expect(mistakes.sort()).toEqual([text('Made', 'Base'), text('Scoped', 'Base')]);
 });
 
-it('locked overrides, inherited methods and overrides of unlocked methods cause no warning', async () => {
+it('locked overrides, inherited methods and overrides of unlocked methods are accepted', async () => {
   class Inherits extends Base {
     override async free() {}
   }
@@ -56,10 +63,10 @@ it('locked overrides, inherited methods and overrides of unlocked methods cause 
       return super.work();
     }
   }
-  expect(await warningsOf(Base, Inherits, Locked)).toEqual([]);
+  expect(await mistakesOf(Base, Inherits, Locked)).toEqual([]);
 });
 
-it('the warning names the nearest locked method, once', async () => {
+it('the error names the nearest locked method, once', async () => {
   class Middle extends Base {
     @DistributedLock('middle')
     override async work() {
@@ -71,10 +78,10 @@ it('the warning names the nearest locked method, once', async () => {
       return 'leaf';
     }
   }
-  expect(await warningsOf(Leaf)).toEqual([text('Leaf', 'Middle')]);
+  expect(await mistakesOf(Leaf)).toEqual([text('Leaf', 'Middle')]);
 });
 
-it('an override in a class with locks of two set-ups causes one warning', async () => {
+it('an override in a class with locks of two modules is reported once', async () => {
   class Two extends Base {
     @DistributedLock('other', { instance: 'other' })
     async another() {}
@@ -84,10 +91,10 @@ it('an override in a class with locks of two set-ups causes one warning', async 
       return 'child';
     }
   }
-  expect(await warningsOf(Child)).toEqual([text('Child', 'Base')]);
+  expect(await mistakesOf(Child)).toEqual([text('Child', 'Base')]);
 });
 
-it('a locked override behind another decorator causes no warning', async () => {
+it('a locked override behind another decorator is accepted', async () => {
   const Wrap: MethodDecorator = (_target, _property, descriptor: any) => {
     const inner = descriptor.value as () => unknown;
     descriptor.value = function (this: unknown, ...args: unknown[]) {
@@ -101,5 +108,137 @@ it('a locked override behind another decorator causes no warning', async () => {
       return 'wrapped';
     }
   }
-  expect(await warningsOf(Wrapped)).toEqual([]);
+  expect(await mistakesOf(Wrapped)).toEqual([]);
+});
+
+it('the error names the class that has the override, not the class that inherits it', async () => {
+  class Middle extends Base {
+    override async work() {
+      return 'middle';
+    }
+  }
+  class Leaf extends Middle {}
+  expect(await mistakesOf(Leaf)).toEqual([text('Middle', 'Base')]);
+});
+
+it("a fake that overrides a locked method is accepted in Nest's testing module", async () => {
+  class Fake extends Base {
+    override async work() {
+      return 'fake';
+    }
+  }
+  const builder = Test.createTestingModule({ imports: [withBackend().locks], providers: [Base] });
+  const module = await builder.overrideProvider(Base).useClass(Fake).setLogger(log).compile();
+  closeLater(await module.init());
+
+  expect(await module.get(Base).work()).toBe('fake');
+  expect(log.warnings).toEqual([]);
+});
+
+it('a tracing wrapper around an inherited method is accepted, and its calls are locked', async () => {
+  class Traced extends Base {}
+  const inherited = Traced.prototype.work;
+  function wrapper(this: Base) {
+    return inherited.call(this);
+  }
+  for (const key of Reflect.getMetadataKeys(inherited)) {
+    Reflect.defineMetadata(key, Reflect.getMetadata(key, inherited), wrapper);
+  }
+  Traced.prototype.work = wrapper;
+
+  const { backend, locks } = withBackend();
+  const app = await boot({ imports: [locks], providers: [Traced] });
+  expect(await app.get(Traced).work()).toBe('base');
+  expect(backend.acquired('base')).toHaveLength(1);
+  expect(log.warnings).toEqual([]);
+});
+
+describe('super.method() of a method with "once"', () => {
+  type Key = string | ((id: number) => string);
+
+  /** Boots a base class with `once` on `order:{id}`, and a subclass whose override has the given lock. */
+  async function bootWith(key: Key, options: DistributedLockOptions) {
+    const runs: string[] = [];
+    class Orders {
+      @DistributedLock('order:{id}', { once: '1d' })
+      async ship(id: number): Promise<void> {
+        runs.push(`base ${id}`);
+        if (id < 0) throw new RangeError('unknown order');
+      }
+    }
+    class Express extends Orders {
+      @DistributedLock(key as string, options)
+      override async ship(id: number, baseId = id): Promise<void> {
+        runs.push(`override ${id}`);
+        await super.ship(baseId);
+      }
+    }
+    const imports = [withBackend().locks, withBackend({ instance: 'other' }).locks];
+    const app = await boot({ imports, providers: [Orders, Express] });
+    return { runs, orders: app.get(Orders), express: app.get(Express) };
+  }
+
+  const OVERRIDES: [string, string, DistributedLockOptions][] = [
+    ['"once" with another key', 'express:{id}', { once: '1d' }],
+    ['"once" with the same key in another module', 'order:{id}', { once: '1d', instance: 'other' }],
+    ['the same key without "once"', 'order:{id}', {}],
+    ['another key without "once"', 'express:{id}', {}],
+  ];
+
+  it.each(OVERRIDES)('skips work that is done, if the override has %s', async (_, key, options) => {
+    const { runs, orders, express } = await bootWith(key, options);
+    await orders.ship(7);
+    await express.ship(7);
+    expect(runs).toEqual(['base 7', 'override 7']);
+  });
+
+  it.each(OVERRIDES)('records its work, if the override has %s', async (_, key, options) => {
+    const { runs, orders, express } = await bootWith(key, options);
+    await express.ship(7);
+    await orders.ship(7);
+    expect(runs).toEqual(['override 7', 'base 7']);
+  });
+
+  it.each(OVERRIDES)('does not record a failure, if the override has %s', async (_, key, options) => {
+    const { runs, orders, express } = await bootWith(key, options);
+    expect(await errorOf(express.ship(-1))).toBeInstanceOf(RangeError);
+    expect(await errorOf(orders.ship(-1))).toBeInstanceOf(RangeError);
+    expect(runs).toEqual(['override -1', 'base -1', 'base -1']);
+  });
+
+  it('runs once for concurrent calls of an override without "once"', async () => {
+    const { runs, express } = await bootWith('order:{id}', {});
+    await Promise.all([express.ship(7), express.ship(7)]);
+    expect(runs).toEqual(['override 7', 'base 7', 'override 7']);
+  });
+
+  it('keeps its "once" if the override records the same kind of key for another id', async () => {
+    const { runs, express } = await bootWith((id) => `order:${id}`, { once: '1d' });
+    await express.ship(1, 7);
+    await express.ship(2, 7);
+    expect(runs).toEqual(['override 1', 'base 7', 'override 2']);
+  });
+
+  it('leaves the record to an override with "once" and the same key, which can still fail', async () => {
+    const runs: string[] = [];
+    class Orders {
+      @DistributedLock('order:{id}', { once: '1d' })
+      async ship(id: number): Promise<void> {
+        runs.push(`base ${id}`);
+      }
+    }
+    class Express extends Orders {
+      @DistributedLock('order:{id}', { once: '1d' })
+      override async ship(id: number): Promise<void> {
+        await super.ship(id);
+        if (runs.length === 1) throw new RangeError('the first time');
+      }
+    }
+    const express = (await boot({ imports: [withBackend().locks], providers: [Express] })).get(Express);
+
+    expect(await errorOf(express.ship(7))).toBeInstanceOf(RangeError);
+    await express.ship(7);
+    await express.ship(7);
+    expect(runs).toEqual(['base 7', 'base 7']);
+  });
 });

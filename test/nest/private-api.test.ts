@@ -1,15 +1,16 @@
 // Tests how nestlock reacts if undocumented Nest behaviour changes, by patching the real Nest classes. These tests also fail if Nest
-// changes the metadata keys that it sets on handlers.
-import { Controller, Get, type ModuleMetadata, type NestInterceptor, UseInterceptors } from '@nestjs/common';
-import { APP_INTERCEPTOR, ApplicationConfig } from '@nestjs/core';
+// changes the metadata keys that it sets on handlers and providers, or the name of its testing module.
+import { Controller, Get, Inject, type ModuleMetadata, type NestInterceptor, UseInterceptors } from '@nestjs/common';
+import { APP_INTERCEPTOR, ApplicationConfig, ModulesContainer } from '@nestjs/core';
 import { ExecutionContextHost } from '@nestjs/core/helpers/execution-context-host';
 import { InstanceWrapper } from '@nestjs/core/injector/instance-wrapper';
 import { InterceptorsConsumer } from '@nestjs/core/interceptors/interceptors-consumer';
 import { Query } from '@nestjs/graphql';
 import { MessagePattern } from '@nestjs/microservices';
-import { DistributedLock, LockService } from 'nestlock';
+import { Test } from '@nestjs/testing';
+import { DistributedLock, Leader, LockService } from 'nestlock';
 import { concatMap } from 'rxjs';
-import { boot, errorOf, log, serve, settle, withBackend } from './support';
+import { boot, closeLater, errorOf, log, moduleOf, serve, settle, withBackend } from './support';
 
 afterEach(() => jest.restoreAllMocks());
 
@@ -101,4 +102,35 @@ it.each<[string, MethodDecorator]>([
 ])('a method with %s is recognised as a handler', async (_, handler) => {
   await boot(moduleWith(handler, false));
   expect(log.warnings).toEqual([expect.stringContaining('Handlers.handle do not cover the global interceptors')]);
+});
+
+it("the root module of Nest's testing module is named RootTestModule", async () => {
+  const module = closeLater(await Test.createTestingModule({}).compile());
+  const names = [...module.get(ModulesContainer).values()].map(({ name }) => name);
+  expect(names).toContain('RootTestModule');
+});
+
+class ByParameter {
+  constructor(@Inject('region') readonly region: string) {}
+
+  @Leader('relay')
+  async relay() {}
+}
+
+class ByProperty {
+  @Inject('region') readonly region!: string;
+
+  @Leader('relay')
+  async relay() {}
+}
+
+it.each([
+  ['self:paramtypes', ByParameter],
+  ['self:properties_metadata', ByProperty],
+])('the settings that @Inject records in %s are recognised', async (key, Relay) => {
+  expect(Reflect.getMetadataKeys(Relay)).toContain(key);
+
+  const regions = ['eu', 'us'].map((useValue) => moduleOf({ providers: [Relay, { provide: 'region', useValue }] }));
+  const error = await errorOf(boot({ imports: [withBackend().locks, ...regions] }));
+  expect(error.message).toContain(`Several objects of ${Relay.name} share the key`);
 });

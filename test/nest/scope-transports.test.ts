@@ -2,19 +2,20 @@ import { type ClientWritableStream, credentials, type GrpcObject, loadPackageDef
 import type { ServiceClientConstructor } from '@grpc/grpc-js';
 import { fromJSON } from '@grpc/proto-loader';
 import { ApolloDriver, type ApolloDriverConfig } from '@nestjs/apollo';
-import { Controller, Injectable, type NestInterceptor, Scope, UseInterceptors } from '@nestjs/common';
+import { Controller, Injectable, type NestInterceptor, Scope, type Type, UseInterceptors } from '@nestjs/common';
 import { APP_INTERCEPTOR, NestFactory } from '@nestjs/core';
 import { GraphQLModule, Query, Resolver } from '@nestjs/graphql';
 import { ClientProxyFactory, GrpcStreamMethod, MessagePattern, Transport } from '@nestjs/microservices';
 import { WsAdapter } from '@nestjs/platform-ws';
 import { SubscribeMessage, WebSocketGateway } from '@nestjs/websockets';
-import { DistributedLock, type DistributedLockOptions, LockService } from 'nestlock';
+import { DistributedLock, type DistributedLockOptions, LockConfigError, LockService } from 'nestlock';
 import { once } from 'node:events';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { concatMap, count, firstValueFrom, map, Observable } from 'rxjs';
 import { WebSocket } from 'ws';
 import { freePort } from '../support/servers/ports';
-import { boot, closeLater, contended, log, moduleOf, serve, settle, withBackend } from './support';
+import type { Position } from './support';
+import { arrange, boot, closeLater, contended, errorOf, log, moduleOf, serve, settle, withBackend } from './support';
 
 /** Waits briefly after the handler, then replaces the handler's result with a boolean: whether the lock is still held. */
 @Injectable()
@@ -83,50 +84,89 @@ describe('a gRPC client stream', () => {
   };
   const packageDefinition = fromJSON({ nested: { shop: { nested: types } } }, { defaults: true });
 
-  function controllerWith(options: DistributedLockOptions) {
+  function countOf(lines: Observable<unknown>): Observable<unknown> {
+    return lines.pipe(
+      count(),
+      map((n) => ({ n })),
+    );
+  }
+
+  function controllerWith(position: Position, options: DistributedLockOptions = {}): Type {
+    const [upper, lower] = arrange(position, DistributedLock('k', options), GrpcStreamMethod('Lines'));
     @Controller()
     class Lines {
-      @GrpcStreamMethod('Lines')
-      @DistributedLock('k', options)
+      @upper
+      @lower
       count(lines: Observable<unknown>): Observable<unknown> {
-        return lines.pipe(
-          count(),
-          map((n) => ({ n })),
-        );
+        return countOf(lines);
       }
     }
     return Lines;
   }
 
-  it("loses no message with scope: 'request', even while the lock is busy", async () => {
-    const { backend, locks } = withBackend();
+  /** Streams five messages from a gRPC client while the lock is busy. Returns the response or the error. */
+  async function streamFiveTo(controller: Type): Promise<unknown> {
+    const { backend, locks } = withBackend({ waitTimeout: '5m' });
     const url = `127.0.0.1:${await freePort()}`;
-    const app = await NestFactory.createMicroservice(
-      moduleOf({ imports: [locks], controllers: [controllerWith({ scope: 'request' })] }),
-      { transport: Transport.GRPC, options: { url, package: 'shop', packageDefinition }, logger: log },
-    );
+    const app = await NestFactory.createMicroservice(moduleOf({ imports: [locks], controllers: [controller] }), {
+      transport: Transport.GRPC,
+      options: { url, package: 'shop', packageDefinition },
+      logger: log,
+    });
     await closeLater(app).listen();
-    const Client = (loadPackageDefinition(packageDefinition)['shop'] as GrpcObject)[
-      'Lines'
-    ] as ServiceClientConstructor;
+
+    const shop = loadPackageDefinition(packageDefinition)['shop'] as GrpcObject;
+    const Client = shop['Lines'] as ServiceClientConstructor;
     const client = new Client(url, credentials.createInsecure(), { 'grpc.enable_http_proxy': 0 });
     const release = await backend.holdElsewhere('k');
     const waiting = contended('nestlock:k');
     const answer = new Promise((resolve) => {
-      const call = client['count']!((error: unknown, line: unknown) =>
-        resolve(error ?? line),
-      ) as ClientWritableStream<object>;
+      const onResponse = (error: unknown, line: unknown): void => resolve(error ?? line);
+      const call = client['count']!(onResponse) as ClientWritableStream<object>;
       for (let n = 0; n < 5; n++) call.write({ n });
       call.end();
     });
+
     // Releases the lock 100 ms after the handler starts waiting. By then, the client has usually sent its whole stream.
     await waiting.then(() => sleep(100)).then(release);
-    expect(await answer.finally(() => client.close())).toEqual({ n: 5 });
+    return answer.finally(() => client.close());
+  }
+
+  it.each<[Position, DistributedLockOptions]>([
+    ['below', {}],
+    ['below', { scope: 'method' }],
+    ['first in applyDecorators', {}],
+  ])('fails the boot with the lock decorator %s and the options %p', async (position, options) => {
+    const error = await errorOf(
+      boot({ imports: [withBackend().locks], controllers: [controllerWith(position, options)] }),
+    );
+    expect(error).toBeInstanceOf(LockConfigError);
+    expect(error.message).toBe(
+      'Lines.count would lose the messages that a gRPC client streams before the lock is acquired. ' +
+        'Put @DistributedLock above @GrpcStreamMethod, as the first decorator of the method.',
+    );
+  });
+
+  it.each<[Position, DistributedLockOptions]>([
+    ['above', {}],
+    ['above', { scope: 'method' }],
+    ['above', { scope: 'request' }],
+    ['last in applyDecorators', {}],
+    ['below', { scope: 'request' }],
+  ])('loses no message with the lock decorator %s and the options %p', async (position, options) => {
+    expect(await streamFiveTo(controllerWith(position, options))).toEqual({ n: 5 });
     expect(log.warnings).toEqual([]);
   });
 
-  it('causes a warning at boot with any other scope', async () => {
-    await boot({ imports: [withBackend().locks], controllers: [controllerWith({})] });
-    expect(log.warnings).toEqual([expect.stringMatching(/^Lines.count loses the messages .* scope: 'request'/)]);
+  it('loses no message with the lock decorator below, if the method is async', async () => {
+    @Controller()
+    class Lines {
+      @GrpcStreamMethod('Lines')
+      @DistributedLock('k')
+      async count(lines: Observable<unknown>): Promise<Observable<unknown>> {
+        return countOf(lines);
+      }
+    }
+    expect(await streamFiveTo(Lines)).toEqual({ n: 5 });
   });
 });

@@ -1,9 +1,9 @@
 import type { NestInterceptor } from '@nestjs/common';
 import { applyDecorators, Controller, Get, Injectable, Param, Sse, UseInterceptors } from '@nestjs/common';
 import { APP_INTERCEPTOR } from '@nestjs/core';
-import { DistributedLock, type DistributedLockOptions, LockModule, LockService } from 'nestlock';
-import { type LockBackend, memoryBackend } from 'nestlock';
-import { faultyBackend, TestLockBackend } from 'nestlock/testing';
+import { DistributedLock, type DistributedLockOptions, LockModule, LockReentryError, LockService } from 'nestlock';
+import type { LockBackend } from 'nestlock';
+import { TestLockBackend } from 'nestlock/testing';
 import { AsyncResource } from 'node:async_hooks';
 import { catchError, concatMap, defer, from, lastValueFrom, map, mergeWith, NEVER, Observable } from 'rxjs';
 import { of, raceWith, retry, startWith } from 'rxjs';
@@ -239,33 +239,58 @@ describe.each(PLATFORMS)('on %s', (platform) => {
     expect([(await answer).text, body.mock.calls.length]).toEqual(['ok', 1]);
   });
 
-  it('acquire() in an interceptor gets the lock, which is released early with one warning', async () => {
-    const ask = await route({ around: [after(async () => (await locks.acquire('k')).release())] });
-    expect([(await ask().answer).text, (await ask().answer).text]).toEqual(['ok', 'ok']);
-    expect(log.warnings).toEqual([expect.stringContaining('needs the same key for acquire()')]);
+  const CANNOT_BORROW: [string, DistributedLockOptions, () => Promise<unknown>][] = [
+    ['acquire()', {}, () => locks.acquire('k', { waitTimeout: 0 })],
+    ['tryAcquire()', {}, () => locks.tryAcquire('k')],
+    ['a call with minHold', {}, () => locks.run('k', settle, { minHold: 1 })],
+    ['an exclusive call', { mode: 'shared' }, () => service.work()],
+    ['a call with permits', { mode: 'shared' }, () => locks.run('k', settle, { permits: 3 })],
+  ];
+
+  describe.each(CANNOT_BORROW)('%s cannot borrow a lock with the options %p', (_, options, call) => {
+    it.each([
+      ['an interceptor', 'handler'],
+      ['an interceptor', 'request'],
+      ['a pipe', 'request'],
+    ] as const)('in %s with scope: %p, and the request keeps the lock', async (caller, scope) => {
+      const seen: unknown[] = [];
+      const attempt = async () => seen.push(await errorOf(call()), await isHeld());
+      const parts = caller === 'a pipe' ? { pipe: attempt } : { around: [after(attempt)] };
+      const ask = await route({ options: { ...options, scope }, ...parts });
+
+      expect((await ask().answer).text).toBe('ok');
+      expect(seen).toEqual([expect.any(LockReentryError), true]);
+      expect((seen[0] as Error).message).toContain('this call cannot borrow it');
+      expect([backend.asked('k').length, await isHeld()]).toEqual([1, false]);
+      expect(log.warnings).toEqual([]);
+    });
   });
 
-  it.each([
-    ['minHold', {}, { minHold: 1 }],
-    ['a stronger mode', { mode: 'shared' }, {}],
-  ] as const)('a single attempt with %s in an interceptor waits for a slow early release', async (_, options, call) => {
-    const around = [after(() => locks.run('k', settle, { ...call, waitTimeout: 0 }))];
-    const slow = faultyBackend(memoryBackend(), { release: { delayRequest: 50 } });
-    const ask = await route({ options, around, backend: slow });
-    expect((await ask().answer).text).toBe('ok');
+  it('acquire() in a pipe gets the lock before the handler has asked for it', async () => {
+    const ask = await route({ pipe: async () => (await locks.acquire('k')).release() });
+    expect([(await ask().answer).text, backend.acquired('k').length]).toEqual(['ok', 2]);
   });
 
-  it('a call with permits in an interceptor does not borrow a lock without a limit', async () => {
-    const limited = () => locks.run('k', () => undefined, { permits: 3 });
-    const ask = await route({ options: { mode: 'shared' }, around: [after(limited)] });
-    expect((await ask().answer).text).toBe('ok');
-    expect(backend.acquired('k').map(({ permits }) => permits)).toEqual([Infinity, 3]);
+  it('acquire() in an interceptor gets a lock that the handler has released', async () => {
+    const around = [after(async () => (await locks.acquire('k')).release())];
+    const ask = await route({ around, body: () => locks.current()!.release() });
+    expect([(await ask().answer).text, backend.acquired('k').length]).toEqual(['ok', 2]);
   });
 
-  it('an exclusive call in an interceptor does not borrow a shared lock', async () => {
-    const ask = await route({ options: { mode: 'shared' }, around: [after(() => service.work())] });
+  it('acquire() in a background task of the handler waits for the interceptors', async () => {
+    const committing = gate();
+    let task!: Promise<void>;
+    const body = () => {
+      task = committing.passed.then(async () => (await locks.acquire('k', { waitTimeout: '1m' })).release());
+    };
+    const commit = async () => {
+      committing.open();
+      await settle();
+    };
+    const ask = await route({ around: [after(commit)], body });
+
     expect((await ask().answer).text).toBe('ok');
-    expect(backend.acquired('k').map(({ mode }) => mode)).toEqual(['shared', 'exclusive']);
+    await expect(task).resolves.toBeUndefined();
   });
 
   it('a call in an interceptor borrows one key and acquires another', async () => {

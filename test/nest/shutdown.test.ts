@@ -90,7 +90,7 @@ it('a shutdown waits for the sections of jobs before it closes the backend', asy
   @Injectable()
   class Jobs {
     @Cron('* * * * * *')
-    @DistributedLock({ key: 'job', onBusy: 'skip' })
+    @DistributedLock({ key: 'job', onBusy: 'skip', minHold: 0 })
     async job() {
       entered.open();
       await finish.passed;

@@ -1,7 +1,9 @@
 // Never run: types.test.ts has the compiler check that exactly the lines below an @ts-expect-error are errors.
 import { applyDecorators } from '@nestjs/common';
 import { Cron } from '@nestjs/schedule';
-import { DistributedLock, type DistributedLockOptions, type Lock, type LockService, OncePerTick } from 'nestlock';
+import type { DistributedLockOptions, Lock, LockOptionsFactory, LockService } from 'nestlock';
+import { DistributedLock, LockModule, memoryBackend, OncePerTick } from 'nestlock';
+import { LockTestingModule } from 'nestlock/testing';
 import type { Observable } from 'rxjs';
 
 interface Order {
@@ -386,4 +388,30 @@ export async function handles(locks: LockService) {
   // @ts-expect-error only run() supports re-entry
   await locks.acquire('k', { reentrant: true });
   return { result, maybe };
+}
+
+const backend = memoryBackend();
+
+export const modules = [
+  LockModule.forRoot({ backend }),
+  LockModule.forRootAsync({ useFactory: () => ({ backend }) }),
+  LockModule.forRootAsync({ useFactory: async () => ({ backend }) }),
+  LockTestingModule.forRoot(),
+  // @ts-expect-error the options are required
+  LockModule.forRoot(),
+  // @ts-expect-error a backend is required
+  LockModule.forRoot({ ttl: '5s' }),
+  // @ts-expect-error the backend cannot be undefined
+  LockModule.forRoot({ backend: inProduction ? backend : undefined }),
+  // @ts-expect-error a factory must return a backend
+  LockModule.forRootAsync({ useFactory: () => ({ ttl: '5s' }) }),
+  // @ts-expect-error an async factory must return a backend
+  LockModule.forRootAsync({ useFactory: async () => ({ ttl: '5s' }) }),
+];
+
+export class FactoryWithoutBackend implements LockOptionsFactory {
+  // @ts-expect-error a factory class must return a backend
+  createLockOptions() {
+    return { ttl: '5s' };
+  }
 }
