@@ -70,11 +70,6 @@ describe('run', () => {
     expect(ended.map(({ stdout }) => stdout)).toEqual(['a\n', 'b\n']);
   });
 
-  test('says how a time without a unit is read', async () => {
-    const { code, stderr } = await command('run', 'unit', '--wait', '60', '--', 'true');
-    expect([code, stderr]).toEqual([0, expect.stringMatching(/^nestlock: "--wait": "60" is read as "60ms"/)]);
-  });
-
   test('with --once, does not repeat what has succeeded until it is forgotten, and repeats what has failed', async () => {
     const once = (script: string): Promise<CliResult> => command('run', 'release-7', '--once', '1h', ...node(script));
     await expect(once('process.exit(1)')).resolves.toMatchObject({ code: 1 });
@@ -165,8 +160,8 @@ describe('run', () => {
       [['run', '--', 'true'], 'Expected a key', 2],
       [['dance'], 'Expected run, list, free or forget, got "dance"', 2],
       [['run', 'k', '--wiat', '1s', '--', 'true'], 'Unknown option --wiat', 2],
-      [['free', 'k', '--wait', '1m'], '--wait has no effect with free, only with run', 0],
-      [['run', 'k', '--wait', '10', '--', 'true'], '"--wait"', 2],
+      [['free', 'k', '--wait', '1m'], 'Expected --wait only with run, got it with free', 2],
+      [['run', 'k', '--wait', '60', '--', 'true'], 'Write "60ms" for milliseconds, or "60s" for seconds', 2],
       [['run', 'k', 'ls', '-la'], 'Expected "--" before the command: nestlock run k -- ls', 2],
       [['run', 'a', 'b', '--', 'true'], 'Expected one key before "--", got "a" and "b"', 2],
       [['run', 'k', '--', ''], 'got an empty string', 2],

@@ -1,9 +1,16 @@
-import { relative } from 'node:path';
-import { newFile, serviceOn } from '../backends/sqlite/support';
+import { mkdirSync, readdirSync, symlinkSync, writeFileSync } from 'node:fs';
+import { dirname, join, relative } from 'node:path';
+import { EXT4, newFile, OVERLAY, serviceOn } from '../backends/sqlite/support';
 import { Command, type CliResult, ROOT } from './command';
 
-const cli = (url: string, ...args: string[]): Promise<CliResult> =>
-  new Command(args, { NESTLOCK_URL: url, NODE_ENV: 'production' }).ended;
+/** Runs the CLI in production, as if all files were on a file system of this type. */
+function cliOn(fileSystem: number, url: string, ...args: string[]): Promise<CliResult> {
+  const NODE_OPTIONS = '--require ./scripts/typescript.cjs --require ./test/cli/file-system.fixture.ts';
+  const env = { NESTLOCK_URL: url, NODE_ENV: 'production', NODE_OPTIONS, SIMULATED_FILE_SYSTEM: String(fileSystem) };
+  return new Command(args, env).ended;
+}
+
+const cli = (url: string, ...args: string[]): Promise<CliResult> => cliOn(EXT4, url, ...args);
 
 const linesOf = (text: string): string[] => text.split('\n').slice(0, -1);
 
@@ -19,6 +26,25 @@ describe('a new SQLite file', () => {
     const run = (): Promise<CliResult> => cli(`sqlite:${relative(ROOT, file)}`, 'run', 'k', '--quiet', '--', 'true');
     expect(linesOf((await run()).stderr)).toEqual([expect.stringContaining(`nestlock: The lock file ${file} `)]);
     expect(await run()).toEqual({ code: 0, stdout: '', stderr: '' });
+  });
+
+  test.each([
+    ['in a release directory', EXT4, 'releases/1', 'belongs to one release'],
+    ['in a production container', OVERLAY, 'data', 'is private to this container'],
+  ])('is refused %s, but an existing file is accepted', async (_, fileSystem, folder, problem) => {
+    const root = dirname(newFile());
+    const file = join(root, folder, 'locks.db');
+    mkdirSync(dirname(file), { recursive: true });
+    symlinkSync('releases/1', join(root, 'current'));
+    const run = (): Promise<CliResult> => cliOn(fileSystem, file, 'run', 'k', '--quiet', '--', 'echo', 'ran');
+
+    const refused = await run();
+    expect(refused).toEqual({ code: 2, stdout: '', stderr: expect.stringContaining(`${file} ${problem}`) });
+    expect(refused.stderr).toContain('If the location is intended, create an empty file there.');
+    expect(readdirSync(dirname(file))).toEqual([]);
+
+    writeFileSync(file, '');
+    expect(await run()).toEqual({ code: 0, stdout: 'ran\n', stderr: '' });
   });
 });
 

@@ -67,6 +67,11 @@ test.each<[string[], string]>([
   [['run', 'k', '--skip', '5s', '--', 'true'], 'Expected no value after --skip, got "5s".'],
   [['run', '--once', 'report', '--', 'true'], 'Expected --once 1h or the like, got "report".'],
   [['run', 'k', '--wait', '-1', '--', 'true'], 'Expected --wait 10m or the like, got "-1".'],
+  [['run', 'k', '--ttl', '300', '--', 'true'], 'Write "300ms" for milliseconds, or "300s" for seconds.'],
+  [['run', 'k', '--once', '1M', '--', 'true'], 'Write "1m" for minutes, or "30d" for months.'],
+  [['list', '--wait', '5s'], 'Expected --wait only with run, got it with list. Remove the option.'],
+  [['free', 'k', '--shared'], 'Expected --shared only with run, got it with free.'],
+  [['forget', 'k', '--once', '1h'], 'Expected --once only with run, got it with forget.'],
   [['run', 'k', '--permits', '--', 'true'], 'Expected --permits 3 or the like, got no value.'],
   [
     ['run', 'k', '--skip=true', '--', 'true'],
@@ -87,7 +92,8 @@ test.each<[string[], string]>([
 
 test.each([
   [['run', 'k', '--', '--', 'true'], { command: { words: ['true'] } }],
-  [['list', '--wait', '5s'], { name: 'list' }],
+  [['run', 'k', '--wait', '0', '--', 'true'], { wait: 0 }],
+  [['list', '--json', '--prefix', 'shop:'], { name: 'list', json: true, prefix: 'shop:' }],
 ])('%j is understood', (args, order) => {
   expect(readArguments(args, { NESTLOCK_URL: 'zk1:2181' })).toMatchObject(order);
 });

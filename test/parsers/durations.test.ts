@@ -1,9 +1,7 @@
 import { LockConfigError } from '../../lib/core/errors';
 import { duration } from '../../lib/core/input/duration';
 import { fc } from '../support/properties';
-import { hideWarnings, rejectionOf, textOf } from './support';
-
-hideWarnings();
+import { rejectionOf, textOf } from './support';
 
 const UNITS = Object.entries({ ms: 1, s: 1_000, seconds: 1_000, m: 60_000, min: 60_000, h: 3_600_000, H: 3_600_000 });
 const spaces = fc.constantFrom('', ' ', '\t', '\u00a0');
@@ -28,6 +26,22 @@ it('a duration whose last part has no unit is rejected', () => {
   fc.assert(
     fc.property(part, spaces, fc.nat(), ({ text }, space, number) => {
       expect(() => duration(0)('ttl', `${text}${space}${number}`)).toThrow(LockConfigError);
+    }),
+  );
+});
+
+it('a number without a unit, or with "M", is rejected with two readings that are both accepted', () => {
+  const check = duration(0, Number.MAX_SAFE_INTEGER);
+  const numbers = fc.integer({ min: 1, max: 400_000 }).map((quarters) => quarters / 4);
+  const units = fc.constantFrom(['', 1, 1_000] as const, ['M', 60_000, 30 * 86_400_000] as const);
+  const quotes = fc.constantFrom('', '"', "'", '\n');
+  fc.assert(
+    fc.property(numbers, spaces, units, quotes, (number, space, [unit, ...factors], quote) => {
+      const error = rejectionOf(() => check('ttl', `${quote}${number}${space}${unit}${quote}`));
+      expect(error).toBeInstanceOf(LockConfigError);
+
+      const readings = error!.message.match(/(?<=")[^"]+(?=" for )/g)!;
+      expect(readings.map((text) => check('ttl', text))).toEqual(factors.map((factor) => number * factor));
     }),
   );
 });

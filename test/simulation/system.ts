@@ -24,7 +24,8 @@ export class Instance extends Process {
 
   /** Starts `handle` as a request handler. Returns the locks that the request keeps, and the result of `handle`. */
   handleRequest<T>(handle: () => Promise<T>): [RetainedLocks, Promise<T>] {
-    const retained = new (this.copy.get('core/sections/retained-locks', 'RetainedLocks'))(() => undefined);
+    const onEarlyRelease = (): void => undefined; // only the previous release takes this argument
+    const retained = new (this.copy.get('core/sections/retained-locks', 'RetainedLocks'))(onEarlyRelease);
     return [retained, this.copy.get('core/sections/sections', 'runWithRetained')(retained, handle)];
   }
 }

@@ -70,6 +70,17 @@ const UNIT_TEST_TIMEOUT = 125_000;
 /** How long the watchdog waits beyond the timeout, in ms, so that Jest reports the timeout itself if it can. */
 const WATCHDOG_DELAY = 10_000;
 
+/**
+ * Hides the process warnings of a `LockService` without `warn`, because many tests lose locks on purpose. A spy on `process.emitWarning`
+ * still receives them.
+ */
+function hideServiceWarnings(sandbox: NodeJS.Process): void {
+  sandbox.emitWarning = (...args: unknown[]): void => {
+    const options = args[1] as NodeJS.EmitWarningOptions | undefined;
+    if (options?.code !== 'NESTLOCK_SERVICE') Reflect.apply(process.emitWarning, process, args);
+  };
+}
+
 export default class extends TestEnvironment {
   /** The path of the test file, relative to the repository. */
   readonly #file: string;
@@ -98,6 +109,7 @@ export default class extends TestEnvironment {
   override async setup(): Promise<void> {
     await super.setup();
     runInContext(`const { ${CONSTANT} } = globalThis;`, this.getVmContext()!);
+    hideServiceWarnings(this.global.process);
   }
 
   override async teardown(): Promise<void> {

@@ -3,13 +3,9 @@ import { LockConfigError } from '../../lib/core/errors';
 
 const read = (value: unknown): number => duration(0, Infinity)('time', value);
 
-let emitWarning: jest.SpiedFunction<typeof process.emitWarning>;
-beforeEach(() => (emitWarning = jest.spyOn(process, 'emitWarning').mockReturnValue()));
-afterEach(() => emitWarning.mockRestore());
-
 test.each<[unknown, number]>([
   [1500, 1_500],
-  ['1500', 1_500],
+  ['1500ms', 1_500],
   ['0', 0],
   ['30s', 30_000],
   [' 30 s\n', 30_000],
@@ -17,6 +13,7 @@ test.each<[unknown, number]>([
   ["'5m'", 300_000],
   ['1m30s', 90_000],
   ['1h 30m', 5_400_000],
+  ['1h 30M', 5_400_000],
   ['1 hour 30 minutes', 5_400_000],
   ['30\u00A0s', 30_000],
   ['Infinity', Infinity],
@@ -38,33 +35,20 @@ test('where no limit is possible, the error says how to write it', () => {
   expect(() => duration(1)('time', 'never')).toThrow(/, got "never"\.$/);
 });
 
-test.each(['2', '10', '29', ' 5 '])('the text %p needs a unit, since its author means seconds', (text) => {
-  expect(() => read(text)).toThrow(/with a unit, such as "30s"/);
-});
-
 test('a number is always in ms', () => {
   expect(read(2)).toBe(2);
 });
 
 test.each([
-  ['60', '"60" is read as "60ms". Write that, or "60s".'],
-  ['86400', '"86400" is read as "86.4s". Write that, or "86400s".'],
-  ['30000', '"30000" is read as "30s". Write that, or "30000s".'],
-  ['"45"', String.raw`"\"45\"" is read as "45ms". Write that, or "45s".`],
-  ['3600000', '"3600000" is read as "1h". Write that.'], // "3600000s" would exceed the maximum
-  ['1M', '"1M" is read as "1m". Write that, or "30d".'],
-])('the text %p causes a warning, once for each option', (text, message) => {
-  const check = duration(0, 40 * 86_400_000);
-  for (const name of ['ttl', 'ttl', 'wait', 'ttl']) check(name, text);
-  const options = { type: 'NestlockWarning', code: 'NESTLOCK_UNIT' };
-  expect(emitWarning.mock.calls).toEqual([
-    [`"ttl": ${message}`, options],
-    [`"wait": ${message}`, options],
-  ]);
-});
-
-test('numbers, texts with a unit, 0, and what is refused cause no warning', () => {
-  for (const value of [60, 86_400, '61ms', '5m', '1h 30M', '0', 'Infinity']) duration(0, Infinity)('another', value);
-  for (const value of ['10', '999']) expect(() => duration(1_000)('another', value)).toThrow(LockConfigError);
-  expect(emitWarning).not.toHaveBeenCalled();
+  ['300', '"300ms" for milliseconds, or "300s" for seconds'],
+  ['86400000', '"86400000ms" for milliseconds, or "86400000s" for seconds'],
+  ['0.5', '"0.5ms" for milliseconds, or "0.5s" for seconds'],
+  [' 5 ', '"5ms" for milliseconds, or "5s" for seconds'],
+  ['"45"', '"45ms" for milliseconds, or "45s" for seconds'],
+  ['1M', '"1m" for minutes, or "30d" for months'],
+  ['3 M', '"3m" for minutes, or "90d" for months'],
+])('the string %p is refused every time, with both readings', (text, readings) => {
+  const message = `Expected "time" to have an unambiguous unit, got ${JSON.stringify(text)}. Write ${readings}.`;
+  expect(() => read(text)).toThrow(LockConfigError);
+  expect(() => read(text)).toThrow(message);
 });

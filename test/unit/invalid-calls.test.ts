@@ -1,57 +1,70 @@
 import { of } from 'rxjs';
+import { mongoBackend } from '../../lib/backends/mongodb';
 import { redisBackend } from '../../lib/backends/redis';
 import { mysqlBackend, mysqlTable } from '../../lib/backends/sql/mysql';
 import { postgresBackend, postgresTable } from '../../lib/backends/sql/postgres';
 import { sqliteBackend } from '../../lib/backends/sqlite';
 import { zookeeperBackend } from '../../lib/backends/zookeeper';
-import type { LockService } from '../../lib/core/lock-service';
-import { InjectLockService, LockModule, memoryBackend } from '../../lib';
-import { attachLocks, faultyBackend, LockTestingModule } from '../../lib/testing';
+import { LockConfigError, LockModule, LockService, memoryBackend } from '../../lib';
 import { withMemory } from './support';
 
 let emitWarning: jest.SpiedFunction<typeof process.emitWarning>;
 beforeEach(() => (emitWarning = jest.spyOn(process, 'emitWarning').mockReturnValue()));
 afterEach(() => emitWarning.mockRestore());
 
-const ARGUMENT = { type: 'NestlockWarning', code: 'NESTLOCK_ARGUMENT' };
-
+// A backend connects on its first use, so these tests reach no server and create no file.
 test.each<[(target: any, more?: object) => unknown, string, string]>([
   [redisBackend, 'url', 'redis://localhost'],
   [postgresBackend, 'url', 'postgres://localhost'],
   [mysqlBackend, 'url', 'mysql://localhost'],
+  [mongoBackend, 'url', 'mongodb://localhost/app'],
   [sqliteBackend, 'file', 'locks.db'],
   [zookeeperBackend, 'connect', 'localhost'],
-])('%p warns of options in a second argument, and says where they belong', (create, option, target) => {
-  create({ [option]: target, commandTimeout: '5s' });
-  [target].map(create as (target: string) => unknown);
-  expect(emitWarning).not.toHaveBeenCalled();
-  create(target, { commandTimeout: '5s' });
+])('%p rejects options in a second argument, and says where they belong', (create, option, target) => {
+  expect(() => create({ [option]: target, commandTimeout: '5s' })).not.toThrow();
+  expect(() => [target].map(create as (target: string) => unknown)).not.toThrow();
+
   const { name } = create;
-  const message = `${name}() has one argument, and ignores any further arguments. Write ${name}({ ${option}, … }).`;
-  expect(emitWarning.mock.calls).toEqual([[message, ARGUMENT]]);
+  const withSecond = () => create(target, { commandTimeout: '5s' });
+  expect(withSecond).toThrow(LockConfigError);
+  expect(withSecond).toThrow(`Expected ${name}() to have one argument, got 2. Write ${name}({ ${option}, … }).`);
+  expect(withSecond).toThrow('applying them can move the locks');
 });
 
-test.each<[(...args: any[]) => unknown, unknown[]]>([
-  [memoryBackend, [{}]],
-  [faultyBackend, [memoryBackend(), {}]],
-  [postgresTable, ['app.locks']],
-  [mysqlTable, ['app.locks']],
-  [attachLocks, [{}, { run: jest.fn() }, 'ledger']],
-  [InjectLockService, ['ledger']],
-  [LockModule.forRoot, [{}]],
-  [LockTestingModule.forRoot, [{}]],
-])('%p warns of an argument too many', (call, args) => {
-  call.apply(LockModule, args);
-  expect(emitWarning).not.toHaveBeenCalled();
-  call.apply(LockModule, [...args, { ttl: '5s' }]);
-  expect(emitWarning).toHaveBeenCalledWith(expect.stringContaining('and ignores any further arguments.'), ARGUMENT);
+test.each<[string, (...args: any[]) => unknown, unknown]>([
+  ['postgresTable()', postgresTable, 'app.locks'],
+  ['mysqlTable()', mysqlTable, 'app.locks'],
+  ['new LockService()', (...args) => Reflect.construct(LockService, args), { backend: memoryBackend() }],
+  ['LockModule.forRoot()', LockModule.forRoot.bind(LockModule), { backend: memoryBackend() }],
+  ['LockModule.forRootAsync()', LockModule.forRootAsync.bind(LockModule), { useFactory: jest.fn() }],
+])('%s rejects a second argument, unless it is undefined', (name, call, first) => {
+  expect(() => call(first, undefined)).not.toThrow();
+  expect(() => call(first, { prefix: 'shop:' })).toThrow(`Expected ${name} to have one argument, got 2.`);
 });
 
-test('nothing is too much that map() or a wrapper passes on', async () => {
+test.each(['acquire', 'tryAcquire', 'resume'] as const)(
+  '%s rejects a function as its third argument, because nothing would release the lock',
+  async (name) => {
+    const { locks } = withMemory();
+    const subject = name === 'resume' ? await locks.detach(await locks.acquire('k')) : 'k';
+    const before = await locks.inspect('k');
+
+    const call = Reflect.apply(locks[name], locks, [subject, {}, () => 1]);
+    await expect(call).rejects.toThrow(
+      `Expected ${name}() to have at most two arguments, got 3. To run a function under the lock, use run().`,
+    );
+    await expect(locks.inspect('k')).resolves.toEqual(before);
+  },
+);
+
+test.each(['free', 'forget'] as const)('%s rejects a condition, but accepts the arguments of map()', async (name) => {
   const { locks } = withMemory();
-  await locks.run('k', () => 1, {}, ...([undefined] as unknown as []));
-  await Promise.all(['a', 'b'].map(locks.inspect, locks));
-  expect(emitWarning).not.toHaveBeenCalled();
+  await locks.once('k', () => 1, { remember: '1d' });
+  await locks.acquire('k');
+
+  const call = Reflect.apply(locks[name], locks, ['k', { label: 'web-1' }]);
+  await expect(call).rejects.toThrow(`Expected ${name}() to have one argument, got 2.`);
+  await expect(Promise.all(['other', 'k'].map(locks[name], locks))).resolves.toEqual([false, true]);
 });
 
 test.each<[string, () => unknown]>([
@@ -67,28 +80,4 @@ test.each<[string, () => unknown]>([
     type: 'NestlockWarning',
     code: 'NESTLOCK_RESULT',
   });
-});
-
-type Method = (this: LockService, ...args: unknown[]) => Promise<unknown>;
-
-test.each<[keyof LockService, unknown[]]>([
-  ['run', ['k', () => 1, {}]],
-  ['tryRun', ['k', () => 1, {}]],
-  ['once', ['k', () => 1, { remember: '1d' }]],
-  ['acquire', ['k', {}]],
-  ['tryAcquire', ['k', {}]],
-  ['inspect', ['k']],
-  ['free', ['k']],
-  ['forget', ['k']],
-  ['current', ['k']],
-])('%s warns of an argument too many, a few times', async (name, args) => {
-  const call = async (...more: unknown[]): Promise<void> => {
-    const { locks } = withMemory();
-    await (locks[name] as unknown as Method).call(locks, ...args, ...more);
-  };
-  await call();
-  expect(emitWarning).not.toHaveBeenCalled();
-  for (let i = 0; i < 9; i++) await call('another');
-  expect(emitWarning).toHaveBeenCalledTimes(5);
-  expect(emitWarning).toHaveBeenCalledWith(expect.stringContaining(`${name}() has `), ARGUMENT);
 });

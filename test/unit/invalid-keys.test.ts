@@ -1,10 +1,6 @@
 import { LockKeyError } from '../../lib/core/errors';
 import { withMemory } from './support';
 
-let emitWarning: jest.SpiedFunction<typeof process.emitWarning>;
-beforeEach(() => (emitWarning = jest.spyOn(process, 'emitWarning').mockReturnValue()));
-afterEach(() => emitWarning.mockRestore());
-
 /** Keys that result from interpolating a missing or non-string value, or from an unresolved placeholder. */
 const MISTAKES = [
   ...[
@@ -65,36 +61,16 @@ test.each([
     'page:/',
     'hash:$2b$10$Ab',
   ],
+  ...['basket:7\n', ' basket', 'basket:', 'basket:$ID'],
 ])('%p is a key like any other', async (key) => {
-  await expect(withMemory().locks.run(key, () => 1)).resolves.toBe(1);
-  expect(emitWarning).not.toHaveBeenCalled();
-});
-
-test.each([
-  ['basket:7\n', 'has leading or trailing whitespace'],
-  [' basket', 'has leading or trailing whitespace'],
-  ['basket:', 'seems to be missing a value'],
-  ['basket:$ID', 'seems to be missing a value'],
-])('%j is used as it is, with a warning', async (key, problem) => {
   await expect(withMemory().locks.run(key, (lock) => lock.keys)).resolves.toEqual([key]);
-  const message = `The lock key ${JSON.stringify(key)} ${problem}. It is used unchanged.`;
-  expect(emitWarning.mock.calls).toEqual([[message, { type: 'NestlockWarning', code: 'NESTLOCK_KEY' }]]);
 });
 
-test('who asks for a lock that nobody can have is told so', async () => {
+test('inspect, free and forget accept a key that no call can lock', async () => {
   const { locks } = withMemory();
-  await locks.inspect('basket:undefined');
-  await locks.free('basket:undefined');
-  await locks.forget('basket:undefined');
-  expect(emitWarning).toHaveBeenCalledTimes(3);
-  await locks.inspect('nestlock:basket'); // the prefixed key, as it appears in the store and in events
-  expect(emitWarning).toHaveBeenLastCalledWith(expect.stringContaining('begins with the "prefix"'), expect.anything());
-});
-
-test('names that end with a space cause a few warnings, and leave room for others', async () => {
-  const { locks } = withMemory();
-  for (let i = 0; i < 200; i++) await locks.run(`customer:Bob ${i} `, () => 1);
-  expect(emitWarning.mock.calls.length).toBeLessThanOrEqual(5);
+  await expect(locks.inspect('basket:undefined')).resolves.toEqual({ holders: [], waiters: 0 });
+  await expect(locks.free('basket:undefined')).resolves.toBe(false);
+  await expect(locks.forget('basket:undefined')).resolves.toBe(false);
 });
 
 test('a prefix has no user input, so a missing value in a phrase is rejected', () => {

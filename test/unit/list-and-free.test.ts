@@ -18,14 +18,11 @@ test('list finds locks by the beginning of their keys, as callers write them, an
   for await (const { key, ...state } of locks.list()) expect(state).toEqual(await locks.inspect(key));
 });
 
-test('list takes a "*" literally, and says so once if it finds nothing', async () => {
-  const { locks, warnings } = withMemory();
+test('list takes a "*" literally', async () => {
+  const { locks } = withMemory();
   await Promise.all(['shop:1', 'star*'].map((key) => locks.acquire(key)));
   await expect(keysOf(locks, 'star*')).resolves.toEqual(['star*']);
-  await expect(keysOf(locks, 'nothing')).resolves.toEqual([]);
-  expect(warnings).toEqual([]);
-  for (const startsWith of ['shop:*', 'shop:*']) await expect(keysOf(locks, startsWith)).resolves.toEqual([]);
-  expect(warnings).toEqual(['No lock begins with "shop:*". The "*" is taken literally: leave it out.']);
+  await expect(keysOf(locks, 'shop:*')).resolves.toEqual([]);
 });
 
 test('free ends a lock: its holder is told, the next waiter wakes, and its token is greater', async () => {

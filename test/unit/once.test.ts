@@ -1,3 +1,4 @@
+import { NestFactory } from '@nestjs/core';
 import { memoryBackend } from '../../lib/backends/memory/memory.backend';
 import {
   LockConfigError,
@@ -8,6 +9,8 @@ import {
 } from '../../lib/core/errors';
 import type { Lock } from '../../lib/core/lock';
 import { LockService } from '../../lib/core/lock-service';
+import { OncePerTick } from '../../lib/nest/decorators/once-per-tick.decorator';
+import { LockModule } from '../../lib/nest/lock.module';
 import { type BackendFaults, FakeClock, faultyBackend, TestLockBackend } from '../../lib/testing';
 import { gate, track, TTL, withMemory, withScript } from './support';
 
@@ -121,24 +124,25 @@ describe('once', () => {
     await expect(once(() => 'all of it')).resolves.toEqual({ ran: true, result: 'all of it' });
   });
 
-  test('warns, once for each service, of work that releases its lock itself, since that cannot be remembered', async () => {
-    const { backend } = withMemory();
-    const warn = jest.fn();
-    const locks = new LockService({ backend, warn });
-    const once = (key: string, work: (lock: Lock) => unknown) => locks.once(key, work, { remember: '1d' });
-    await once('kept', () => 'done');
-    expect(warn).not.toHaveBeenCalled();
-    for (const key of ['job', 'job', 'other'])
-      await expect(once(key, (lock) => lock.release())).resolves.toMatchObject({ ran: true });
-    expect(warn.mock.calls).toEqual([
-      [
-        'The work of once() for "job" has released its lock itself, so it is not remembered, and the next call repeats it. ' +
-          'Leave the release to once().',
-      ],
-    ]);
-    const another = new LockService({ backend, warn });
-    await another.once('job', (lock) => lock.release(), { remember: '1d' });
-    expect(warn).toHaveBeenCalledTimes(2);
+  test('keeps the lock after a release() in the work, until the success is recorded', async () => {
+    const { clock, locks } = withMemory();
+    const end = gate();
+    const work = jest.fn((lock: Lock) => lock.release().then(() => end.opened));
+    const calls = [1, 2].map(() => track(locks.once('job', work, { remember: '1d' })));
+    await clock.advance(100);
+    expect(work).toHaveBeenCalledTimes(1);
+
+    end.open();
+    await clock.advance(0);
+    expect(calls.map(({ value }) => value)).toEqual([{ ran: true, result: undefined }, { ran: false }]);
+    await expect(locks.inspect('job')).resolves.toMatchObject({ holders: [] });
+  });
+
+  test('releases the lock, and records nothing, if the work fails after its release()', async () => {
+    const { locks } = withMemory();
+    const failing = (lock: Lock) => lock.release().then(() => Promise.reject(new Error('no paper')));
+    await expect(locks.once('job', failing, { remember: '1d' })).rejects.toThrow('no paper');
+    await expect(locks.once('job', () => 1, { remember: '1d', waitTimeout: 0 })).resolves.toMatchObject({ ran: true });
   });
 
   test('does not begin work whose lock was lost meanwhile', async () => {
@@ -224,6 +228,7 @@ describe('once', () => {
     ['a time instead of options', ['1d'], /like \{ remember: '1d' \}, got "1d"/],
     ['a time of zero', [{ remember: 0 }], /"remember"/],
     ['a time without a unit', [{ remember: '1' }], /"remember".*unit/],
+    ['minutes that may mean months', [{ remember: '1M' }], /"1m" for minutes, or "30d" for months/],
     ['shared locks', [{ remember: '1d', mode: 'shared' }], /Unknown option "mode" of once\(\)/],
     ['a typo', [{ rememer: '1d' }], /Did you mean "remember"/],
   ])('refuses %s', async (_, [options], message) => {
@@ -243,6 +248,26 @@ describe('once', () => {
     await expect(other.once('k', () => 1, { remember: '1d' })).rejects.toThrow('cannot record completed work');
     await expect(other.run('k', () => 'as before')).resolves.toBe('as before');
   });
+});
+
+test.each([false, true])('a job keeps its lock after release(), and runs once; takeover: %p', async (takeover) => {
+  const heldAfterRelease: boolean[] = [];
+  class Reports {
+    @OncePerTick('report', { period: '1h', takeover })
+    async send(): Promise<void> {
+      const lock = app.get(LockService).current()!;
+      await lock.release();
+      heldAfterRelease.push(lock.held);
+    }
+  }
+
+  const imports = [LockModule.forRoot({ backend: memoryBackend({ clock: new FakeClock() }) })];
+  const root = { module: class AppModule {}, imports, providers: [Reports] };
+  const app = await NestFactory.createApplicationContext(root, { logger: false, abortOnError: false });
+  await app.get(Reports).send();
+  await app.get(Reports).send();
+  await app.close();
+  expect(heldAfterRelease).toEqual([true]);
 });
 
 test('acquireWithin says whether the work of the transaction was done before', async () => {

@@ -90,6 +90,7 @@ describe('options of a call', () => {
     duration('minHold', Infinity, 'at most 24 days'),
     duration('maxHold', 0, 'at least 1 ms'),
     duration('maxHold', MONTH + 1, `at most 24 days or Infinity`),
+    ['waitTimeout', '300', /Expected "waitTimeout" to have an unambiguous unit, got "300"/],
     ['mode', 'exclusiv', /Expected "mode" to be "exclusive" or "shared", got "exclusiv"/],
     ['mode', null, /Expected "mode"/],
     ['permits', 0, /Expected "permits" to be an integer from 1 to 1000000, got 0/],
@@ -263,6 +264,8 @@ describe('options of the service', () => {
     ['maxLocalHandoffs', Infinity, /Expected "maxLocalHandoffs"/],
     ['busyStatus', 200, /Expected "busyStatus" to be an integer from 400 to 599, got 200/],
     ['busyStatus', '423', /Expected "busyStatus"/],
+    ['ttl', '300', /Expected "ttl" to have an unambiguous unit, got "300"/],
+    ['warn', null, /Expected "warn" to be a function, got null/],
     ['waitTimout', 5, /Unknown option "waitTimout" of LockService\. Did you mean "waitTimeout"\?/],
   ];
 
@@ -292,13 +295,20 @@ describe('options of the service', () => {
     expect(build({ ttl: undefined, waitTimeout: undefined, prefix: undefined })).not.toThrow();
   });
 
+  test.each([{}, { backend: undefined }])('%p is refused, with a store and memoryBackend() as choices', (options) => {
+    const create = () => new LockService(options as never);
+    expect(create).toThrow(LockConfigError);
+    expect(create).toThrow(
+      /^Expected "backend" to be a LockBackend, got undefined\..*redisBackend\(.*memoryBackend\(\)/,
+    );
+  });
+
   test.each([
-    [undefined, 'memoryBackend(), got undefined. Is an environment variable unset?'],
-    [null, 'memoryBackend(), got null.'],
+    [null, 'redisBackend(url), got null.'],
     ['redis://cache', 'redisBackend("redis://…"), from "nestlock/redis", got "redis://…".'],
-    [{}, 'memoryBackend(), got an object.'],
-    [{ name: 'x', acquire() {} }, 'memoryBackend(), got an object.'],
-    [Promise.resolve(backend), 'memoryBackend(), got an instance of Promise. Await it.'],
+    [{}, 'redisBackend(url), got an object.'],
+    [{ name: 'x', acquire() {} }, 'redisBackend(url), got an object.'],
+    [Promise.resolve(backend), 'redisBackend(url), got an instance of Promise. Await it.'],
   ])('a backend that is %p is refused, with a hint', (bad, hint) => {
     expect(build({ backend: bad })).toThrow(LockConfigError);
     expect(build({ backend: bad })).toThrow(`Expected "backend" to be a LockBackend, such as ${hint}`);

@@ -13,6 +13,10 @@ import type { Attempt } from './attempt.fixture';
 /** The default service options. `waitTimeout` is shorter than `ttl`, so that a test cannot pass by waiting for a lock to expire. */
 const DEFAULTS = { ttl: '60s', waitTimeout: '40s', maxLocalHandoffs: 0 } as const;
 
+/** File system types, as statfs(2) reports them. OverlayFS holds the writable layer of a container. */
+export const EXT4 = 0xef53;
+export const OVERLAY = 0x794c7630;
+
 const toClose: (() => unknown)[] = [];
 
 afterEach(async () => {

@@ -39,6 +39,9 @@ function backendOf(way: BackendSetup): LockBackend {
 
 const KEY = String(process.pid);
 
+/** Discards warnings: some scenarios lose their lock or have no store, and the test expects no output on stderr. */
+const warn = (): void => undefined;
+
 /** The scenarios that the process can run before it exits. The exit code is 0 if the scenario completed. */
 const WORK = {
   async nothing(locks: LockService) {
@@ -60,7 +63,7 @@ const WORK = {
    * the holder's in-process queue.
    */
   async 'a wait, and close()'(locks: LockService) {
-    const other = new LockService({ backend: backendOf(way), waitTimeout: Infinity });
+    const other = new LockService({ backend: backendOf(way), waitTimeout: Infinity, warn });
     const lock = await locks.acquire(KEY);
     subscribe('nestlock:contended', () => setTimeout(() => void lock.release(), 500));
     await other.run(KEY, () => undefined);
@@ -99,4 +102,4 @@ export type Work = keyof typeof WORK;
 
 const [way, work] = JSON.parse(process.argv[2]!) as [BackendSetup, Work];
 process.disconnect(); // closes the IPC channel: the test only observes the exit
-void WORK[work](new LockService({ backend: backendOf(way), ttl: 60_000 }));
+void WORK[work](new LockService({ backend: backendOf(way), ttl: 60_000, warn }));

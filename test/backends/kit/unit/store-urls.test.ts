@@ -41,7 +41,7 @@ test.each([
   [resolveRedisOptions, 'redis://me:s3cret@s1?sentinel=', /"sentinel" to be a non-empty string, got ""/],
   [resolveRedisOptions, 'redis://me:s3cret@s1?sentinels=main', /"sentinels" of the URL.* Did you mean "sentinel"\?/],
   [resolveRedisOptions, 'redis://me:s3cret@s1?master=main', /"master" of the URL.* Known: sentinel, grace\.$/],
-  [resolveRedisOptions, 'redis://me:s3cret@s1?grace=30', /"grace" to be a duration .*, with a unit, .*, got "30"/],
+  [resolveRedisOptions, 'redis://me:s3cret@s1?grace=30', /"grace" to have an unambiguous unit, got "30"/],
   [resolveRedisOptions, 'redis://me:s3cret@s1?gracePeriod=30s', /"gracePeriod" of the URL.* Known: sentinel, grace\.$/],
   [resolveZooKeeperOptions, 'zk1?auth=me:s3cret&rot=/shop', /"rot" of the URL.* Did you mean "root"\?/],
   [resolveZooKeeperOptions, 'zk1?auth=me:s3cret&root=shop', /"root" to be a path such as "\/nestlock", got "shop"/],
