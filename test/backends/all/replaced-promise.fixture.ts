@@ -6,7 +6,9 @@ import { type BackendChoice, makeBackend } from '../../support/processes/backend
 
 const choice = JSON.parse(process.argv[2]!) as BackendChoice;
 const ttl = 6_000;
-const [one, other] = [1, 2].map(() => new LockService({ backend: makeBackend(choice), ttl, waitTimeout: '60s' }));
+const warn = (): void => undefined; // a slow store can cause a warning, and the test expects no output on stderr
+const options = { ttl, waitTimeout: '60s', warn };
+const [one, other] = [1, 2].map(() => new LockService({ backend: makeBackend(choice), ...options }));
 
 async function main(): Promise<void> {
   let next: Promise<number> | undefined;
