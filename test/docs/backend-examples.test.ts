@@ -370,6 +370,7 @@ describe('PostgreSQL', () => {
   });
 
   describe('a table in its own schema', () => {
+    beforeAll(() => server.query('DROP TABLE IF EXISTS public.nestlock')); // the table of the other examples
     afterEach(() => server.query('DROP SCHEMA IF EXISTS nestlock CASCADE'));
 
     it('is created on first use', async () => {

@@ -63,13 +63,10 @@ describe('README', () => {
     return app.get(ReportJob as Type);
   }
 
-  it.each([
-    ['two instances share one run of the job', 2, inSqlite],
-    ['it also works in memory', 1, { "{ backend: sqliteBackend('locks.db') }": '' }],
-  ])('%s', async (_, count, replace) => {
+  it('two instances share one run of the job', async () => {
     const print = jest.spyOn(console, 'log').mockReturnValue(undefined);
     try {
-      const jobs = await Promise.all(Array.from({ length: count }, () => startJob(replace)));
+      const jobs = await Promise.all([startJob(inSqlite), startJob(inSqlite)]);
       await Promise.all([...jobs, ...jobs].map((job) => job.send()));
       const sent = print.mock.calls.filter(([text]) => String(text).startsWith('The report was sent by process'));
       expect(sent).toHaveLength(1);

@@ -131,7 +131,7 @@ describe.each(DATABASES)('in $type', ({ type, start }) => {
       expect([await stock(), await purchases()]).toEqual([[{ stock: 3 }], []]);
     });
 
-    it(`${usesManagerOf ? 'warns once about' : 'calls'} the commit and rollback hooks of a subscriber`, async () => {
+    it(`${usesManagerOf ? 'refuses' : 'calls'} the commit and rollback hooks of a subscriber`, async () => {
       const { app, checkout } = await startInstance();
       const calls: string[] = [];
       class Confirmations {
@@ -141,17 +141,18 @@ describe.each(DATABASES)('in $type', ({ type, start }) => {
         }
       }
       app.get(DataSource).subscribers.push(new Confirmations(), { afterInsert: () => undefined });
-      const emitWarning = jest.spyOn(process, 'emitWarning').mockReturnValue();
+      if (usesManagerOf) {
+        const refusal =
+          /afterTransactionCommit, afterTransactionRollback of the subscriber Confirmations. Use acquireWithin/;
+        await expect(checkout()).rejects.toThrow(refusal);
+        expect(await stock()).toEqual([{ stock: 3 }]);
+        return;
+      }
+
       await checkout();
       afterSale = () => Promise.reject(new Error('The card was declined.'));
       await expect(checkout()).rejects.toThrow('The card was declined.');
-      const warnings = emitWarning.mock.calls.map(([text]) => text).filter((text) => /subscriber/.test(String(text)));
-      emitWarning.mockRestore();
-      const warning =
-        /afterTransactionCommit, afterTransactionRollback of the subscriber Confirmations. Use acquireWithin/;
-      expect([calls, warnings]).toEqual(
-        usesManagerOf ? [[], [expect.stringMatching(warning)]] : [['commit', 'rollback'], []],
-      );
+      expect(calls).toEqual(['commit', 'rollback']);
     });
 
     it(`${usesManagerOf ? 'fails' : 'works'} with TestLockBackend`, async () => {

@@ -47,5 +47,6 @@ export function checkBackend(backend: unknown): LockBackend {
 
   const example = backendFor(backend) ?? 'redisBackend(url)';
   const { message } = expected('backend', `a LockBackend, such as ${example}`, backend);
+  if (typeof backend === 'function') throw new LockConfigError(`${message} Call it.`);
   throw new LockConfigError('then' in Object(backend) ? `${message} Await it.` : message);
 }

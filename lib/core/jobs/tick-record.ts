@@ -11,7 +11,7 @@ import { type Clock, isFake, MAX_TIMER_MS, scheduleNow } from '../runtime/clock'
 import { isoTime, isWatched, MAX_SKEW, type Tick, tickAfter } from './tick';
 
 /** The longest time for which a short run keeps its lock, in ms. */
-const MAX_MIN_HOLD = 5_000;
+export const MAX_MIN_HOLD = 5_000;
 
 /**
  * The shortest time for which a marker outlasts the next tick, in ms. It covers the three requests of a call that has

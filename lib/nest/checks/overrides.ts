@@ -16,7 +16,9 @@ export function* findUnlockedOverrides(modules: ModulesContainer, ref: LockServi
       const name = String(property);
       yield (
         `${nameOf(subclass)}.${name} overrides the locked ${nameOf(base)}.${name} but is not locked itself. ` +
-        'Give it the same lock decorators, with the same keys and options. A call of "super" then joins its locks.'
+        'Give it the same lock decorators, with the same keys and options. ' +
+        'If it calls "super", omit "once": that call joins the lock, and keeps its own "once". ' +
+        'Any other call that it awaits under the same key then needs "reentrant: true".'
       );
     }
   }

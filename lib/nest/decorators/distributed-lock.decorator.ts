@@ -7,6 +7,7 @@ import { CALL_OPTIONS, oncePeriod, resolveCall, SERVICE_OPTIONS } from '../../co
 import { JOB_WITH_LOCK_PAGE, ONCE_KEYS_PAGE } from '../../core/runtime/manual';
 import { LOCKED_BY, checkInstance, getServiceRefKey } from '../container/lock.tokens';
 import { injectRef } from '../container/lock-service-ref';
+import { hasMetadata } from '../container/nest-metadata';
 import type {
   AnyOptions,
   BusyAnswer,
@@ -137,6 +138,7 @@ export function lockDecorator(name: string, key: unknown, options: DistributedLo
       isQuiet: checked.onBusy !== 'throw',
       keyOf: compileKey(key, { method, target, property }, where),
       requestKeyOf: checked.scope === 'request' ? compileRequestKey(key, where) : undefined,
+      wrapsHandler: hasMetadata(method, 'patterns'),
       returns: options.returns ?? declaredReturn(target, property, where),
     };
     checkReturns(method, locked, options.returns);

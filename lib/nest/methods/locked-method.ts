@@ -22,6 +22,8 @@ export interface LockedMethod extends LockedBy {
   /** With `scope: 'request'`: computes the key from the request alone. */
   readonly requestKeyOf: KeyOf | undefined;
   readonly scope: DistributedLockOptions['scope'];
+  /** Whether the lock's decorator is above that of a message handler, such as `@GrpcStreamMethod`. */
+  readonly wrapsHandler: boolean;
   readonly instance: string | undefined;
   readonly onBusy: NonNullable<DistributedLockOptions['onBusy']>;
   readonly options: RunOptions;
