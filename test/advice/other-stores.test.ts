@@ -1,5 +1,7 @@
 // Follows the messages that move the locks of SQLite, MongoDB and ZooKeeper.
-import { mongoBackend } from 'nestlock/mongodb';
+import { MongoClient } from 'mongodb';
+import type { LockService } from 'nestlock';
+import { mongoBackend, type MongoBackendOptions } from 'nestlock/mongodb';
 import { sqliteBackend } from 'nestlock/sqlite';
 import { zookeeperBackend, type ZooKeeperBackendOptions } from 'nestlock/zookeeper';
 import {
@@ -15,7 +17,10 @@ import {
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Command } from '../cli/command';
-import { errorOf, log } from '../nest/support';
+import { load } from '../compat/load';
+import { closeAll, join as deploy } from '../compat/service';
+import { previous } from '../compat/versions';
+import { errorOf } from '../nest/support';
 import { LONG_TIMEOUT_OPTIONS } from '../support/processes/backend-choice';
 import { startMongo } from '../support/servers/mongodb';
 import { whereMongoRuns } from '../support/servers/mongodb-program';
@@ -23,6 +28,8 @@ import { startZooKeeper } from '../support/servers/zookeeper';
 import { evaluate, expectExclusion, open, printed, runsOnce, useServer } from './support';
 
 const STOP_ALL = 'Stop all instances before you move the locks. The records of "once" stay in the old place.';
+
+afterEach(closeAll);
 
 function moveFile(from: string, to: string): void {
   for (const suffix of ['', '-wal', '-shm']) {
@@ -34,15 +41,24 @@ describe('SQLite', () => {
   const folder = mkdtempSync(join(tmpdir(), 'nestlock-advice-'));
   afterAll(() => rmSync(folder, { recursive: true }));
 
-  const service = (...path: string[]) => open(sqliteBackend({ file: join(folder, ...path), ...LONG_TIMEOUT_OPTIONS }));
+  const optionsFor = (path: string[]) => ({ file: join(folder, ...path), ...LONG_TIMEOUT_OPTIONS });
+  const service = async (...path: string[]) => open(sqliteBackend(optionsFor(path)));
+
+  async function startOld(...path: string[]): Promise<LockService> {
+    const old = await load(previous, 'nestlock/sqlite');
+    const { locks } = await deploy(previous, old.sqliteBackend(optionsFor(path)));
+    return locks;
+  }
 
   it('a file that was moved out of the release excludes the next release, and keeps its records', async () => {
     mkdirSync(join(folder, 'releases/1'), { recursive: true });
     symlinkSync(join(folder, 'releases/1'), join(folder, 'current'));
-    const before = await service('current', 'locks.db');
+    const before = await startOld('current', 'locks.db');
     await runsOnce(before, 'invoices');
-    expect(log.warnings).toEqual([expect.stringContaining(STOP_ALL)]);
     await before.close();
+
+    const { message } = await errorOf(service('current', 'locks.db'));
+    expect(message).toContain(STOP_ALL);
 
     moveFile(join(folder, 'current/locks.db'), join(folder, 'locks.db'));
     const after = await service('locks.db');
@@ -67,10 +83,33 @@ whereMongoRuns(describe)('MongoDB', () => {
   const urlWith = (database: string): string => mongo().url.replace('/app', `/${database}`);
   const service = (options = {}) => open(mongoBackend({ url: urlWith(''), options }));
 
+  /** Starts the previous release, which accepts settings without a database. */
+  async function startOld(settings: MongoBackendOptions = { url: urlWith('') }): Promise<LockService> {
+    const old = await load(previous, 'nestlock/mongodb');
+    const { locks } = await deploy(previous, old.mongoBackend(settings));
+    return locks;
+  }
+
+  it.each<[string, () => MongoBackendOptions]>([
+    ['a URL', () => ({ url: urlWith('') })],
+    ['a MongoClient', () => ({ connection: new MongoClient(urlWith('')) })],
+  ])('the printed dbName beside %s keeps the locks and records of a running instance', async (key, settings) => {
+    const old = await startOld(settings());
+    await runsOnce(old, key);
+
+    const { message } = await errorOf(open(mongoBackend(settings())));
+    const dbName = printed(message, /keep their locks: set options\.dbName to "(\w+)"/);
+
+    const upgraded = await open(mongoBackend({ ...settings(), options: { dbName } }));
+    await expectExclusion(old, upgraded);
+    expect(await runsOnce(upgraded, key)).toBe(false);
+  });
+
   it('a named database shares no record with an unrelated application', async () => {
-    const unrelated = await service();
+    const unrelated = await startOld();
     await runsOnce(unrelated, 'invoices');
-    expect(log.warnings).toEqual([expect.stringContaining(STOP_ALL)]);
+    const { message } = await errorOf(service());
+    expect(message).toContain(`set it to the database of your application. ${STOP_ALL}`);
 
     const locks = await service({ dbName: 'shop' });
     await expectExclusion(locks, await service({ dbName: 'shop' }));
@@ -78,13 +117,13 @@ whereMongoRuns(describe)('MongoDB', () => {
   });
 
   it('the CLI joins an application that names no database', async () => {
-    const locks = await service();
+    const locks = await startOld();
     const skip = (url: string) =>
       new Command(['run', 'seat', '--skip', '--', 'echo', 'ran'], { NESTLOCK_URL: url }).ended;
 
     await locks.run('seat', async () => {
       const { stderr } = await skip(urlWith(''));
-      const database = printed(stderr, /the application's locks, which is "(\w+)" if its settings name none/);
+      const database = printed(stderr, /That is "(\w+)" if the application has named none/);
       expect(await skip(urlWith(database))).toMatchObject({ code: 0, stdout: '' });
     });
   });

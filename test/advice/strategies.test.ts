@@ -18,7 +18,6 @@ import {
   open,
   printed,
   runsOnce,
-  takeWarning,
   usePrefix,
   useServer,
 } from './support';
@@ -119,16 +118,14 @@ it('methods with "once" whose locks are transactions take both keys in one trans
     @DistributedLock('order', { once: '1d' })
     async bill() {}
   }
-  const backend = postgresBackend({
-    url: postgres().url,
-    strategy: 'transaction',
-    maxConnections: 1,
-    ...LONG_TIMEOUT_OPTIONS,
-  });
-  const imports = [LockModule.forRoot({ backend, prefix: prefix(), waitTimeout: '5m' })];
-  const app = await boot({ imports, providers: [Orders] });
-  expect(takeWarning()).toContain('take the old key too, in the same transaction');
+  const options = { url: postgres().url, strategy: 'transaction', maxConnections: 1, ...LONG_TIMEOUT_OPTIONS } as const;
+  const imports = () => [
+    LockModule.forRoot({ backend: postgresBackend(options), prefix: prefix(), waitTimeout: '5m' }),
+  ];
+  const { message } = await errorOf(boot({ imports: imports(), providers: [Orders] }));
+  expect(message).toContain('take the old key too, in the same transaction');
 
+  const app = await boot({ imports: imports() });
   const source = await openDataSource(postgres().url);
   const counter = new Counter();
   const change = (operation: string) =>

@@ -67,12 +67,17 @@ whereMongoRuns(describe)('with a MongoDB server', () => {
     expect(await client.db().listCollections({ name: 'typo' }).toArray()).toEqual([]);
   });
 
-  test('a URL without a database causes a warning, because the application probably uses another database', async () => {
-    expect(await cli(url.replace('/shop', '/'), 'list')).toMatchObject({
-      code: 0,
-      stderr: expect.stringContaining('The URL names no database'),
-    });
-  });
+  test.each([[['list']], [['run', 'k', '-c', 'echo ran']]])(
+    'a URL without a database is refused by %j',
+    async (args) => {
+      const ended = await cli(url.replace('/shop', '/'), ...args);
+      expect(ended).toEqual({
+        code: 2,
+        stdout: '',
+        stderr: expect.stringMatching(/name no database.* Add the database of the application's locks to the URL/),
+      });
+    },
+  );
 
   test('a wrong password is reported, and the command is not run', async () => {
     const ended = await cli(url.replace(SECRET, `wrong-${SECRET}`), 'run', 'k', '-c', 'echo ran');

@@ -41,19 +41,32 @@ whereMongoRuns(describe)("the application's connection", () => {
     expect(warn).not.toHaveBeenCalled();
   });
 
-  test.each<[string, boolean, (url: string) => MongoBackendOptions]>([
-    ['a URL without a database', true, (url) => ({ url })],
-    ['a client without a database', true, (url) => ({ connection: new MongoClient(url) })],
-    ['a URL with the database "test"', false, (url) => ({ url: url.replace('/?', '/test?') })],
-    ['the dbName "test"', false, (url) => ({ url, options: { dbName: 'test' } })],
-  ])('%s keeps its locks in "test", and warns: %s', async (key, warns, create) => {
+  const urlWith = (database: string): string => server.url.replace('/app', `/${database}`);
+
+  test.each<[string, () => MongoBackendOptions]>([
+    ['a URL', () => ({ url: urlWith('') })],
+    ['a URL with an empty dbName', () => ({ url: urlWith(''), options: { dbName: '' } })],
+    ['a URL whose parameter ends with "/test"', () => ({ url: `${urlWith('')}&appName=shop/test` })],
+    ['a MongoClient', () => ({ connection: new MongoClient(urlWith('')) })],
+  ])('%s without a database is refused at the boot, and at the first call', async (_, create) => {
+    const refusal = { code: 'LOCK_CONFIG', message: expect.stringMatching(/^The MongoDB settings name no database/) };
+    await expect(serviceOn(create()).open()).rejects.toMatchObject(refusal);
+    await expect(serviceOn(create()).acquire('k')).rejects.toMatchObject(refusal);
+  });
+
+  test.each<[string, () => MongoBackendOptions]>([
+    ['a URL that names it', () => ({ url: urlWith('test') })],
+    ['a MongoClient whose URL names it', () => ({ connection: new MongoClient(urlWith('test')) })],
+    ['dbName beside a URL', () => ({ url: urlWith(''), options: { dbName: 'test' } })],
+    ['dbName beside a MongoClient', () => ({ connection: new MongoClient(urlWith('')), options: { dbName: 'test' } })],
+    ['a Db', () => ({ connection: new MongoClient(urlWith('')).db('test') })],
+  ])('the database "test" is accepted from %s', async (key, create) => {
     const warn = jest.fn();
-    const locks = serviceOn(create(server.url.replace('/app', '/')), { warn });
+    const locks = serviceOn(create(), { warn });
     await locks.open();
-    const lock = await locks.acquire(key);
-    expect(await serviceOn({ url: server.url.replace('/app', '/test') }).tryAcquire(key)).toBeNull();
-    await lock.release();
-    expect(warn.mock.calls).toEqual(warns ? [[expect.stringMatching(/name no database.*"test".*dbName/)]] : []);
+    const rival = serviceOn({ url: urlWith('test') });
+    await locks.run(key, async () => expect(await rival.tryAcquire(key)).toBeNull());
+    expect(warn).not.toHaveBeenCalled();
   });
 
   test('the boot does not wait for a Mongoose connection whose server is down', async () => {

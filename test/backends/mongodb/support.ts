@@ -24,7 +24,7 @@ export function closeLater<T extends { close(): unknown }>(resource: T): T {
 /** Creates a service with its own backend and no key prefix. */
 export function serviceOn(options: MongoBackendOptions, init: Partial<LockServiceInit> = {}): LockService {
   const backend = mongoBackend({ commandTimeout: LONG, ...options });
-  return closeLater(new LockService({ backend, prefix: '', ttl: LONG, waitTimeout: LONG, ...init }));
+  return closeLater(new LockService({ backend, prefix: '', ttl: LONG, waitTimeout: LONG, warn: () => {}, ...init }));
 }
 
 /** Creates the backend's view of the lock collection, for tests below the level of a service. */

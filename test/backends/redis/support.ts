@@ -64,6 +64,7 @@ export async function serviceOn(backend: string | RedisBackendOptions | Redis, i
   const service = new LockService({
     backend: redisBackend({ commandTimeout: '10s', ...options }),
     ...DEFAULTS,
+    warn: () => {},
     ...init,
   });
   toClose.push(() => service.close());

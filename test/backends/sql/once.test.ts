@@ -1,6 +1,7 @@
 import { until } from '../../support/servers/until';
 import { DATABASES, type UserConnection } from './databases';
 import { closeLater, EXCLUSIVE, transactionOn, useDatabase } from './support';
+import { startApplication } from './transactions/application';
 
 const once = '1d';
 
@@ -53,23 +54,12 @@ describe.each(DATABASES)('work that is done once in $name', (database) => {
   });
 
   it('is remembered by the transactions of the option "transactions"', async () => {
-    let current: UserConnection | undefined;
-    const transactions = {
-      get tx() {
-        return current && ((sql: string) => current!.query(sql));
-      },
-      withTransaction: <T>(work: () => Promise<T>) =>
-        transaction(async (connection) => {
-          current = connection;
-          return work().finally(() => (current = undefined));
-        }),
-    };
-    const locks = await at().service({ strategy: 'transaction' }, { transactions });
+    const { locks, query } = await startApplication(at(), database, 1);
     const write = (fails = false) =>
       locks.once(
         'option',
         async () => {
-          await current!.query(`INSERT INTO writes VALUES ('once')`);
+          await query(`INSERT INTO writes VALUES ('once')`);
           if (fails) throw new Error('mine');
         },
         { remember: once },

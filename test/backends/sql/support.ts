@@ -56,7 +56,7 @@ export class Fixture {
 
   unopened(options: Options = {}, init: Init = {}): LockService {
     const backend = this.database.backend(this.optionsFor(options));
-    const service = new LockService({ backend, ...DEFAULTS, ...init });
+    const service = new LockService({ backend, ...DEFAULTS, warn: () => {}, ...init });
     toClose.push(() => service.close());
     return service;
   }

@@ -74,6 +74,7 @@ describe.each(DATABASES)('$name', (database) => {
     for (let i = 0; i < 60; i++) {
       const locks = new LockService({
         backend: database.backend({ url: having.url, commandTimeout: '20s', options: { ssl: {} } } as never),
+        warn: () => {},
       });
       void locks.open();
       await sleep(i % 5);

@@ -47,19 +47,6 @@ test('a primary that goes on without its replicas: the boot warns, with the line
   expect(warnings).toEqual([expect.stringMatching(/"min-replicas-to-write 1".*refuses all writes while fewer/)]);
 });
 
-test('an option that ioredis does not know causes a warning: the locks may have other keys or be elsewhere', async () => {
-  const warn = jest.spyOn(process, 'emitWarning').mockImplementation();
-  const url = `${primary.url}?keyprefix=shop:&prefix=shop:&connectTimeout=9000`;
-  await bootWith({ url, options: { socket: { host: 'cache' }, tls: undefined, keepAlive: 1 } });
-  const said = warn.mock.calls.map(([message]) => String(message));
-  warn.mockRestore();
-  expect(said).toEqual([
-    'ioredis has no option "keyprefix", and ignores it. Did you mean "keyPrefix"?',
-    'ioredis has no option "prefix", and ignores it. Did you mean "keyPrefix"?',
-    'ioredis has no option "socket", and ignores it. Did you mean "host"?',
-  ]);
-});
-
 test('a server without the TLS of the URL: the error says so, whichever timeout is over first', async () => {
   const url = primary.url.replace('redis:', 'rediss:');
   const locks = new LockService({ backend: redisBackend({ url, options: { connectTimeout: 200 } }) });
@@ -73,7 +60,7 @@ describe.each(['ioredis', 'node-redis'])('required replicas, with %s', (driver) 
     const { url } = primary;
     const way = driver === 'ioredis' ? { url } : { client: createClient({ url }) };
     const backend = redisBackend({ ...way, commandTimeout: '10s', replicas: { atLeast, timeout } });
-    const service = new LockService({ backend, ttl: '9s', waitTimeout: '25s', shutdownTimeout: 0 });
+    const service = new LockService({ backend, ttl: '9s', waitTimeout: '25s', shutdownTimeout: 0, warn: () => {} });
     services.push(service);
     return service;
   };

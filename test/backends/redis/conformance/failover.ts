@@ -18,7 +18,14 @@ const TTL = 6_000;
 export async function expectSafeFailover(place: RedisDeployment, failover: () => Promise<unknown>): Promise<void> {
   const processes = [1, 2, 3].map(() => {
     const backend = redisBackend({ commandTimeout: '30s', ...place.reach((server) => server) });
-    return new LockService({ backend, prefix: '', ttl: TTL, waitTimeout: Infinity, shutdownTimeout: 0 });
+    return new LockService({
+      backend,
+      prefix: '',
+      ttl: TTL,
+      waitTimeout: Infinity,
+      shutdownTimeout: 0,
+      warn: () => {},
+    });
   });
   const key = `failover:${process.hrtime.bigint()}`;
   const locks: Lock[] = [];

@@ -171,6 +171,35 @@ describe.each([POSTGRES, MARIADB])('a DataSource of TypeORM on $name', (kind: Da
         expect(await balance()).toBe(5);
       }));
 
+    test.each([
+      'beforeTransactionStart',
+      'afterTransactionStart',
+      'beforeTransactionCommit',
+      'afterTransactionCommit',
+      'beforeTransactionRollback',
+      'afterTransactionRollback',
+    ])('refuses a subscriber with %s at every call, because it cannot call the hook', (hook) =>
+      withService('transaction', async (service) => {
+        class Confirmations {
+          [hook](): void {}
+        }
+        const refusal = {
+          code: 'LOCK_CONFIG',
+          message: expect.stringContaining(`cannot call ${hook} of the subscriber Confirmations`),
+        };
+        const take = (lock: Lock) => kind.managerOf(lock, dataSource).decrement(Account, { id: 1 }, 'balance', 10);
+
+        dataSource.subscribers.push(new Confirmations());
+        try {
+          await expect(service.run('account:1', take)).rejects.toMatchObject(refusal);
+          await expect(service.run('account:1', take)).rejects.toMatchObject(refusal);
+        } finally {
+          dataSource.subscribers.pop();
+        }
+        expect(await balance()).toBe(100);
+      }),
+    );
+
     /** Simulates a TypeORM version that has renamed `field`: returns a DataSource whose query runners ignore assignments to that field. */
     function withRenamed(field: string): DataSource {
       const createQueryRunner = () =>

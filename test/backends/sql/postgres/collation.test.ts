@@ -1,11 +1,15 @@
 // An ORM that recreates the lock table gives its keys the database's collation instead of "C".
+import { Client } from 'pg';
+import type { Database } from '../../../../lib/backends/sql/database/database';
 import { postgresTable } from '../../../../lib/backends/sql/postgres';
+import { PostgresNames, PostgresTables } from '../../../../lib/backends/sql/postgres/table';
 import type { LockService } from '../../../../lib/core/lock-service';
 import { Command } from '../../../cli/command';
+import { until } from '../../../support/servers/until';
 import { urlWith } from '../configuration/databases';
 import { DATABASES, type Options } from '../databases';
 import { repairIn, runScript } from '../repairs';
-import { useDatabase, waited } from '../support';
+import { closeLater, useDatabase, waited } from '../support';
 
 const at = useDatabase(DATABASES[0]!);
 
@@ -31,13 +35,59 @@ it.each(['recreated', 'app.recreated'])('the startup warns about %s, and the pri
   const emitWarning = jest.spyOn(process, 'emitWarning');
   const { locks, warnings } = await start({ table, options: { max: 1 } });
   expect(warnings).toEqual([expect.stringContaining(`"${table}" lacks the collation "C"`)]);
-  expect(await listWhileHeld(locks)).toEqual([]);
+  expect(await listWhileHeld(locks)).toEqual(['report']);
   expect(emitWarning).not.toHaveBeenCalled();
   emitWarning.mockRestore();
 
   await runScript(at().server.url, repairIn(warnings[0]!));
   expect(await listWhileHeld(locks)).toEqual(['report']);
   expect((await start({ table })).warnings).toEqual([]);
+});
+
+describe('without the repair', () => {
+  /** Inserts more rows than one batch has, with names whose order differs between the collations. */
+  const fill = (table: string, expiresAt: number) =>
+    at().query(`
+      INSERT INTO ${table} (key, holder, fence, expires_at, used_at)
+      SELECT 'lease:nestlock:' || initial || number, 'holder', 1, ${expiresAt}, 1
+      FROM unnest(ARRAY['a', 'B', 'c', '_', '1']) AS initial, generate_series(1, 500) AS number`);
+
+  it('list() returns each lock once', async () => {
+    const table = 'listed';
+    await recreate(table);
+    await fill(table, (Date.now() + 86_400_000) * 1_000);
+    const { locks } = await start({ table });
+
+    const keys = await listWhileHeld(locks);
+    expect(keys).toHaveLength(2_501);
+    expect(new Set(keys).size).toBe(2_501);
+  });
+
+  it('a batch ends after its number of rows in byte order', async () => {
+    await recreate('batched');
+    await at().query("INSERT INTO batched (key, used_at) VALUES ('a', 1), ('B', 1)");
+    const client = new Client(at().server.url);
+    await client.connect();
+    closeLater(() => client.end());
+    const database = { query: (text: string) => client.query(text) } as unknown as Database;
+    const tables = new PostgresTables(new PostgresNames(['public', 'batched']), () => false);
+
+    // In the order of the column, the next batch would begin with "B" again, and list() would never end.
+    expect(await tables.findNext(database, { from: 'B', to: 'z' }, 1)).toBe('a');
+  });
+
+  it('the purge deletes all unused rows, and keeps a held lock', async () => {
+    const table = 'purged';
+    await recreate(table);
+    await fill(table, 1);
+    const { locks } = await start({ table });
+
+    const unused = () => at().query(`SELECT key FROM ${table} WHERE used_at = 1`);
+    await locks.run('report', async () => {
+      await until('the end of the unused rows', async () => (await unused()).length === 0);
+      expect((await locks.inspect('report')).holders).toHaveLength(1);
+    });
+  });
 });
 
 it('the printed repair also restores the other columns that an ORM has changed', async () => {
@@ -47,6 +97,7 @@ it('the printed repair also restores the other columns that an ORM has changed',
 
   await runScript(at().server.url, repairIn(warnings[0]!));
   expect(await listWhileHeld(locks)).toEqual(['report']);
+  expect((await start({ table })).warnings).toEqual([]);
 });
 
 it('running instances can still wait for locks after the repair', async () => {

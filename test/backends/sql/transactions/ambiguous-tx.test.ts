@@ -8,7 +8,10 @@ import { DATABASES } from '../databases';
 import { gate, useDatabase } from '../support';
 import { LIBRARIES, type Library } from './libraries';
 
-const WARNING = expect.stringContaining('"transactions.tx" does not identify the current transaction');
+const REFUSAL = {
+  code: 'LOCK_CONFIG',
+  message: expect.stringContaining('"transactions.tx" does not identify the current transaction'),
+};
 
 beforeAll(() => load('typeorm-transactional').initializeTransactionalContext({ storageDriver: 'AUTO' }));
 
@@ -44,13 +47,20 @@ describe('in PostgreSQL', () => {
         withTransaction: transactional,
       }),
     ],
-  ])('%s causes one warning, and awaited calls work', async (_, transactionsOf) => {
-    const { locks, warnings } = await start(transactionsOf(await open('typeorm-transactional')));
-    for (const key of ['a', 'b']) expect(await locks.run(key, () => locks.run('inner', () => 'ran'))).toBe('ran');
-    expect(warnings).toEqual([WARNING]);
+  ])('%s is refused at every call, before the work', async (_, transactionsOf) => {
+    const { locks } = await start(transactionsOf(await open('typeorm-transactional')));
+    const work = jest.fn();
+
+    const concurrent = ['a', 'b'].map((key) => expect(locks.run(key, work)).rejects.toMatchObject(REFUSAL));
+    await Promise.all(concurrent);
+    await expect(locks.run('a', work)).rejects.toMatchObject(REFUSAL);
+    await expect(locks.tryRun('a', work)).rejects.toMatchObject(REFUSAL);
+    await expect(locks.once('a', work, { remember: '1h' })).rejects.toMatchObject(REFUSAL);
+    await expect(library!.transactional(() => locks.run('a', work))).rejects.toMatchObject(REFUSAL);
+    expect(work).not.toHaveBeenCalled();
   });
 
-  // These configurations include the three that the warning recommends.
+  // These configurations include the three that the error recommends.
   it.each(Object.keys(LIBRARIES))('with %s, nothing is logged, and an unawaited call keeps its lock', async (name) => {
     const { transactions } = await open(name as keyof typeof LIBRARIES);
     const { locks, warnings } = await start(transactions);
@@ -71,7 +81,7 @@ describe('in PostgreSQL', () => {
     expect(warnings).toEqual([]);
   });
 
-  it('a TransactionHost whose adapter for tests keeps one transaction causes no warning', async () => {
+  it('a TransactionHost whose adapter for tests keeps one transaction is accepted', async () => {
     const { transactions, transactional } = await open('typeorm-transactional');
     const warnings = await transactional(async () => {
       const host = { tx: transactions.tx, withTransaction: (work: any) => work(), isTransactionActive: () => true };
@@ -83,7 +93,7 @@ describe('in PostgreSQL', () => {
   });
 });
 
-it('a stub for the transactions causes no warning with the test backend', async () => {
+it('a stub for the transactions is accepted with the test backend', async () => {
   const warn = jest.fn();
   const transactions: Transactions = { tx: {}, withTransaction: (work) => work() };
   const locks = new LockService({ backend: new TestLockBackend(), transactions, warn });

@@ -169,4 +169,28 @@ export const mongodb: readonly Mutant[] = [
     to: 'false',
     suspects: ['backends/mongodb/statements.test.ts'],
   },
+  {
+    name: 'mongodb-unnamed-database',
+    breaks: 'Settings without a database are refused.',
+    file: 'backends/mongodb/database-name.ts',
+    from: 'if (isNamed) return;',
+    to: 'return;',
+    suspects: ['backends/mongodb/connections.test.ts'],
+  },
+  {
+    name: 'mongodb-unnamed-despite-db-name',
+    breaks: '`dbName: "test"` is accepted.',
+    file: 'backends/mongodb/client.ts',
+    from: 'isDefault && !dbName',
+    to: 'isDefault',
+    suspects: ['backends/mongodb/connections.test.ts'],
+  },
+  {
+    name: 'mongodb-unnamed-despite-client-url',
+    breaks: 'A MongoClient whose URL names "test" is accepted.',
+    file: 'backends/mongodb/database-name.ts',
+    from: '.s?.url;',
+    to: '.s && undefined;',
+    suspects: ['backends/mongodb/connections.test.ts'],
+  },
 ];

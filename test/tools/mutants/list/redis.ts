@@ -337,4 +337,28 @@ export const redis: readonly Mutant[] = [
     to: 'position',
     suspects: ['backends/redis/bursts.test.ts'],
   },
+  {
+    name: 'beside-url-redis-address',
+    breaks: 'An option that ioredis replaces with a part of the URL is refused.',
+    file: 'backends/redis/connection/ignored-options.ts',
+    from: 'rejectOverriddenOptions(options, used, PLACE);',
+    to: '',
+    suspects: ['backends/redis/configuration/ignored-options.test.ts'],
+  },
+  {
+    name: 'beside-url-redis-unknown',
+    breaks: 'An unknown option that says where the locks are is refused.',
+    file: 'backends/redis/connection/ignored-options.ts',
+    from: 'if (!known) return;',
+    to: 'if (known) return;',
+    suspects: ['backends/redis/configuration/ignored-options.test.ts'],
+  },
+  {
+    name: 'beside-url-redis-ssl',
+    breaks: 'The option `ssl` does not leave the connection unencrypted.',
+    file: 'backends/redis/connection/ignored-options.ts',
+    from: 'options.ssl && !used.tls',
+    to: 'false',
+    suspects: ['backends/redis/configuration/ignored-options.test.ts'],
+  },
 ];

@@ -113,4 +113,12 @@ export const transactions: readonly Mutant[] = [
     to: 'false',
     suspects: ['backends/sql/mysql/snapshot-isolation.test.ts'],
   },
+  {
+    name: 'super-drops-once-in-transaction',
+    breaks: "Under `transactions`, a call of `super` keeps the base method's `once`.",
+    file: 'nest/methods/nested-calls.ts',
+    from: 'method.job || isRecordedByOverride',
+    to: 'true',
+    suspects: ['backends/sql/transactions/overrides.test.ts'],
+  },
 ];
