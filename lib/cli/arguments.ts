@@ -106,7 +106,8 @@ function subcommandOf(words: readonly string[]): Pick<CliOptions, 'name' | 'key'
 }
 
 function rejectRunOnlyOption(name: CliOptions['name'], values: OptionValues): void {
-  const runOnlyOption = Object.keys(RUN_OPTIONS).find((option) => Object.hasOwn(values, option));
+  // Dropping --quiet changes no result.
+  const runOnlyOption = Object.keys(RUN_OPTIONS).find((option) => option !== 'quiet' && Object.hasOwn(values, option));
   if (runOnlyOption !== undefined) {
     throw new LockConfigError(`Expected --${runOnlyOption} only with run, got it with ${name}. Remove the option.`);
   }

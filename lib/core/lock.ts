@@ -32,7 +32,7 @@ export interface Lock extends AsyncDisposable {
   assertHeld(): void;
   /**
    * Releases the lock. This method is idempotent, and does not reject if the lock was already lost.
-   * Inside `once` or a job, the lock stays held until the work has ended, because its record needs the lock.
+   * Inside `once` or a job's tick, the lock stays held until the work has ended, because its record needs the lock.
    *
    * @throws LockTransactionError if the lock is a transaction that was rolled back, or whose commit is not confirmed
    */

@@ -93,6 +93,7 @@ test.each<[string[], string]>([
 test.each([
   [['run', 'k', '--', '--', 'true'], { command: { words: ['true'] } }],
   [['run', 'k', '--wait', '0', '--', 'true'], { wait: 0 }],
+  [['free', 'k', '--quiet'], { name: 'free' }],
   [['list', '--json', '--prefix', 'shop:'], { name: 'list', json: true, prefix: 'shop:' }],
 ])('%j is understood', (args, order) => {
   expect(readArguments(args, { NESTLOCK_URL: 'zk1:2181' })).toMatchObject(order);
