@@ -121,7 +121,7 @@ it.each<[unknown, string]>([
   ['redis://:s3cret@cache', 'redisBackend("redis://…"), from "nestlock/redis", got "redis://…".'],
   ['mysql', 'mysqlBackend("mysql://…"), from "nestlock/mysql", got "mysql".'],
   [new Pool(), 'postgresBackend("postgres://…"), from "nestlock/postgres", got an instance of BoundPool.'],
-  [memoryBackend, 'redisBackend(url), got function memoryBackend.'],
+  [memoryBackend, 'redisBackend(url), got function memoryBackend. Call it.'],
 ])('an invalid backend is refused, by forRoot at once and from a factory at boot: %p', async (backend, end) => {
   const fromFactory = LockModule.forRootAsync({ useFactory: () => ({ backend }) as never });
   for (const error of [thrownBy(forRoot({ backend })), await errorOf(boot({ imports: [fromFactory] }))]) {

@@ -26,7 +26,9 @@ async function mistakesOf(...providers: Provider[]): Promise<string[]> {
 
 const text = (child: string, base: string) =>
   `${child}.work overrides the locked ${base}.work but is not locked itself. ` +
-  'Give it the same lock decorators, with the same keys and options. A call of "super" then joins its locks.';
+  'Give it the same lock decorators, with the same keys and options. ' +
+  'If it calls "super", omit "once": that call joins the lock, and keeps its own "once". ' +
+  'Any other call that it awaits under the same key then needs "reentrant: true".';
 
 it('an override without a lock fails the boot, and is reported once', async () => {
   class Child extends Base {
@@ -240,5 +242,49 @@ describe('super.method() of a method with "once"', () => {
     await express.ship(7);
     await express.ship(7);
     expect(runs).toEqual(['base 7', 'base 7']);
+  });
+});
+
+describe('an override that follows the error, and omits "once"', () => {
+  type Attempt = 'returns early' | 'catches an error' | 'succeeds';
+
+  class Orders {
+    readonly runs: string[] = [];
+
+    @DistributedLock('order', { once: '1d' })
+    async ship(attempt: Attempt): Promise<void> {
+      if (attempt === 'catches an error') throw new RangeError('no courier');
+      this.runs.push('shipped');
+    }
+
+    @DistributedLock('order', { reentrant: true })
+    async notify(): Promise<void> {
+      this.runs.push('notified');
+    }
+  }
+
+  class Express extends Orders {
+    @DistributedLock('order')
+    override async ship(attempt: Attempt): Promise<void> {
+      if (attempt === 'returns early') return;
+      try {
+        await super.ship(attempt);
+      } catch (error) {
+        if (!(error instanceof RangeError)) throw error;
+        return;
+      }
+      await this.notify();
+    }
+  }
+
+  it.each(['returns early', 'catches an error'] as const)('records no success if it %s', async (attempt) => {
+    const app = await boot({ imports: [withBackend().locks], providers: [Orders, Express] });
+    const express = app.get(Express);
+    await express.ship(attempt);
+    expect(express.runs).toEqual([]);
+
+    await express.ship('succeeds');
+    await express.ship('succeeds');
+    expect(express.runs).toEqual(['shipped', 'notified', 'notified']);
   });
 });

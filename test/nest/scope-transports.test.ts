@@ -2,7 +2,15 @@ import { type ClientWritableStream, credentials, type GrpcObject, loadPackageDef
 import type { ServiceClientConstructor } from '@grpc/grpc-js';
 import { fromJSON } from '@grpc/proto-loader';
 import { ApolloDriver, type ApolloDriverConfig } from '@nestjs/apollo';
-import { Controller, Injectable, type NestInterceptor, Scope, type Type, UseInterceptors } from '@nestjs/common';
+import {
+  applyDecorators,
+  Controller,
+  Injectable,
+  type NestInterceptor,
+  Scope,
+  type Type,
+  UseInterceptors,
+} from '@nestjs/common';
 import { APP_INTERCEPTOR, NestFactory } from '@nestjs/core';
 import { GraphQLModule, Query, Resolver } from '@nestjs/graphql';
 import { ClientProxyFactory, GrpcStreamMethod, MessagePattern, Transport } from '@nestjs/microservices';
@@ -14,8 +22,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { concatMap, count, firstValueFrom, map, Observable } from 'rxjs';
 import { WebSocket } from 'ws';
 import { freePort } from '../support/servers/ports';
-import type { Position } from './support';
-import { arrange, boot, closeLater, contended, errorOf, log, moduleOf, serve, settle, withBackend } from './support';
+import { boot, closeLater, contended, errorOf, log, moduleOf, serve, settle, withBackend } from './support';
 
 /** Waits briefly after the handler, then replaces the handler's result with a boolean: whether the lock is still held. */
 @Injectable()
@@ -91,12 +98,31 @@ describe('a gRPC client stream', () => {
     );
   }
 
-  function controllerWith(position: Position, options: DistributedLockOptions = {}): Type {
-    const [upper, lower] = arrange(position, DistributedLock('k', options), GrpcStreamMethod('Lines'));
+  /** Wraps a method in a proxy or a plain function, and copies its metadata, as a tracing decorator does. */
+  function Traced(kind: 'proxy' | 'function'): MethodDecorator {
+    return (_target, _property, descriptor: PropertyDescriptor) => {
+      const method = descriptor.value as (...args: unknown[]) => unknown;
+      function plain(this: unknown, ...args: unknown[]) {
+        return method.apply(this, args);
+      }
+
+      const wrapper = kind === 'proxy' ? new Proxy(method, {}) : plain;
+      for (const key of Reflect.getMetadataKeys(method)) {
+        Reflect.defineMetadata(key, Reflect.getMetadata(key, method), wrapper);
+      }
+      descriptor.value = wrapper;
+    };
+  }
+
+  const Stream = GrpcStreamMethod('Lines');
+  const Locked = (key: string, options: DistributedLockOptions = {}) =>
+    DistributedLock(key, options) as MethodDecorator;
+
+  /** Creates a controller whose handler has these decorators, from top to bottom. */
+  function controllerWith(decorators: readonly MethodDecorator[]): Type {
     @Controller()
     class Lines {
-      @upper
-      @lower
+      @applyDecorators(...[...decorators].reverse())
       count(lines: Observable<unknown>): Observable<unknown> {
         return countOf(lines);
       }
@@ -132,29 +158,30 @@ describe('a gRPC client stream', () => {
     return answer.finally(() => client.close());
   }
 
-  it.each<[Position, DistributedLockOptions]>([
-    ['below', {}],
-    ['below', { scope: 'method' }],
-    ['first in applyDecorators', {}],
-  ])('fails the boot with the lock decorator %s and the options %p', async (position, options) => {
-    const error = await errorOf(
-      boot({ imports: [withBackend().locks], controllers: [controllerWith(position, options)] }),
-    );
+  it.each<[string, MethodDecorator[]]>([
+    ['the lock below @GrpcStreamMethod', [Stream, Locked('k')]],
+    ["the lock below it, with scope: 'method'", [Stream, Locked('k', { scope: 'method' })]],
+    ['one of two locks below it', [Locked('j'), Stream, Locked('k')]],
+    ['the lock below it, and a proxy above it', [Traced('proxy'), Stream, Locked('k')]],
+  ])('fails the boot with %s', async (_, decorators) => {
+    const error = await errorOf(boot({ imports: [withBackend().locks], controllers: [controllerWith(decorators)] }));
     expect(error).toBeInstanceOf(LockConfigError);
     expect(error.message).toBe(
       'Lines.count would lose the messages that a gRPC client streams before the lock is acquired. ' +
-        'Put @DistributedLock above @GrpcStreamMethod, as the first decorator of the method.',
+        'Put each @DistributedLock above @GrpcStreamMethod.',
     );
   });
 
-  it.each<[Position, DistributedLockOptions]>([
-    ['above', {}],
-    ['above', { scope: 'method' }],
-    ['above', { scope: 'request' }],
-    ['last in applyDecorators', {}],
-    ['below', { scope: 'request' }],
-  ])('loses no message with the lock decorator %s and the options %p', async (position, options) => {
-    expect(await streamFiveTo(controllerWith(position, options))).toEqual({ n: 5 });
+  it.each<[string, MethodDecorator[]]>([
+    ['the lock above @GrpcStreamMethod', [Locked('k'), Stream]],
+    ["the lock above it, with scope: 'method'", [Locked('k', { scope: 'method' }), Stream]],
+    ["the lock above it, with scope: 'request'", [Locked('k', { scope: 'request' }), Stream]],
+    ['two locks above it', [Locked('j'), Locked('k'), Stream]],
+    ['a wrapper above the lock', [Traced('function'), Locked('k'), Stream]],
+    ['a wrapper below the lock', [Locked('k'), Traced('function'), Stream]],
+    ["the lock below it, with scope: 'request'", [Stream, Locked('k', { scope: 'request' })]],
+  ])('loses no message with %s', async (_, decorators) => {
+    expect(await streamFiveTo(controllerWith(decorators))).toEqual({ n: 5 });
     expect(log.warnings).toEqual([]);
   });
 

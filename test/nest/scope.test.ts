@@ -2,7 +2,7 @@ import type { NestInterceptor } from '@nestjs/common';
 import { applyDecorators, Controller, Get, Injectable, Param, Sse, UseInterceptors } from '@nestjs/common';
 import { APP_INTERCEPTOR } from '@nestjs/core';
 import { DistributedLock, type DistributedLockOptions, LockModule, LockReentryError, LockService } from 'nestlock';
-import type { LockBackend } from 'nestlock';
+import type { Lock, LockBackend } from 'nestlock';
 import { TestLockBackend } from 'nestlock/testing';
 import { AsyncResource } from 'node:async_hooks';
 import { catchError, concatMap, defer, from, lastValueFrom, map, mergeWith, NEVER, Observable } from 'rxjs';
@@ -271,9 +271,14 @@ describe.each(PLATFORMS)('on %s', (platform) => {
     expect([(await ask().answer).text, backend.acquired('k').length]).toEqual(['ok', 2]);
   });
 
-  it('acquire() in an interceptor gets a lock that the handler has released', async () => {
-    const around = [after(async () => (await locks.acquire('k')).release())];
-    const ask = await route({ around, body: () => locks.current()!.release() });
+  it("acquire() in an interceptor gets the handler's lock after its release()", async () => {
+    let kept!: Lock;
+    const reacquire = async () => {
+      await kept.release();
+      const lock = await locks.acquire('k');
+      await lock.release();
+    };
+    const ask = await route({ around: [after(reacquire)], body: () => (kept = locks.current()!) });
     expect([(await ask().answer).text, backend.acquired('k').length]).toEqual(['ok', 2]);
   });
 

@@ -128,6 +128,10 @@ describe('an option that needs a feature of the backend', () => {
   it.each<[DistributedLockOptions, Partial<LockBackend>]>([
     [{}, { transactional: true, attempts: 5 }],
     [{ once: '1d' }, { transactional: true }],
+    [
+      { mode: 'shared', reentrant: true },
+      { transactional: true, name: 'postgres' },
+    ],
     [{ minHold: 0 }, { transactional: true }],
     [{ mode: 'shared' }, { transactional: true, name: 'mysql' }],
     [{ mode: 'shared', permits: 2, minHold: '5s' }, { name: 'postgres' }],
