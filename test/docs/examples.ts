@@ -76,7 +76,7 @@ export async function keysOf(calls: () => Promise<unknown>): Promise<string[]> {
 }
 
 /** Boots an application with Redis locks, and returns its instance of the provider. */
-export async function provided(type: Type, options?: LockModuleOptions): Promise<any> {
+export async function provided(type: Type, options?: Partial<LockModuleOptions>): Promise<any> {
   const app = await boot({ imports: [locked(options)], providers: [type] });
   return app.get(type);
 }

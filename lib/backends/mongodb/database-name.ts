@@ -26,6 +26,7 @@ export function rejectUnnamedDatabase(client: MongoClient, target: string | obje
   if (isNamed) return;
 
   throw new LockConfigError(
-    `The MongoDB settings name no database, so unrelated applications could share the locks. ${adviceText(NAME_DATABASE)}`,
+    'The MongoDB settings name no database, so unrelated applications could share the locks. ' +
+      adviceText(NAME_DATABASE),
   );
 }

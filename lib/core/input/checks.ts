@@ -129,8 +129,8 @@ export function emitWarning(code: string, ...lines: string[]): void {
 }
 
 /**
- * Rejects further arguments, which only JavaScript callers can pass. Use it where dropping such an argument would change
- * the result, as with options in the wrong place. Ignores the index and array that `Array.map()` adds.
+ * Rejects further arguments, which only JavaScript callers can pass. Use it where dropping such an argument would
+ * change the result, as with options in the wrong place. Ignores the index and array that `Array.map()` adds.
  *
  * @throws LockConfigError
  */

@@ -1,5 +1,5 @@
-// ioredis silently ignores unknown options, and prefers a URL to the options beside it. If such an option says where the
-// locks are, they would be on another server or under other keys than the user expects.
+// ioredis silently ignores unknown options, and prefers a URL to the options beside it. If such an option says where
+// the locks are, they would be on another server or under other keys than the user expects.
 import { LockConfigError } from '../../../core/errors';
 import { suggestName } from '../../../core/input/option-names';
 import { differs, ignoredOption, rejectOverriddenOptions } from '../../kit/sources';
@@ -15,8 +15,8 @@ const URL_OPTION = /^(url|uri|connectionString)$/i;
 const UNRELATED = ['pass', 'pool'];
 
 /**
- * Rejects an option that ioredis does not know, if its name resembles one in `PLACE` and it names another place than the
- * client uses.
+ * Rejects an option that ioredis does not know, if its name resembles one in `PLACE` and it names another place than
+ * the client uses.
  *
  * @param known - the default options of ioredis. A mock may have none
  * @throws LockConfigError
@@ -44,7 +44,7 @@ export function rejectUnknownOptions(
   }
 }
 
-/** Rejects an option that the unconnected client has replaced, usually with a part of the URL. @throws LockConfigError */
+/** Rejects an option that the unconnected client has replaced, usually from the URL. @throws LockConfigError */
 export function rejectIgnoredOptions(options: { readonly ssl?: unknown }, client: RedisClient): void {
   const isMock = !('status' in client);
   if (isMock) return;

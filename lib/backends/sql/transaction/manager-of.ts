@@ -16,8 +16,8 @@ import { transactionGrantOf } from './transaction-of';
  * });
  *
  * @param dataSource - the `DataSource` with your entities. Default: the `DataSource` that was passed to the backend
- * @throws LockConfigError if the lock has no transaction or was returned by `acquire()`, if no `DataSource` is available,
- *   or if one of its subscribers has a transaction hook, such as `afterTransactionCommit`
+ * @throws LockConfigError if the lock has no transaction or was returned by `acquire()`, if no `DataSource` is
+ *   available, or if one of its subscribers has a transaction hook, such as `afterTransactionCommit`
  * @throws LockLostError if the lock is no longer held
  */
 export function managerOf<Manager>(
