@@ -31,7 +31,7 @@ beforeEach(() => {
   work = () => Promise.resolve();
 });
 
-function leases(options: LockModuleOptions & { instance?: string } = {}): DynamicModule {
+function leases(options: Partial<LockModuleOptions> & { instance?: string } = {}): DynamicModule {
   return LockModule.forRoot({
     backend: redisBackend({ url: redis().url, ...LONG_TIMEOUT_OPTIONS }),
     prefix: prefix(),
@@ -52,21 +52,20 @@ async function deploy(decorators: unknown[], imports = [leases()]) {
   return { app, job: app.get(Job), locks: app.get(LockService) };
 }
 
-/** Boots a job with this lock, and returns the job's decorators after each deployment that the warning asks for. */
+/** Boots a job with this lock, and returns the job's decorators after each deployment that the error asks for. */
 async function follow(key: string | (() => string), options: DistributedLockOptions, imports = [leases()]) {
   const lock = DistributedLock(key, options);
-  await deploy([daily, lock], imports);
-  const warning = takeWarning();
+  const { message } = (await errorOf(deploy([daily, lock], imports))) as Error;
 
-  const line = printed(warning, /add @(OncePerTick\(.*\)) above @DistributedLock\./);
+  const line = printed(message, /add @(OncePerTick\(.*\)) above @DistributedLock\./);
   const job = evaluate(line, { OncePerTick, newKey: () => 'job' });
-  const removed = /remove (.*) from @DistributedLock/i.exec(warning)?.[1] ?? '';
+  const removed = /remove (.*) from @DistributedLock/i.exec(message)?.[1] ?? '';
   const kept = Object.fromEntries(Object.entries(options).filter(([name]) => !removed.includes(`"${name}"`)));
 
-  return { warning, before: [lock], first: [job, lock], last: [job, DistributedLock(key, kept)] };
+  return { message, last: [job, DistributedLock(key, kept)] };
 }
 
-describe('the @OncePerTick line of a startup warning', () => {
+describe('the @OncePerTick line of a startup error', () => {
   it.each<DistributedLockOptions>([{}, { onBusy: 'skip' }, { once: '1d' }, { onBusy: 'skip', minHold: '1d' }])(
     'runs the tick once, after a sale that holds the same key: %p',
     async (options) => {
@@ -88,21 +87,6 @@ describe('the @OncePerTick line of a startup warning', () => {
     },
   );
 
-  it.each<DistributedLockOptions>([{ once: '1d' }, { onBusy: 'skip', minHold: '1d' }])(
-    'repeats no tick beside an instance of the previous deployment: %p',
-    async (options) => {
-      const { warning, before, first } = await follow('report', options);
-      expect(warning).toContain('In the deployment after that, remove');
-      const imports = () => [leases({ shutdownTimeout: 0 })];
-      const old = await deploy([daily, ...before], imports());
-      const upgraded = await deploy([daily, ...first], imports());
-
-      await upgraded.job.run();
-      await old.job.run();
-      expect(runs).toBe(1);
-    },
-  );
-
   it('lets later ticks run after a run has hung', async () => {
     const imports = () => [leases({ waitTimeout: '1s', shutdownTimeout: 0 })];
     const { last } = await follow('sync', { maxHold: '1s', ttl: '3s' }, imports());
@@ -117,8 +101,8 @@ describe('the @OncePerTick line of a startup warning', () => {
 
   it('adds the wait for the lock to "maxHold", and keeps the ttl and the module', async () => {
     const imports = [leases(), leases({ instance: 'other', waitTimeout: '2m' })];
-    const { warning } = await follow("today's", { maxHold: '1m', ttl: '5m', instance: 'other' }, imports);
-    expect(warning).toContain(`@OncePerTick("today's:Job.run", { ttl: '5m', maxHold: '180s', instance: 'other' })`);
+    const { message } = await follow("today's", { maxHold: '1m', ttl: '5m', instance: 'other' }, imports);
+    expect(message).toContain(`@OncePerTick("today's:Job.run", { ttl: '5m', maxHold: '180s', instance: 'other' })`);
   });
 
   it('runs a job whose key is a function', async () => {

@@ -12,13 +12,13 @@ import { boot, contended, errorOf, gate, get, log, serve, thrownBy } from '../ne
 import { LONG_TIMEOUT_OPTIONS } from '../support/processes/backend-choice';
 import { startRedis } from '../support/servers/redis';
 import { until } from '../support/servers/until';
-import { Counter, evaluate, open, printed, stacked, takeWarning, usePrefix, useServer } from './support';
+import { Counter, evaluate, open, printed, stacked, usePrefix, useServer } from './support';
 
 const redis = useServer(startRedis);
 const prefix = usePrefix();
 
 const backend = () => redisBackend({ url: redis().url, ...LONG_TIMEOUT_OPTIONS });
-const lockModule = (options: LockModuleOptions = {}) =>
+const lockModule = (options: Partial<LockModuleOptions> = {}) =>
   LockModule.forRoot({ backend: backend(), prefix: prefix(), waitTimeout: '5m', ...options });
 
 afterEach(() => jest.restoreAllMocks());
@@ -40,10 +40,9 @@ it('methods with "once" that had one key each run once, and lose no update', asy
     return app.get(Orders);
   }
 
-  await deploy(() => [DistributedLock('order:{0}', { once: '7d' })]);
-  const warning = takeWarning();
-  expect(warning).toMatch(/If they do the same work, move it to one method\. Otherwise, give each a new key/);
-  expect(warning).toContain('add a @DistributedLock with the old key below each');
+  const { message } = await errorOf(deploy(() => [DistributedLock('order:{0}', { once: '7d' })]));
+  expect(message).toContain('Otherwise, give each a new key');
+  expect(message).toContain('add a @DistributedLock with the old key below each');
 
   const sameKeyTwice = deploy(() => [DistributedLock('order:{0}', { once: '7d' }), DistributedLock('order:{0}')]);
   await expect(sameKeyTwice).rejects.toThrow('Give the lock with "once" a key that names the operation');
@@ -72,8 +71,8 @@ it("a method that had a leader's key runs, and the deployment has one leader", a
     return app.get(Relay);
   }
 
-  await deploy('relay');
-  expect(takeWarning()).toContain('Give Relay.report another key');
+  await expect(deploy('relay')).rejects.toThrow('Give Relay.report another key');
+  await deploy('report');
   await until('a leader', () => leaders === 1);
 
   const isWaiting = contended(`${prefix()}relay`);
@@ -99,7 +98,6 @@ it('two leaders that had one key both run, each on one instance', async () => {
     return boot({ imports: [lockModule()], providers: [Workers] });
   }
   await expect(deploy('worker', 'worker')).rejects.toThrow('Give each its own key');
-  await until('the leader that has started before the error', () => started.pop());
 
   await deploy('mails', 'prices');
   await until('both leaders', () => started.length === 2);

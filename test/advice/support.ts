@@ -36,7 +36,7 @@ export function usePrefix(): () => string {
 }
 
 /** Opens a service that logs its warnings to `log`, and is closed after the test. */
-export async function open(backend: LockBackend, options: LockServiceOptions = {}): Promise<LockService> {
+export async function open(backend: LockBackend, options: Partial<LockServiceOptions> = {}): Promise<LockService> {
   const locks = closeLater(new LockService({ backend, warn: (message) => log.warn(message), ...options }));
   await locks.open();
   return locks;

@@ -214,15 +214,15 @@ describe('a boot during a run with takeover', () => {
   });
 });
 
-it.each<[OncePerTickOptions['catchUp'], string[]]>([
-  [3_600, [`"catchUp" is 3600 ms. If you mean seconds, write catchUp: '3600s'.`]],
-  [MINUTE, []],
-  ['30s', []],
-])('catchUp: %p warns: %p', (catchUp, warnings) => {
-  const emitWarning = jest.spyOn(process, 'emitWarning').mockImplementation(() => undefined);
-  fleet(DAILY, { catchUp: catchUp! });
-  expect(emitWarning.mock.calls.map(([message]) => message)).toEqual(warnings);
-  emitWarning.mockRestore();
+it.each([3_600, MINUTE - 1])('catchUp: %p is refused, with both readings', (catchUp) => {
+  expect(() => fleet(DAILY, { catchUp })).toThrow(
+    `Expected "catchUp" to have an unambiguous unit, got ${catchUp}. ` +
+      `Write "${catchUp}ms" for milliseconds, or "${catchUp}s" for seconds.`,
+  );
+});
+
+it.each([MINUTE, '30s', '3600ms', '3600s'])('catchUp: %p is accepted', (catchUp) => {
+  expect(() => fleet(DAILY, { catchUp })).not.toThrow();
 });
 
 describe('a catch-up', () => {

@@ -1,4 +1,4 @@
-import { Injectable } from '@nestjs/common';
+import { applyDecorators, Injectable } from '@nestjs/common';
 import { EventEmitter2, EventEmitterModule, OnEvent } from '@nestjs/event-emitter';
 import { Cron, Interval, ScheduleModule, SchedulerRegistry, Timeout } from '@nestjs/schedule';
 import {
@@ -8,13 +8,14 @@ import {
   LockModule,
   LockService,
   memoryBackend,
+  OncePerTick,
 } from 'nestlock';
-import { arrange, boot, log, type Position, POSITIONS, until, withBackend } from './support';
+import { arrange, boot, errorOf, log, type Position, POSITIONS, until, withBackend } from './support';
 
 /** Creates a provider whose jobs have the lock decorator at `position`. */
 function jobsAt(position: Position) {
   const decorate = (name: string, other: MethodDecorator) =>
-    arrange(position, DistributedLock({ key: `${name}:${position}`, onBusy: 'skip' }), other);
+    arrange(position, DistributedLock({ key: `${name}:${position}`, onBusy: 'skip', minHold: 0 }), other);
   const [cronUpper, cronLower] = decorate('cron', Cron('* * * * * *', { name: position }));
   const [intervalUpper, intervalLower] = decorate('interval', Interval(`interval ${position}`, 20));
   const [timeoutUpper, timeoutLower] = decorate('timeout', Timeout(`timeout ${position}`, 20));
@@ -93,46 +94,68 @@ describe.each(POSITIONS)('with the lock decorator %s', (position) => {
   });
 });
 
-describe('a scheduled method', () => {
-  async function warningsFor(schedule: MethodDecorator, options: DistributedLockOptions, position: Position = 'below') {
-    const [upper, lower] = arrange(position, DistributedLock('report', options), schedule);
-    class Job {
-      @upper
-      @lower
-      async send() {}
-    }
-    await boot({ imports: [withBackend().locks, withBackend({ instance: 'other' }).locks], providers: [Job] });
-    return log.warnings.splice(0);
-  }
-
-  it.each(POSITIONS)('with a bare lock %s causes one warning at boot, with the line to write', async (position) => {
-    const warning = /^Job\.send is scheduled.* add @OncePerTick\('report:Job\.send'\) above/;
-    const withTtl = /^Job\.send is scheduled.* add @OncePerTick\('report:Job\.send', \{ ttl: '1m' \}\) above/;
-    expect(await warningsFor(Cron('0 3 * * *'), {}, position)).toEqual([expect.stringMatching(warning)]);
-    expect(await warningsFor(Interval(60_000), { ttl: '1m' }, position)).toEqual([expect.stringMatching(withTtl)]);
-  });
-
+describe('a scheduled method with @DistributedLock', () => {
   const [DAILY, IRREGULAR, MINUTELY] = [Cron('0 3 * * *'), Cron('0 3,4 * * *'), Interval(60_000)];
 
+  function start(...decorators: MethodDecorator[]) {
+    class Job {
+      @applyDecorators(...decorators.reverse())
+      async send() {}
+    }
+    return boot({ imports: [withBackend().locks, withBackend({ instance: 'other' }).locks], providers: [Job] });
+  }
+
+  const lock = (options: DistributedLockOptions = {}) => DistributedLock('report', options) as MethodDecorator;
+
+  it.each(POSITIONS)('%s @Cron is refused, with the line to write', async (position) => {
+    await expect(start(...arrange(position, lock(), DAILY))).rejects.toThrow(
+      /^Job\.send is scheduled.* add @OncePerTick\('report:Job\.send'\) above/,
+    );
+  });
+
+  it.each<[DistributedLockOptions, RegExp]>([
+    [{}, /every instance waits for its lock.* set a "waitTimeout" above 0/],
+    [{ onBusy: 'throw' }, /every instance waits for its lock/],
+    [{ ttl: '1m' }, /@OncePerTick\('report:Job\.send', \{ ttl: '1m' \}\)/],
+    [{ instance: 'other' }, /@OncePerTick\('report:Job\.send', \{ instance: 'other' \}\)/],
+    [{ onBusy: 'skip' }, /a short run is repeated .* remove "onBusy" .* minHold: 0/],
+    [{ onBusy: () => undefined }, /a short run is repeated/],
+    [{ waitTimeout: 0 }, /a short run is repeated .* minHold: 0/],
+    [{ onBusy: 'skip', waitTimeout: '0s' }, /a short run is repeated/],
+    [{ once: '1d' }, /ticks are dropped, because "once" \(86400000 ms\).* halve "once"/],
+    [{ onBusy: 'skip', minHold: '1d' }, /ticks are dropped, because "minHold" \(86400000 ms\).* halve "minHold"/],
+  ])('and @Cron is refused with %p', async (options, text) => {
+    const error = await errorOf(start(DAILY, lock(options)));
+    expect(error).toMatchObject({ code: 'LOCK_CONFIG', message: expect.stringMatching(text) });
+    expect(error.message).toMatch(/^Job\.send is scheduled.*@OncePerTick\('report:Job\.send'/);
+  });
+
+  it('and @Cron is refused with a key function, or below a shared lock', async () => {
+    const computed = DistributedLock(() => 'report') as MethodDecorator;
+    await expect(start(DAILY, computed)).rejects.toThrow('add @OncePerTick(newKey) above');
+
+    const shared = DistributedLock('data', { mode: 'shared' }) as MethodDecorator;
+    await expect(start(DAILY, shared, lock())).rejects.toThrow("@OncePerTick('report:Job.send')");
+  });
+
   it.each<[DistributedLockOptions, MethodDecorator, RegExp]>([
-    [{ onBusy: 'skip' }, DAILY, /a short run is repeated .*@OncePerTick\('report:Job\.send'\).* minHold: 0/],
-    [{ onBusy: 'skip', waitTimeout: '0s' }, MINUTELY, /a short run is repeated/],
-    [{ onBusy: () => undefined }, DAILY, /a short run is repeated/],
-    [{ once: '1d' }, DAILY, /ticks are dropped, because "once" \(86400000 ms\)/],
-    [{ once: '12h' }, IRREGULAR, /ticks are dropped, .* the 3600000 ms between them/],
+    [{}, MINUTELY, /every instance waits for its lock/],
+    [{ onBusy: 'skip' }, MINUTELY, /a short run is repeated/],
     [{ onBusy: 'skip', minHold: '1m' }, MINUTELY, /ticks are dropped, because "minHold"/],
     [{ once: '30s' }, MINUTELY, /more than once per interval/],
     [{ onBusy: 'skip', minHold: '5s' }, MINUTELY, /more than once per interval/],
+    [{ mode: 'shared' }, DAILY, /every instance waits for its lock/],
+    [{ permits: 2 }, DAILY, /every instance waits for its lock/],
+    [{ once: '12h' }, IRREGULAR, /ticks are dropped, .* the 3600000 ms between them/],
     [
       { once: '12h', waitTimeout: Infinity },
       DAILY,
       /queue up.*@OncePerTick\('report:Job\.send', \{ takeover: true \}\)/,
     ],
-    [{ instance: 'other' }, DAILY, /@OncePerTick\('report:Job\.send', \{ instance: 'other' \}\)/],
-  ])('with %p causes one warning that recommends @OncePerTick', async (options, schedule, text) => {
-    const warnings = await warningsFor(schedule, options);
-    expect(warnings).toEqual([expect.stringMatching(text)]);
-    expect(warnings[0]).toMatch(/^Job\.send is scheduled.*@OncePerTick\('report:Job\.send'/);
+  ])('starts with one warning that recommends @OncePerTick: %p', async (options, schedule, text) => {
+    await start(schedule, lock(options));
+    expect(log.warnings).toEqual([expect.stringMatching(text)]);
+    expect(log.warnings[0]).toMatch(/^Job\.send is scheduled.*@OncePerTick\('report:Job\.send'/);
   });
 
   it.each<[DistributedLockOptions, MethodDecorator]>([
@@ -141,32 +164,44 @@ describe('a scheduled method', () => {
     [{ onBusy: 'skip', minHold: '5s' }, DAILY],
     [{ onBusy: 'skip', minHold: 0 }, DAILY],
     [{ onBusy: 'skip', permits: 2 }, DAILY],
-    [{ onBusy: 'throw' }, DAILY],
-    [{ waitTimeout: 0 }, DAILY],
+    [{ waitTimeout: 0, minHold: 0 }, DAILY],
+    [{ waitTimeout: '10s' }, DAILY],
     [{ waitTimeout: Infinity }, DAILY],
     [{ once: '57s' }, MINUTELY],
-  ])('with %p causes no warning', async (options, schedule) => {
-    expect(await warningsFor(schedule, options)).toEqual([]);
+    [{}, Timeout(60_000)],
+  ])('starts without a warning: %p', async (options, schedule) => {
+    await start(schedule, lock(options));
+    expect(log.warnings).toEqual([]);
   });
 
-  it('with @Timeout, which has no ticks, causes no warning', async () => {
-    expect(await warningsFor(Timeout(60_000), {})).toEqual([]);
+  it.each<[string, unknown]>([
+    ['@OncePerTick', OncePerTick('job')],
+    ['a lock with "once"', DistributedLock('job', { once: '12h' })],
+    ['a "once" of a whole period whose key is a function', DistributedLock(() => 'job', { once: '1d' })],
+  ])('starts without a warning beside %s', async (_, other) => {
+    await start(DAILY, other as MethodDecorator, lock());
+    await start(DAILY, lock(), other as MethodDecorator);
+    expect(log.warnings).toEqual([]);
   });
 });
 
 describe('an option that the backend does not support', () => {
-  async function warningsFor(options: DistributedLockOptions, features: Partial<LockBackend>) {
+  function start(options: DistributedLockOptions, features: Partial<LockBackend>) {
     class Service {
       @Cron('0 3 * * *')
-      @DistributedLock('report', { waitTimeout: 0, ...options })
+      @DistributedLock('report', { waitTimeout: '1s', ...options })
       async job() {}
 
       @DistributedLock('order', options)
       async method() {}
     }
     const backend = Object.assign(memoryBackend(), { transactional: true }, features);
-    await boot({ imports: [LockModule.forRoot({ backend })], providers: [Service] });
-    return log.warnings;
+    return boot({ imports: [LockModule.forRoot({ backend })], providers: [Service] });
+  }
+
+  async function mistakesOf(options: DistributedLockOptions, features: Partial<LockBackend>): Promise<string[]> {
+    const { message } = (await errorOf(start(options, features))) as Error;
+    return message.split('\n').slice(1);
   }
 
   it.each<[DistributedLockOptions, Partial<LockBackend>, string]>([
@@ -175,18 +210,20 @@ describe('an option that the backend does not support', () => {
     [{ mode: 'shared' }, { name: 'postgres' }, 'shared lock'],
     [{ permits: 2 }, { name: 'mysql' }, 'shared lock'],
     [{ mode: 'shared' }, { name: 'mysql', attempts: 5 }, 'shared lock'],
-  ])('%p with %p causes a warning for each method', async (options, features, text) => {
-    expect(await warningsFor(options, features)).toEqual(
-      ['job', 'method'].map((name) => expect.stringMatching(`^Service.${name} cannot run: .*${text}`) as string),
-    );
+  ])('%p with %p is refused for each method', async (options, features, text) => {
+    expect(await mistakesOf(options, features)).toEqual([
+      expect.stringMatching(`^1. Service.job cannot run: .*${text}`),
+      expect.stringMatching(`^2. Service.method cannot run: .*${text}`),
+    ]);
   });
 
   it('recommends @OncePerTick only for the scheduled method', async () => {
-    const warnings = await warningsFor({ minHold: '5s' }, {});
-    expect(warnings.map((text) => /@OncePerTick\('report:\w+\.\w+'\)/.test(text))).toEqual([true, false]);
+    const mistakes = await mistakesOf({ minHold: '5s' }, {});
+    expect(mistakes.map((text) => /@OncePerTick\('report:\w+\.\w+'\)/.test(text))).toEqual([true, false]);
   });
 
   it('does not include a shared lock on MariaDB', async () => {
-    expect(await warningsFor({ mode: 'shared' }, { name: 'mysql' })).toEqual([]);
+    await start({ mode: 'shared' }, { name: 'mysql' });
+    expect(log.warnings).toEqual([]);
   });
 });

@@ -145,6 +145,43 @@ it('@Leader refuses static methods, providers that are not singletons, and two m
   );
 });
 
+it('@Leader refuses to decorate a method twice', () => {
+  const define = () => {
+    class Twice {
+      @Leader('upper')
+      @Leader('lower')
+      run() {}
+    }
+    return Twice;
+  };
+  expect(define).toThrow('Twice.run has @Leader twice. Remove the lower one');
+});
+
+it('@Leader may decorate an override of a leader again, and only the new key counts', async () => {
+  class Moved extends Relay {
+    @Leader('moved')
+    override relay(lock: Lock) {
+      return super.relay(lock);
+    }
+  }
+  const { backend, locks } = withBackend();
+  const app = await boot({ imports: [locks], providers: [Moved] });
+  await until('the leader', () => app.get(Moved).notes.length > 0);
+  expect(backend.asked('moved')).toHaveLength(1);
+  expect(backend.asked('relay')).toEqual([]);
+});
+
+it('@Leader starts no election if the boot is refused', async () => {
+  class Other {
+    @Leader('relay')
+    run() {}
+  }
+  const { backend, locks } = withBackend();
+  await expect(boot({ imports: [locks], providers: [Relay, Other] })).rejects.toThrow('have the same key "relay"');
+  await settle();
+  expect(backend.asked('relay')).toEqual([]);
+});
+
 it('@Leader warns of a method that returns an Observable, and works with a mock without lead()', async () => {
   class Streams {
     @Leader('streams')

@@ -74,4 +74,12 @@ export const advice: readonly Mutant[] = [
     to: 'OTHER_ROLE',
     suspects: ['advice/sql-tables.test.ts'],
   },
+  {
+    name: 'advice-key-function-refused',
+    breaks: 'A job with several objects is accepted with a key function, and keeps its record.',
+    file: 'nest/checks/same-objects.ts',
+    from: 'Boolean(hasFilledKeys) && ',
+    to: '',
+    suspects: ['advice/upgrade/decorators.test.ts'],
+  },
 ];
