@@ -1,7 +1,8 @@
 // Follows the startup errors about decorators, while an instance of the previous release still runs the refused program.
 import { Inject, type Provider, type Type } from '@nestjs/common';
-import type * as nestlock from 'nestlock';
+import * as nestlock from 'nestlock';
 import type { DistributedLockOptions, Lock } from 'nestlock';
+import * as nestlockRedis from 'nestlock/redis';
 import { once } from 'node:events';
 import { load } from '../../compat/load';
 import { present, previous, type Version } from '../../compat/versions';
@@ -51,8 +52,9 @@ async function startBlocked(call: () => Promise<unknown>): Promise<() => Promise
 }
 
 async function deploy(version: Version, program: Program) {
-  const api = await load(version, 'nestlock');
-  const { redisBackend } = await load(version, 'nestlock/redis');
+  // In a mutant's working copy, `load` would return the sources of the checkout.
+  const api = version === present ? nestlock : await load(version, 'nestlock');
+  const { redisBackend } = version === present ? nestlockRedis : await load(version, 'nestlock/redis');
   const backend = redisBackend({ url: redis().url, ...LONG_TIMEOUT_OPTIONS });
   const locks = api.LockModule.forRoot({ backend, prefix: prefix(), ttl: '5m', waitTimeout: '5m', shutdownTimeout: 0 });
   return boot({ imports: [locks], providers: program(api) });
