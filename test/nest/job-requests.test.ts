@@ -1,5 +1,6 @@
 // A route calls a job.
-import { Controller, Get, Inject } from '@nestjs/common';
+import type { ServerResponse } from 'node:http';
+import { Controller, Get, Inject, Res } from '@nestjs/common';
 import { Cron, ScheduleModule, SchedulerRegistry } from '@nestjs/schedule';
 import { LockModule, type LockModuleOptions, LockService, memoryBackend, OncePerTick } from 'nestlock';
 import { contended, gate, get, log, recordJobEvents, serve, settle, until } from './support';
@@ -45,6 +46,14 @@ async function start(options: Partial<LockModuleOptions> = {}) {
       void this.job.runAndReport();
     }
 
+    @Get('progress')
+    async progress(@Res() response: ServerResponse): Promise<void> {
+      response.write('started');
+      void this.job.runAndReport();
+      await mayRespond.passed;
+      response.end();
+    }
+
     @Get('open')
     async open(): Promise<void> {
       void this.job.run();
@@ -60,7 +69,7 @@ async function start(options: Partial<LockModuleOptions> = {}) {
     providers: [Job],
   });
   const fire = (): void => void app.get(SchedulerRegistry).getCronJob('export').fireOnTick();
-  return { url, fire, results, mayRespond, job: app.get(Job), locks: app.get(LockService) };
+  return { app, url, fire, results, mayRespond, job: app.get(Job), locks: app.get(LockService) };
 }
 
 const EXPORTED = { status: 200, text: 'exported' };
@@ -133,6 +142,28 @@ describe("while the job's lock is busy", () => {
 
     expect(results).toEqual([undefined]);
     expect(log.warnings).toEqual([expect.stringMatching(/^A direct call of Job\.run was skipped/)]);
+    expect(job.runs).toBe(0);
+  });
+
+  it('a call whose response has begun is skipped with a warning, and does not reject', async () => {
+    const { lock, answer, results, mayRespond } = await requestWhileBusy('/progress');
+    await advance(61_000);
+    await lock.release();
+    mayRespond.open();
+    await answer;
+
+    expect(results).toEqual([undefined]);
+    expect(log.warnings).toEqual([expect.stringMatching(/^A direct call of Job\.run was skipped/)]);
+  });
+
+  it('a call that still waits at the shutdown is skipped with a warning', async () => {
+    const { app, job, answer, results } = await requestWhileBusy('/background');
+    await answer;
+    jest.useRealTimers();
+    await app.close();
+
+    await until(() => results.length > 0);
+    expect(log.warnings).toContain('A direct call of Job.run was skipped, because of the shutdown.');
     expect(job.runs).toBe(0);
   });
 

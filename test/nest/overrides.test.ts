@@ -1,7 +1,8 @@
 import { Injectable, type Provider, Scope } from '@nestjs/common';
+import { Cron, ScheduleModule, SchedulerRegistry } from '@nestjs/schedule';
 import { Test } from '@nestjs/testing';
-import { DistributedLock, type DistributedLockOptions, LockConfigError } from 'nestlock';
-import { boot, closeLater, errorOf, log, withBackend } from './support';
+import { DistributedLock, type DistributedLockOptions, LockConfigError, OncePerTick } from 'nestlock';
+import { boot, closeLater, errorOf, log, until, withBackend } from './support';
 
 class Base {
   @DistributedLock('base')
@@ -286,5 +287,57 @@ describe('an override that follows the error, and omits "once"', () => {
     await express.ship('succeeds');
     await express.ship('succeeds');
     expect(express.runs).toEqual(['shipped', 'notified', 'notified']);
+  });
+});
+
+describe('an override of a job that has a lower lock', () => {
+  const SCHEDULE = '* * * * * *';
+
+  class Index {
+    readonly runs: string[] = [];
+
+    @Cron(SCHEDULE, { name: 'rebuild' })
+    @OncePerTick('rebuild')
+    @DistributedLock('index')
+    async rebuild(): Promise<void> {
+      this.runs.push('base');
+    }
+  }
+
+  const imports = () => [withBackend().locks, ScheduleModule.forRoot()];
+
+  it('gets the advice for jobs', async () => {
+    class Logged extends Index {
+      override async rebuild(): Promise<void> {}
+    }
+    expect(await mistakesOf(Logged)).toContainEqual(
+      expect.stringContaining('It then takes the tick even if it returns early'),
+    );
+  });
+
+  it('runs "super" under the same decorators', async () => {
+    class Logged extends Index {
+      @Cron(SCHEDULE, { name: 'rebuild' })
+      @OncePerTick('rebuild')
+      @DistributedLock('index')
+      override async rebuild(): Promise<void> {
+        await super.rebuild();
+        this.runs.push('override');
+      }
+    }
+    const { runs } = (await boot({ imports: imports(), providers: [Logged] })).get(Logged);
+
+    await until(() => runs.includes('override'));
+    expect(runs.slice(0, 2)).toEqual(['base', 'override']);
+  });
+
+  it('disables the job with @DistributedLock instead of @OncePerTick', async () => {
+    class Disabled extends Index {
+      @DistributedLock('rebuild')
+      @DistributedLock('index')
+      override async rebuild(): Promise<void> {}
+    }
+    const app = await boot({ imports: imports(), providers: [Disabled] });
+    expect(app.get(SchedulerRegistry).getCronJobs().size).toBe(0);
   });
 });

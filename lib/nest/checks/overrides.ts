@@ -5,6 +5,14 @@ import { getServiceRefKey, LOCKED_BY } from '../container/lock.tokens';
 import { classesWith, nameOf, parent } from '../container/provided-instances';
 import { locksOn } from '../methods/method-locks';
 
+const FOR_METHOD =
+  'If it calls "super", omit "once": that call joins the lock, and keeps its own "once". ' +
+  'Any other call that it awaits under the same key then needs "reentrant: true".';
+
+const FOR_JOB =
+  'It then takes the tick even if it returns early, so move any check of the instance to the option "disabled" of ' +
+  '@Cron. If the override is not scheduled, write @DistributedLock instead of @OncePerTick.';
+
 /** Yields a message for each method that overrides a locked method, and would run without a lock. */
 export function* findUnlockedOverrides(modules: ModulesContainer, ref: LockServiceRef): Generator<string> {
   // In a module of `@nestjs/testing`, such a method is a fake or a spy.
@@ -14,11 +22,10 @@ export function* findUnlockedOverrides(modules: ModulesContainer, ref: LockServi
   for (const prototype of classesWith(modules, ref)) {
     for (const { property, subclass, base } of unlockedOverrides(prototype, getServiceRefKey(ref.instance))) {
       const name = String(property);
+      const isJob = locksOn(Reflect.get(base, property)).some(({ job }) => job);
       yield (
         `${nameOf(subclass)}.${name} overrides the locked ${nameOf(base)}.${name} but is not locked itself. ` +
-        'Give it the same lock decorators, with the same keys and options. ' +
-        'If it calls "super", omit "once": that call joins the lock, and keeps its own "once". ' +
-        'Any other call that it awaits under the same key then needs "reentrant: true".'
+        `Give it the same lock decorators, with the same keys and options. ${isJob ? FOR_JOB : FOR_METHOD}`
       );
     }
   }
