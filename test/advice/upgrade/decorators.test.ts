@@ -180,10 +180,10 @@ describe('an override with the decorators of its base method', () => {
       return providing(Tolerant);
     };
 
-  async function follow(decoratorsOf: Decorators, schedule: unknown[] = []) {
+  async function follow(decoratorsOf: Decorators, schedule: unknown[] = [], isJob = false) {
     const { old, message } = await refuse(overriding(decoratorsOf, false, schedule));
     expect(message).toContain('Give it the same lock decorators, with the same keys and options.');
-    expect(message).toContain('If it calls "super", omit "once"');
+    expect(message).toContain(isJob ? 'It then takes the tick' : 'If it calls "super", omit "once"');
 
     const upgraded = await upgrade(overriding(decoratorsOf, true, schedule));
     return { old: old.get('subject'), upgraded: upgraded.get('subject') };
@@ -265,7 +265,7 @@ describe('an override with the decorators of its base method', () => {
   );
 
   it.each(['old', 'upgraded'] as const)('runs a tick once if the %s instance fires first', async (first) => {
-    const instances = await follow(({ OncePerTick }) => [OncePerTick('digest', { takeover: true })], [daily]);
+    const instances = await follow(({ OncePerTick }) => [OncePerTick('digest', { takeover: true })], [daily], true);
     await instances[first].send();
     expect(runs).toHaveLength(1);
 
