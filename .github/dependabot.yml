@@ -15,14 +15,14 @@ updates:
     # Keeps a range that already allows the new version, so that users need no newer package.
     versioning-strategy: increase-if-necessary
     ignore:
-      # The root's packages must work on Node.js 20, where Jest cannot load Nest 12 without compiling it.
-      - dependency-name: '@nestjs/*'
-        update-types: [version-update:semver-major]
-      # Newer types would allow APIs that Node.js 20 lacks.
+      # Newer types would allow APIs that Node.js 26 lacks.
       - dependency-name: '@types/node'
         update-types: [version-update:semver-major]
+      # Version 10 is ESM-only, so it would break the Jest tests of CommonJS applications.
+      - dependency-name: js-tokens
+        update-types: [version-update:semver-major]
     groups:
-      # A major version can drop CommonJS or Node.js 20, so major versions must not block the other updates.
+      # A major version can drop CommonJS, so major versions must not block the other updates.
       major:
         update-types: [major]
       minor-and-patch:

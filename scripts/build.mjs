@@ -57,7 +57,7 @@ async function removeInternals() {
     entries.map((path) => join(root, path)),
     { noLib: true, types: [], module: ts.ModuleKind.NodeNext },
   );
-  const compilerOptions = { removeComments: true, target: ts.ScriptTarget.ES2022, module: ts.ModuleKind.ESNext };
+  const compilerOptions = { removeComments: true, target: ts.ScriptTarget.ES2025, module: ts.ModuleKind.ESNext };
   for (const name of readdirSync(join(root, 'dist'), { recursive: true })) {
     const path = join(root, 'dist', name);
     if (/\.d\.m?ts$/.test(name) && !program.getSourceFile(path)) rmSync(path);

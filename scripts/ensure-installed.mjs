@@ -5,13 +5,13 @@ import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { withCheckoutLock } from './checkout-lock.mjs';
-import { ensureCompiled, NATIVE_DRIVERS } from './native-drivers.mjs';
 import { hasTestRunner, isLinked, linkPackages, restoreLink } from './package-links.mjs';
 import { npm, root, tool } from './run.mjs';
+import { ensureZooKeeperDriver } from './zookeeper-driver.mjs';
 
 /**
  * The subset of packages to install for each purpose. With `workspace` (a path relative to `folder`), only the
- * dependencies in that workspace's package.json are installed. `drivers` lists the native drivers to compile.
+ * dependencies in that workspace's package.json are installed. `withZooKeeper` also compiles that driver.
  */
 const PURPOSES = {
   build: { name: 'the build', folder: '.' },
@@ -19,7 +19,7 @@ const PURPOSES = {
   app: { name: 'the demo', folder: 'test', omitDev: true },
   main: { name: 'the main tests', folder: 'test', workspace: 'support/packages/main' },
   tools: { name: 'development', folder: 'test' },
-  tests: { name: 'all tests', folder: 'test', drivers: NATIVE_DRIVERS },
+  tests: { name: 'all tests', folder: 'test', withZooKeeper: true },
 };
 
 /** Overrides the options that a parent npm passes to its children, as in `npm pack --dry-run` and `npm install --global`. */
@@ -27,8 +27,8 @@ const NPM_OPTIONS = ['--no-dry-run', '--no-global', '--no-audit', '--no-fund', '
 
 /** Installs the packages for this purpose. If that fails, prints advice and returns false. */
 export async function ensureInstalled(purpose = 'tests') {
-  if (!isSupportedNode()) {
-    console.error(`nestlock needs Node.js 20.19 or later, found ${process.version}.`);
+  if (parseInt(process.versions.node) < 26) {
+    console.error(`nestlock needs Node.js 26 or later, found ${process.version}.`);
     return false;
   }
   if (purpose === 'build' && isLinked()) return true;
@@ -38,12 +38,12 @@ export async function ensureInstalled(purpose = 'tests') {
 }
 
 async function provide(purpose) {
-  const { folder, drivers = [] } = purpose;
+  const { folder, withZooKeeper } = purpose;
   if (!(await install(purpose))) return false;
-  const hasDrivers = await ensureCompiled(drivers);
+  const isReady = !withZooKeeper || (await ensureZooKeeperDriver());
   if (folder === 'test') linkPackages();
   else restoreLink();
-  return hasDrivers;
+  return isReady;
 }
 
 async function install(purpose) {
@@ -54,7 +54,7 @@ async function install(purpose) {
   console.error(`Installing ${missing} packages for ${name} …`);
   // Use `npm install` if some packages are already installed, because `npm ci` would delete them first.
   const command = Object.keys(installedIn(folder)).length > 0 ? ['install', '--no-save'] : ['ci'];
-  // Run no install scripts: the root's would start a build, and npm 10 would also run those that `allowScripts` denies.
+  // Run no install scripts: the root's would start a build, and ZooKeeper's needs a compiler.
   const options = ['--prefix', folder, '--ignore-scripts', omitDev ? '--omit=dev' : '--include=dev', ...NPM_OPTIONS];
   if (workspace) options.push('--workspace', join(root, folder, workspace));
   const exitCode = await npm(...command, ...options);
@@ -64,11 +64,6 @@ async function install(purpose) {
     console.error('The packages could not be installed. Check the network and the npm registry.');
   }
   return exitCode === 0;
-}
-
-function isSupportedNode() {
-  const [major, minor] = process.versions.node.split('.').map(Number);
-  return major > 20 || (major === 20 && minor >= 19);
 }
 
 /**

@@ -5,7 +5,6 @@
 // through the links inside a real folder. `npm ci` first empties node_modules, even if it is a link.
 import { existsSync, lstatSync, mkdirSync, readdirSync, readlinkSync, renameSync, rmSync, symlinkSync } from 'node:fs';
 import { dirname, join, relative, resolve } from 'node:path';
-import { isCompiled } from './native-drivers.mjs';
 import { generated, root } from './run.mjs';
 
 const MODULES = join(root, 'node_modules');
@@ -57,9 +56,6 @@ function chooseTargets() {
       if (name === '.bin' || !targets.has(name)) targets.set(name, join(ROOT_PACKAGES, name));
     }
   }
-
-  // Node.js 20 has no built-in SQLite driver, and better-sqlite3 may take minutes to compile. libsql has the same API.
-  if (!isCompiled('better-sqlite3')) targets.set('better-sqlite3', join(TEST_PACKAGES, 'libsql'));
   return targets;
 }
 

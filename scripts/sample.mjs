@@ -8,6 +8,5 @@ export async function runSample(program, args = []) {
   const isZooKeeper = [process.env.LOCK_BACKEND, ...args].some((text) => /^(--backend=)?zookeeper$/.test(text));
   const isInstalled = await ensureInstalled(isZooKeeper ? 'tests' : 'app');
   const isReady = isInstalled && (await ensureBuilt('sample'));
-  // Suppress the "SQLite is experimental" warning that Node.js 22 prints in each process. Child processes inherit the flag.
-  return isReady ? node('--disable-warning=ExperimentalWarning', `dist-sample/demo/${program}`, ...args) : 1;
+  return isReady ? node(`dist-sample/demo/${program}`, ...args) : 1;
 }

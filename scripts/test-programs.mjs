@@ -1,6 +1,6 @@
 // Installs the servers and other programs before Jest starts, and reports those that are missing.
 import { createRequire } from 'node:module';
-import { ensureCompiled } from './native-drivers.mjs';
+import { ensureZooKeeperDriver } from './zookeeper-driver.mjs';
 
 const require = createRequire(import.meta.url);
 
@@ -26,7 +26,7 @@ export async function installPrograms(names) {
   if (names.length === 0) return [];
   const missing = await loadInstallers().installPrograms(names);
   const hasZooKeeper = names.includes('ZooKeeper') && !missing.some(({ name }) => name === 'ZooKeeper');
-  if (hasZooKeeper && !(await ensureCompiled(['zookeeper']))) missing.push(MISSING_ZOOKEEPER_DRIVER);
+  if (hasZooKeeper && !(await ensureZooKeeperDriver())) missing.push(MISSING_ZOOKEEPER_DRIVER);
   return missing;
 }
 

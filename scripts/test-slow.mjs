@@ -2,7 +2,7 @@
 import { spawn } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { ensureInstalled } from './ensure-installed.mjs';
-import { ensureCompiled } from './native-drivers.mjs';
+import { ensureZooKeeperDriver } from './zookeeper-driver.mjs';
 import { run } from './run.mjs';
 
 /** Uses the CPU until its parent process exits. */
@@ -16,7 +16,7 @@ async function runOnOneCore() {
     return 1;
   }
   if (!(await ensureInstalled('main'))) return 1;
-  await ensureCompiled(['zookeeper']); // on all cores; `npm test` handles a failure
+  await ensureZooKeeperDriver(); // on all cores; `npm test` handles a failure
   const [, core] = /^Cpus_allowed_list:\s*(\d+)/m.exec(readFileSync('/proc/self/status', 'utf8'));
   const node = ['--cpu-list', core, process.execPath];
   console.error(`Running the tests on core ${core}, beside a busy loop …`);

@@ -1,4 +1,4 @@
-// `npm run chaos`, `mutants`, `simulate`, `test:matrix` and `test:node24`: installs missing packages, and runs `main.ts` in the given folder.
+// `npm run chaos`, `mutants`, `simulate` and `test:matrix`: installs missing packages, and runs `main.ts` in the given folder.
 import { join } from 'node:path';
 import { ensureInstalled } from './ensure-installed.mjs';
 import { node, root } from './run.mjs';

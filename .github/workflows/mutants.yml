@@ -22,7 +22,7 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-node@v5
         with:
-          node-version: 20
+          node-version: 26
       - uses: mamba-org/setup-micromamba@v3
         with:
           init-shell: none # the tests only need the program in PATH
@@ -30,6 +30,6 @@ jobs:
       - run: sudo --preserve-env env "PATH=$PATH" npm run mutants -- --shard "$SHARD"
         env:
           SHARD: ${{ matrix.shard }}/${{ strategy.job-total }}
-          CFLAGS: -O0 # compiles the native drivers faster
+          CFLAGS: -O0 # compiles ZooKeeper's driver faster
           CXXFLAGS: -O0
           JOBS: max

@@ -17,7 +17,7 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-node@v5
         with:
-          node-version: 20
+          node-version: 26
       - name: Compare the tag with the version
         run: |
           expected=v$(node -p "require('./package.json').version")
@@ -44,7 +44,7 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-node@v5
         with:
-          node-version: 24 # trusted publishing needs npm 11.5.1
+          node-version: 26
           package-manager-cache: false
       - run: npm ci --ignore-scripts && npm run build
       - name: Prepare the package

@@ -27,7 +27,7 @@ export async function openGrowth({ url: given, plan }) {
 
     async facts() {
       const [, version] = /redis_version:(\S+)/.exec(await redis.info('server'));
-      return [['Redis', version], ...versionsOf('ioredis', 'better-sqlite3'), ...(await postgres.facts())];
+      return [['Redis', version], ...versionsOf('ioredis'), ...(await postgres.facts())];
     },
 
     close() {

@@ -18,7 +18,6 @@ const LIBRARIES = [
   'autocannon',
   'murlock',
   '@verrou/core',
-  'better-sqlite3',
   'ioredis',
   'redis-semaphore',
   'redlock',

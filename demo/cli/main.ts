@@ -6,7 +6,6 @@ import { type Flags, HELP, parseFlags, UsageError } from './parse-flags';
 import { runPhase } from './run-phase';
 import { writeTimelineFiles } from './timeline-files';
 import { Progress } from './progress-line';
-import { hasSqlite } from '../fleet/sqlite-lock-file';
 import { demoBackends } from '../fleet/lock-servers';
 import { formatTable } from './results-table';
 import { checkResults } from './check-results';
@@ -26,10 +25,6 @@ async function main(args: readonly string[]): Promise<number> {
   const interruption = new AbortController();
   for (const name of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) {
     process.once(name, () => interruption.abort(new Interrupted(128 + constants.signals[name])));
-  }
-  if (flags.anyBackend && flags.backend === 'sqlite' && !(await hasSqlite())) {
-    console.log('sqlite does not work here ("--backend sqlite" says why), so the demo starts a Redis.');
-    return demonstrate({ ...flags, backend: 'redis' }, interruption.signal);
   }
   return demonstrate(flags, interruption.signal);
 }

@@ -9,16 +9,6 @@ export interface LockServer {
   stop(): Promise<void>;
 }
 
-/** Returns whether the sqlite backend is available. Older versions of Node.js need a separate driver. */
-export async function hasSqlite(): Promise<boolean> {
-  try {
-    await (await makeLockFile()).stop();
-    return true;
-  } catch {
-    return false;
-  }
-}
-
 /**
  * Creates a lock file in a temporary folder.
  *

@@ -60,9 +60,6 @@ function onWarnings(warn: (message: string) => void, json: boolean): void {
   const nodeListeners = process.listeners('warning');
   process.removeAllListeners('warning');
   process.on('warning', (warning) => {
-    // Hide Node's warning about SQLite, which cron would email on every run.
-    if (warning.name === 'ExperimentalWarning' && warning.message.includes('SQLite')) return;
-
     const belongsInLog = warning.name === 'NestlockWarning' || (json && nodeListeners.length > 0);
     if (belongsInLog) {
       warn(warning.message);

@@ -24,5 +24,5 @@ async function main(how: string): Promise<void> {
   await guard.end();
 }
 
-process.disconnect();
+process.disconnect!();
 void main(process.argv[2]!);

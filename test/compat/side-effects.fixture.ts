@@ -157,7 +157,7 @@ const GLOBALS = {
   'a global interceptor': { guards: [], interceptors: [interceptor('global interceptor'), committing] },
 };
 
-/** Uses a new connection for each request, since `enterWith` leaks into the connection before Node.js 24. */
+/** Uses a new connection for each request, since `enterWith` leaks into the connection with `--no-async-context-frame`. */
 async function get(server: Server, path: string): Promise<unknown> {
   const { port } = server.address() as AddressInfo;
   const sent = request({ host: '127.0.0.1', port, path, agent: false }).end();

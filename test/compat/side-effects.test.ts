@@ -2,7 +2,6 @@
 import { fork } from 'node:child_process';
 import { join } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
-import { nodeOf, thisNode } from '../package/node-versions';
 import { root } from '../package/npm';
 import { nonEmpty } from '../support/non-empty';
 import { childEnv } from '../support/processes/child-env';
@@ -15,21 +14,18 @@ const SSE_AFTER_AWAIT = /\/events-(that-throw-late|with-header): response$/;
 /** A route without any global interceptor keeps these contexts where nestlock uses its guard. */
 const ENTER_WITH_BEHIND_GUARD = /enterWith in (global interceptor: (after .*interceptor|operator)|pipe: filter)$/;
 
-const node24 = () => nodeOf('24');
-
 describe.each([
-  { nest: '10', on: 'this Node.js', node: thisNode, known: [ENTER_WITH, FAILING_SSE, SSE_AFTER_AWAIT] },
-  { nest: '10', on: 'Node.js 24', node: node24, known: [ENTER_WITH, FAILING_SSE, SSE_AFTER_AWAIT] },
-  { nest: '11', on: 'Node.js 24', node: node24, known: [ENTER_WITH, SSE_AFTER_AWAIT] },
-  { nest: '12', on: 'this Node.js', node: thisNode, known: [ENTER_WITH, SSE_AFTER_AWAIT] },
-  { nest: '12', on: 'Node.js 24', node: node24, known: [ENTER_WITH_BEHIND_GUARD] },
-])('on Nest $nest and $on, with Express and Fastify', ({ nest, node, known }) => {
+  { nest: '10', flags: [], known: [ENTER_WITH, FAILING_SSE, SSE_AFTER_AWAIT] },
+  { nest: '11', flags: [], known: [ENTER_WITH, SSE_AFTER_AWAIT] },
+  { nest: '12', flags: [], known: [ENTER_WITH_BEHIND_GUARD] },
+  // With this flag, the guard would leak a request into the next one of its connection, so routes keep the interceptor.
+  { nest: '12', flags: ['--no-async-context-frame'], known: [ENTER_WITH, SSE_AFTER_AWAIT] },
+])('on Nest $nest with the flags $flags, with Express and Fastify', ({ nest, flags, known }) => {
   let [without, imported, locked]: Report[] = [];
 
   async function observe(mode: Mode): Promise<Report> {
     const child = fork(join(__dirname, 'side-effects.fixture.ts'), [nest, mode], {
-      execPath: await node(),
-      execArgv: ['--require', join(root, 'scripts/typescript.cjs')],
+      execArgv: [...flags, '--require', join(root, 'scripts/typescript.cjs')],
       env: childEnv(),
       stdio: ['ignore', 'ignore', 'pipe', 'ipc'],
     });

@@ -25,8 +25,6 @@ function compilerOptions({ template, strict }: Project): ts.CompilerOptions {
       // Maps the OpenTelemetry SDK to a stub, because the real package would install 70 packages.
       '@opentelemetry/sdk-node': [join(__dirname, 'context/telemetry.ts')],
       '@nestjs/locks': [join(__dirname, 'context/nestjs-locks.ts')],
-      // Uses the types of the current MikroORM. The tests run version 6, because version 7 does not support Node.js 20.
-      '@mikro-orm/core': [join(root, 'node_modules/mikro-orm-core-7/index.d.ts')],
     },
   };
 }

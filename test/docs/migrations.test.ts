@@ -66,9 +66,6 @@ afterAll(async () => {
 const page = readPage('docs/guide/migrations.md');
 const example = (text: string): Block => blockWith(page.path, text);
 
-/** The method of MikroORM 6, which the example names in a comment. */
-const getPending = `migrator.${/version 6: (.*)/.exec(example('migrateWithMikroOrm').text)![1]}`;
-
 interface Variant {
   /** Initialises the `DataSource` in `main.ts`, as the page recommends for applications without `TypeOrmModule`. */
   readonly withoutTypeOrmModule?: boolean;
@@ -82,11 +79,11 @@ async function runMain(
   tools: object,
   { withoutTypeOrmModule, failingChecks }: Variant,
 ): Promise<void> {
-  const check = (call: string, actual = call) => ({ [call]: failingChecks ? 'Promise.reject(new Error())' : actual });
+  const check = (call: string) => ({ [call]: failingChecks ? 'Promise.reject(new Error())' : call });
   const initialize = page.codes.find(({ code }) => /initialize/.test(code))!.code;
   const migrators = {
     ...(await run(example('migrateWithKnex'), { replace: check('knex.migrate.status()') })),
-    ...(await run(example('migrateWithMikroOrm'), { replace: check('migrator.getPending()', getPending) })),
+    ...(await run(example('migrateWithMikroOrm'), { replace: check('migrator.getPending()') })),
     ...(await run(example('migrateWithDrizzle'), { replace: { "'drizzle'": `'${folder}'` } })),
   };
   const calls = page.codes.map(({ code }) => code).filter((code) => code.startsWith('await migrateWith'));

@@ -165,7 +165,7 @@ describe.each([
     expect([jobs.runs, outcomes(), log.warnings]).toEqual([[0, HOUR, 2 * HOUR], Array(3).fill('succeeded'), [TWICE]]);
   });
 
-  it('of an alias warns once, and a direct call is still recognised', async () => {
+  it('is not assumed for a factory that returns the job, and a direct call is still recognised', async () => {
     const jobs = fleet(schedule);
     jest.setSystemTime(TICK - HOUR);
     const app = await boot({
@@ -174,10 +174,7 @@ describe.each([
     });
     await advanceTo(HOUR + MINUTE);
     await app.get(jobs.Job).send();
-    expect([jobs.runs, log.warnings]).toEqual([
-      [0, HOUR],
-      [TWICE, expect.stringMatching(/^A direct call/)],
-    ]);
+    expect([jobs.runs, log.warnings]).toEqual([[0, HOUR], [expect.stringMatching(/^A direct call/)]]);
   });
 
   it('is not assumed for a useExisting alias, which the scheduler ignores', async () => {

@@ -4,7 +4,6 @@ import { basename, join } from 'node:path';
 import { nameOf } from '../docs/compile';
 import { readPage } from '../docs/pages';
 import { type RedisServer, startRedis } from '../support/servers/redis';
-import { nodeOf } from './node-versions';
 import { makeProject, type Project, run } from './project';
 import { RUNNERS } from './runners';
 import { RESOLUTIONS, typeErrors } from './type-check';
@@ -84,7 +83,7 @@ async function runTests(folder: string, ...args: string[]): Promise<{ passed: nu
   const reportFile = join(project.dir, folder, 'report.json');
   const options = ['--globals', '--maxConcurrency=20', '--reporter=json', `--outputFile=${reportFile}`];
   const command = ['node_modules/vitest/vitest.mjs', 'run', `${folder}/`, ...options, ...args];
-  const exitErrors = await run(command, project.dir, await nodeOf('24')).then(
+  const exitErrors = await run(command, project.dir).then(
     () => [],
     (error: Error) => [error.message],
   );

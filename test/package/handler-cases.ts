@@ -1,15 +1,14 @@
 import ts from 'typescript';
 import { compiled, fixture } from './compiled';
-import { nodeOf } from './node-versions';
 import type { Project } from './project';
 
 const INTERCEPTOR_POSITIONS = ['above', 'below', 'controller', 'APP_INTERCEPTOR', 'useGlobalInterceptors'];
 
 /** Tests locked handlers in the project's version of Nest, since the versions chain their interceptors differently. */
 export function describeHandlers(project: () => Project): void {
-  it('a handler loses no update behind an interceptor that commits, on Express and Fastify with Node.js 24', async () => {
+  it('a handler loses no update behind an interceptor that commits, on Express and Fastify', async () => {
     const program = compiled(fixture('handlers'), ts.ModuleKind.ESNext);
-    const printed = await project().run('handlers.mjs', program, await nodeOf('24'));
+    const printed = await project().run('handlers.mjs', program);
     const sold = Object.fromEntries(
       INTERCEPTOR_POSITIONS.map((place) => [place, { promise: 10, observable: 10, piped: 10 }]),
     );

@@ -15,20 +15,13 @@ export const NODE_PACKAGE = `node-${isWindows ? 'win' : process.platform}-${proc
 );
 
 /** The oldest Node.js version that `engines` in package.json allows. */
-const OLDEST = `${/[\d.]+/.exec(manifest.engines.node)![0]}.0`;
+const OLDEST = `${/\d+/.exec(manifest.engines.node)![0]}.0.0`;
 
 /** The Node.js versions to test on, one per major version: a name, and a function that resolves to the path of the binary. */
 export const NODES: readonly (readonly [string, () => Promise<string>])[] = [
   [`Node.js ${OLDEST}`, oldestNode],
   ...(parseInt(OLDEST) === parseInt(process.versions.node) ? [] : [['this Node.js', thisNode] as const]),
 ];
-
-/** Node.js versions that include `node:sqlite`. */
-const WITH_SQLITE = { '22': '22.24.0', '24': '24.24.0', '26': '26.15.1' } as const;
-
-export function nodeOf(major: keyof typeof WITH_SQLITE): Promise<string> {
-  return installed(NODE_PACKAGE, WITH_SQLITE[major], 'node');
-}
 
 export function thisNode(): Promise<string> {
   return Promise.resolve(process.execPath);
@@ -41,7 +34,7 @@ export function bun(): Promise<string> {
 }
 
 /** Returns the path of the oldest supported Node.js binary, and installs that version if necessary. Throws if the installation fails. */
-async function oldestNode(): Promise<string> {
+export async function oldestNode(): Promise<string> {
   if (process.versions.node === OLDEST) return process.execPath;
   const binary = process.env['OLDEST_NODE'] ?? (await installed(NODE_PACKAGE, OLDEST, 'node'));
   const { stdout } = await promisify(execFile)(binary, ['--version']);

@@ -31,7 +31,7 @@ beforeAll(async () => {
 afterAll(() => project?.remove());
 
 /** cross-spawn and its dependencies. The CLI needs it to start commands on Windows. */
-const CLI_DEPENDENCIES = ['cross-spawn', 'isexe', 'path-key', 'shebang-command', 'shebang-regex', 'which'];
+const CLI_DEPENDENCIES = ['cross-spawn', 'path-key', 'shebang-command', 'shebang-regex'];
 
 describe('the packed package', () => {
   it('contains nothing but what users need', async () => {

@@ -1,10 +1,9 @@
 import { exec } from 'node:child_process';
 import { cp, mkdir, readFile, rm, writeFile } from 'node:fs/promises';
-import { delimiter, dirname, join } from 'node:path';
+import { delimiter, join } from 'node:path';
 import { promisify } from 'node:util';
 import { Server, startOnFreePort } from '../support/servers/server';
 import { cachedFolder } from './cached-folder';
-import { nodeOf } from './node-versions';
 import { npm } from './npm';
 import { pack, unpack } from './pack';
 
@@ -16,13 +15,12 @@ const PNPM = 'pnpm@12.28.0';
 /** The dev dependencies needed to build and run a new project. The Nest CLI adds the others for testing, linting and formatting. */
 const TOOLS = /^(@nestjs\/(cli|schematics)|@types\/node|typescript)$/;
 
-/** Returns the environment variables that a reader's shell has in addition: Node.js 24 and pnpm, and settings for speed. */
+/** Returns the environment variables that a reader's shell has in addition: pnpm, and settings for speed. */
 export async function readerVariables(): Promise<Record<string, string>> {
-  const node = await nodeOf('24');
   const pnpm = await cachedFolder(PNPM, (made) => npm(['install', '--prefix', made, PNPM], made));
 
   return {
-    PATH: [dirname(node), join(pnpm, 'node_modules/.bin'), process.env['PATH']].join(delimiter),
+    PATH: [join(pnpm, 'node_modules/.bin'), process.env['PATH']].join(delimiter),
     NO_COLOR: '1',
     npm_config_prefer_offline: 'true',
     npm_config_ignore_scripts: 'true', // the package is already built
@@ -57,7 +55,7 @@ export class ReaderProject {
   async create(): Promise<void> {
     await mkdir(this.folder, { recursive: true });
     await cp(await unpack(await pack()), join(this.place, 'nestlock'), { recursive: true });
-    // The package is already built, and has no build script. npm 10 would run "prepare" despite ignore-scripts.
+    // The package is already built, and has no build script.
     await this.run('cd ../nestlock && npm pkg delete scripts.prepare');
 
     // Installs the Nest CLI directly into the project folder, because the generated project needs it too. This saves a second install.

@@ -17,8 +17,8 @@ const words = fc.oneof(
   anyText,
 );
 
-it('the command keeps all its arguments, even those that look like options of the CLI', () => {
-  fc.assert(
+it('the command keeps all its arguments, even those that look like options of the CLI', async () => {
+  await fc.assert(
     fc.property(fc.array(words), (args) => {
       expect(read(['run', 'key', '--', 'node', ...args])).toMatchObject({
         key: 'key',
@@ -29,9 +29,9 @@ it('the command keeps all its arguments, even those that look like options of th
   );
 });
 
-it('any key can follow "--"', () => {
+it('any key can follow "--"', async () => {
   const keys = words.filter((key) => key !== '');
-  fc.assert(
+  await fc.assert(
     fc.property(keys, (key) => {
       expect(read(['free', '--', key])).toMatchObject({ name: 'free', key });
       expect(read(['run', '--', key, '--', 'node'])).toMatchObject({ key, command: { words: ['node'] } });
@@ -39,9 +39,9 @@ it('any key can follow "--"', () => {
   );
 });
 
-it('the order and spelling of the options do not matter', () => {
+it('the order and spelling of the options do not matter', async () => {
   const orders = fc.shuffledSubarray([0, 1, 2, 3, 4], { minLength: 5 });
-  fc.assert(
+  await fc.assert(
     fc.property(orders, fc.integer({ min: 1, max: 999 }), anyText, fc.boolean(), (order, seconds, text, isInline) => {
       const prefix = `app${text}`;
       const groups = [['key'], ['--quiet'], ['--wait', `${seconds}s`], ['--ttl', '1m 30s'], ['--prefix', prefix]];
@@ -53,16 +53,16 @@ it('the order and spelling of the options do not matter', () => {
   );
 });
 
-it('any arguments are accepted, or rejected with LockConfigError', () => {
+it('any arguments are accepted, or rejected with LockConfigError', async () => {
   const starts = fc.constantFrom<string[]>([], ['run', 'key'], ['list']);
-  fc.assert(
+  await fc.assert(
     fc.property(starts, fc.array(words, { maxLength: 5 }), (start, args) => {
       expectOnly(LockConfigError, () => read([...start, ...args]));
     }),
   );
 });
 
-it('no error shows the password of a URL, wherever the URL is written', () => {
+it('no error shows the password of a URL, wherever the URL is written', async () => {
   const templates = fc.constantFrom(
     ...['redis', 'postgres', 'mysql', 'mongodb', 'zk'].map((scheme) => `${scheme}://app:PASSWORD@db/0`),
     'app:PASSWORD@db',
@@ -83,7 +83,7 @@ it('no error shows the password of a URL, wherever the URL is written', () => {
   );
   const lines = fc.constantFrom('run key -- node', 'run node', 'run key node', 'list --url', 'free key', 'run --wait');
 
-  fc.assert(
+  await fc.assert(
     fc.property(lines, fc.nat(4), spellings, urls, (line, position, spelling, url) => {
       const args = line.split(' ');
       args.splice(position, 0, spelling + url);

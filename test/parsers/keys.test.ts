@@ -17,10 +17,10 @@ describe('a key template', () => {
   const literals = textOf('ab:/-_.é');
   const templates = textOf([..."{}{}.[]?'$: 01", 'id', 'order', '{id}', '{order.']);
 
-  it('inserts each value unchanged, in every spelling of its placeholder', () => {
+  it('inserts each value unchanged, in every spelling of its placeholder', async () => {
     const first = fc.constantFrom('{id}', '{0}', '{ id }');
     const second = fc.constantFrom('{order.items.0}', '{1.items[0]}', "{order['items'][0]}", '{order?.items[0]}');
-    fc.assert(
+    await fc.assert(
       fc.property(literals, first, second, values, values, (literal, idPath, itemPath, id, item) => {
         const keyOf = compile(literal + idPath + literal + itemPath);
         expect(keyOf({}, [id, { items: [item] }])).toBe(`${literal}${id}${literal}${item}`);
@@ -28,14 +28,14 @@ describe('a key template', () => {
     );
   });
 
-  it('rejects a value that unrelated calls would share', () => {
+  it('rejects a value that unrelated calls would share', async () => {
     const missing = fc.oneof(fc.constantFrom(undefined, null, '', NaN, [], new Date(NaN)), fc.object({ maxDepth: 1 }));
     const keyOf = compile('order:{id}');
-    fc.assert(fc.property(missing, (value) => expect(() => keyOf({}, [value])).toThrow(LockKeyError)));
+    await fc.assert(fc.property(missing, (value) => expect(() => keyOf({}, [value])).toThrow(LockKeyError)));
   });
 
-  it('is rejected with LockKeyError, or leaves no placeholder in the key', () => {
-    fc.assert(
+  it('is rejected with LockKeyError, or leaves no placeholder in the key', async () => {
+    await fc.assert(
       fc.property(templates, (template) => {
         const key = () => compile(template)({}, ['7', { id: '8' }]);
         expectOnly(LockKeyError, key);
@@ -45,8 +45,8 @@ describe('a key template', () => {
   });
 });
 
-it('a row name needs no escaping in SQL, and decodes to its key', () => {
-  fc.assert(
+it('a row name needs no escaping in SQL, and decodes to its key', async () => {
+  await fc.assert(
     fc.property(fc.oneof(anyText, textOf("'\\%~ 2a")), (key) => {
       const name = rowName('lease', key);
       expect(name).not.toMatch(/['\\]|[^ -~]/);

@@ -67,16 +67,16 @@ function prototypeOf(body: string): { readonly pay: () => void } {
   return new Function(`return class extends Object { ${body} }`)().prototype;
 }
 
-it('the parameters of a method do not depend on their default values', () => {
-  fc.assert(
+it('the parameters of a method do not depend on their default values', async () => {
+  await fc.assert(
     fc.property(signatures, ({ source, expected }) => {
       expect(parametersOf(prototypeOf(`async pay(${source}) {}`).pay)).toEqual(expected);
     }),
   );
 });
 
-it('the parameters of a wrapped method do not depend on the other members of its class', () => {
-  fc.assert(
+it('the parameters of a wrapped method do not depend on the other members of its class', async () => {
+  await fc.assert(
     fc.property(members, signatures, members, (before, { source, expected }, after) => {
       const prototype = prototypeOf(`#pay(wrong) {} ${before} async pay(${source}) {} ${after}`);
       expect(declaredParametersOf(prototype, 'pay')).toEqual(expected);

@@ -12,8 +12,8 @@ const lock = fc.record({
 });
 const lockLists = fc.array(lock, { minLength: 1, maxLength: 3 });
 
-it('a ticket is URL-safe, and keeps its locks', () => {
-  fc.assert(
+it('a ticket is URL-safe, and keeps its locks', async () => {
+  await fc.assert(
     fc.property(lockLists, (locks) => {
       const ticket = ticketFor(locks);
       expect(encodeURIComponent(ticket)).toBe(ticket);
@@ -22,18 +22,18 @@ it('a ticket is URL-safe, and keeps its locks', () => {
   );
 });
 
-it('a truncated ticket is rejected', () => {
-  fc.assert(
+it('a truncated ticket is rejected', async () => {
+  await fc.assert(
     fc.property(lockLists.map(ticketFor), fc.nat(), (ticket, length) => {
       expect(() => readTicket(ticket.slice(0, length % ticket.length))).toThrow(LockConfigError);
     }),
   );
 });
 
-it('any other value is accepted, or rejected with LockConfigError', () => {
+it('any other value is accepted, or rejected with LockConfigError', async () => {
   const json = fc.jsonValue({ maxDepth: 2 });
   const encoded = json.map((value) => Buffer.from(JSON.stringify([1, value])).toString('base64url'));
-  fc.assert(
+  await fc.assert(
     fc.property(fc.oneof(anyText, json, encoded), (value) => {
       expectOnly(LockConfigError, () => readTicket(value as string));
     }),

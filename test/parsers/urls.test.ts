@@ -68,14 +68,16 @@ describe.each(STORES)('a URL of %s', (_, scheme, address, parse) => {
     await forAll(passwords, check, ['k$Zq7x#9', 'x<Zq7x>q?7', '1/Zq7x?a=b', '1?sslZq7x=b', '1?masterZq7x=']);
   });
 
-  it('that an env file has cut off inside the password causes no error that shows the password', () => {
+  it('that an env file has cut off inside the password causes no error that shows the password', async () => {
     const starts = passwords.map((password) => `k${password.replace(/[#@{]/g, '')}`);
-    fc.assert(fc.property(starts, (start) => expectNoPassword(rejectionOf(() => parse(`${scheme}://app:${start}`)))));
+    await fc.assert(
+      fc.property(starts, (start) => expectNoPassword(rejectionOf(() => parse(`${scheme}://app:${start}`)))),
+    );
   });
 
-  it('with a mistyped scheme causes no error that shows the password', () => {
+  it('with a mistyped scheme causes no error that shows the password', async () => {
     const starts = fc.constantFrom('', `${scheme}:/`, `${scheme}//`, `jdbc:${scheme}://`, `URL=${scheme}://`, 'x://');
-    fc.assert(
+    await fc.assert(
       fc.property(starts, passwords, (start, password) => {
         const error = rejectionOf(() => parse(`${start}app:${password}@${address}`));
         expect(error).toBeInstanceOf(LockConfigError);
@@ -151,8 +153,8 @@ describe('a list of servers keeps its hosts and ports', () => {
   it.each<[string, (list: string) => unknown]>([
     ['Sentinel', (list) => resolveRedisOptions(`redis://${list}?sentinel=main`).sentinels],
     ['ZooKeeper', (list) => resolveZooKeeperOptions(`${list}/app?root=/shop`).servers],
-  ])('for %s', (_, serversOf) => {
-    fc.assert(
+  ])('for %s', async (_, serversOf) => {
+    await fc.assert(
       fc.property(fc.array(server, { minLength: 1, maxLength: 3 }), fc.constantFrom(',', ', '), (servers, comma) => {
         const list = servers.map(({ host, port }) => `${host}:${port}`).join(comma);
         expect(serversOf(list)).toEqual(servers);
@@ -161,13 +163,13 @@ describe('a list of servers keeps its hosts and ports', () => {
   });
 });
 
-it('a connection string of ZooKeeper is accepted, or rejected with LockConfigError', () => {
-  fc.assert(fc.property(urlParts, (text) => expectOnly(LockConfigError, () => resolveZooKeeperOptions(text))));
+it('a connection string of ZooKeeper is accepted, or rejected with LockConfigError', async () => {
+  await fc.assert(fc.property(urlParts, (text) => expectOnly(LockConfigError, () => resolveZooKeeperOptions(text))));
 });
 
 describe('the file of SQLite', () => {
-  it('is the same as a path and as a URL', () => {
-    fc.assert(
+  it('is the same as a path and as a URL', async () => {
+    await fc.assert(
       fc.property(textOf('ab é%#&+=.'), (name) => {
         const path = resolve(`/data/${name}.db`);
         const spellings = [path, `sqlite:${path}`, `"${path}"\n`, pathToFileURL(path).href];
@@ -176,16 +178,16 @@ describe('the file of SQLite', () => {
     );
   });
 
-  it('is accepted, or rejected with LockConfigError', () => {
-    fc.assert(
+  it('is accepted, or rejected with LockConfigError', async () => {
+    await fc.assert(
       fc.property(fc.constantFrom('', 'file:', 'file:///', 'sqlite://'), urlParts, (scheme, rest) => {
         expectOnly(LockConfigError, () => fileOf('file', scheme + rest));
       }),
     );
   });
 
-  it('is never the URL of a server, whose password would appear in errors about the path', () => {
-    fc.assert(
+  it('is never the URL of a server, whose password would appear in errors about the path', async () => {
+    await fc.assert(
       fc.property(fc.constantFrom('redis', 'mongodb+srv', 'jdbc:postgresql'), passwords, (scheme, password) => {
         const error = rejectionOf(() => fileOf('file', `${scheme}://app:${password}@db/shop`));
         expect(error).toBeInstanceOf(LockConfigError);

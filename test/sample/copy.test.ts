@@ -13,7 +13,7 @@ import tests from '../package.json';
 import { childEnv } from '../support/processes/child-env';
 import { until } from '../support/servers/until';
 
-const { nestlock, ...declared } = { ...sample.dependencies, ...sample.optionalDependencies, ...sample.devDependencies };
+const { nestlock, ...declared } = { ...sample.dependencies, ...sample.devDependencies };
 
 test('a copy of the sample app builds with only its declared dependencies, and two instances do not oversell', async () => {
   expect(nestlock).toBe(`file:nestlock-${library.version}.tgz`);

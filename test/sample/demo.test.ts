@@ -16,9 +16,6 @@ const LATE = /^\[Cron\] Missed execution deadline.*\n/gm;
 /** Matches the notice that the first run on a machine prints. */
 const INSTALLING = /^Installing .* …\n/gm;
 
-/** The flag that suppresses the warning of Node.js 22 that SQLite is experimental. */
-const QUIET = '--disable-warning=ExperimentalWarning';
-
 interface NodeOptions {
   readonly stopAt?: string;
   readonly signal?: NodeJS.Signals;
@@ -29,7 +26,7 @@ interface NodeOptions {
 /** Runs Node.js until it exits. Sends `signal` when `stopAt` appears in the output. */
 async function node(args: readonly string[], { stopAt, signal, folder = tmpdir() }: NodeOptions = {}) {
   const env = childEnv({ TMPDIR: folder });
-  const child = spawn(process.execPath, [QUIET, ...args], { cwd: root, env, stdio: ['ignore', 'pipe', 'pipe'] });
+  const child = spawn(process.execPath, args, { cwd: root, env, stdio: ['ignore', 'pipe', 'pipe'] });
   let stdout = '';
   let stderr = '';
   child.stdout.on('data', (chunk: Buffer) => {
@@ -136,16 +133,8 @@ describe('the demo', () => {
     rmdirSync(folder);
   });
 
-  /** Hides both SQLite drivers from the demo, and prints the ID of each child process. */
+  /** Runs the demo, and prints the ID of each child process. */
   const script = `
-      const { getBuiltinModule } = process;
-      process.getBuiltinModule = (name) => (name === 'node:sqlite' ? undefined : getBuiltinModule(name));
-      const Module = require('node:module');
-      const load = Module._load;
-      Module._load = function (name, ...rest) {
-        if (name === 'better-sqlite3') throw new Error('It is not installed');
-        return load.call(this, name, ...rest);
-      };
       const { ChildProcess } = require('node:child_process');
       const spawn = ChildProcess.prototype.spawn;
       ChildProcess.prototype.spawn = function (...args) {
@@ -154,26 +143,13 @@ describe('the demo', () => {
         return result;
       };
       require('./dist-sample/demo/cli/main.js');`;
-  const withoutSqlite = ['-e', script, 'demo', '--processes', '2'];
-
-  /** Runs the demo without SQLite, and interrupts the first sale. Two tests share this run. */
-  const interrupt = () => (interrupted ??= node(withoutSqlite, { stopAt: 'buyers answered', signal: 'SIGINT' }));
-  let interrupted: ReturnType<typeof node> | undefined;
-
   it('ends its processes when it is interrupted', async () => {
-    const { code, stdout, stderr } = await interrupt();
+    const args = ['-e', script, 'demo', '--backend', 'redis', '--processes', '2'];
+    const { code, stdout, stderr } = await node(args, { stopAt: 'buyers answered', signal: 'SIGINT' });
     expect({ code, stderr }).toEqual({ code: 130, stderr: '\nInterrupted.\n' });
     const pids = [...stdout.matchAll(/^child (\d+)$/gm)].map(([, pid]) => Number(pid));
     expect(pids).toHaveLength(5); // the five child processes include Redis and its cleanup process
     for (const pid of pids) expect(() => process.kill(pid, 0)).toThrow('ESRCH');
-  });
-
-  it('starts a Redis for them where SQLite is missing', async () => {
-    const { stdout } = await interrupt();
-    expect(stdout).toContain('sqlite does not work here ("--backend sqlite" says why), so the demo starts a Redis.\n');
-    expect(stdout).toContain('app processes, locks in redis.');
-    const chosen = await node([...withoutSqlite, '--backend', 'sqlite']);
-    expect({ ...chosen, stdout: '' }).toMatchObject({ code: 1, stderr: expect.stringContaining('better-sqlite3@12') });
   });
 
   it('loses no sale to a killed process, and refuses no buyer while processes are replaced', async () => {

@@ -14,7 +14,7 @@ export interface Event {
 }
 
 /** Resolves when all pending promise callbacks have run. */
-const drain = (): Promise<void> => new Promise(setImmediate);
+const drain = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
 
 /** The scheduler. Virtual time, in ms, jumps from one event to the next. */
 export class World {

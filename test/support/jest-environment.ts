@@ -1,4 +1,4 @@
-import hooks, { type AsyncHook, AsyncLocalStorage } from 'node:async_hooks';
+import hooks, { type AsyncHook } from 'node:async_hooks';
 import diagnostics from 'node:diagnostics_channel';
 import inspector from 'node:inspector';
 import { relative } from 'node:path';
@@ -20,18 +20,9 @@ for (const name of ['channel', 'tracingChannel']) {
   };
 }
 
-// Records the enabled async hooks and `AsyncLocalStorage` instances, so that `teardown` can disable them. Otherwise they would outlive
-// their test file and slow down every promise in later test files.
-const enabled = new Set<AsyncLocalStorage<unknown> | AsyncHook>();
-const storage = AsyncLocalStorage.prototype as unknown as Record<string, (...args: unknown[]) => unknown>;
-// Node.js 24 has no `_enable` method, because its `AsyncLocalStorage` does not use async hooks.
-const enable = storage['_enable'];
-if (enable) {
-  storage['_enable'] = function (this: AsyncLocalStorage<unknown>) {
-    enabled.add(this);
-    return enable.call(this);
-  };
-}
+// Records the async hooks, so that `teardown` can disable them. Otherwise they would outlive their test file and slow down every promise in
+// later test files.
+const enabled = new Set<AsyncHook>();
 const { createHook } = hooks;
 Object.assign(hooks, {
   createHook(callbacks: Parameters<typeof createHook>[0]): AsyncHook {

@@ -1,5 +1,5 @@
 // Configures fast-check for all property-based tests. The seed is fixed, so that every run tests the same examples.
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 
 function positiveInteger(variable: string, otherwise: number): number {
   const given = process.env[variable];
@@ -11,7 +11,6 @@ function positiveInteger(variable: string, otherwise: number): number {
 fc.configureGlobal({
   seed: positiveInteger('NESTLOCK_TEST_SEED', 1),
   numRuns: positiveInteger('NESTLOCK_TEST_EXAMPLES', 300),
-  includeErrorInReport: true,
 });
 
 export { fc };

@@ -1,6 +1,8 @@
 import { AsyncLocalStorage } from 'node:async_hooks';
+import { execFileSync } from 'node:child_process';
 import { tracingChannel } from 'node:diagnostics_channel';
-import { LockReentryError, LockTimeoutError, LockUnavailableError } from '../../lib/core/errors';
+import { join } from 'node:path';
+import { LockTimeoutError, LockUnavailableError } from '../../lib/core/errors';
 import type { LockTrace } from '../../lib/core/holding/events';
 import { begin, track, withMemory, withScript } from './support';
 
@@ -10,7 +12,7 @@ const NAMES = ['acquire', 'hold'] as const;
 async function traced(test: (seen: [string, LockTrace][]) => Promise<void>): Promise<void> {
   const seen: [string, LockTrace][] = [];
   const stops = NAMES.map((name) => {
-    const channels = tracingChannel<unknown, LockTrace>(`nestlock:${name}`);
+    const channels = tracingChannel<LockTrace>(`nestlock:${name}`);
     const on = (event: string) => (context: unknown) => void seen.push([`${name} ${event}`, context as LockTrace]);
     const subscribers = {
       start: on('start'),
@@ -74,16 +76,21 @@ test('the error of a section is traced', () =>
     expect(seen.find(([event]) => event === 'hold error')![1].error).toBe(error);
   }));
 
-test('calls in a section run in its trace context, and re-entry is still detected', async () => {
+// Needs a process of its own: `tracePromise` adds a second reaction to a promise of Jest's sandbox, which ends the async stack trace.
+test('re-entry is detected in a traced section', () => {
+  const args = ['--require', join(__dirname, '../../scripts/typescript.cjs'), join(__dirname, 'tracing.fixture.ts')];
+  expect(execFileSync(process.execPath, args, { encoding: 'utf8' })).toBe('LockReentryError\n');
+});
+
+test('calls in a section run in its trace context', async () => {
   const spans = new AsyncLocalStorage<string>();
-  const channels = tracingChannel<string, LockTrace>('nestlock:hold');
+  const channels = tracingChannel<LockTrace, string>('nestlock:hold');
   channels.start.bindStore(spans, ({ keys }) => `hold ${keys.join()}`);
   try {
     const { locks } = withMemory();
     await locks.run('k', async () => {
       await Promise.resolve();
       expect(spans.getStore()).toBe('hold k');
-      await expect(locks.run('k', () => 1)).rejects.toThrow(LockReentryError);
     });
     expect(spans.getStore()).toBeUndefined();
   } finally {

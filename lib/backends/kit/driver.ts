@@ -47,7 +47,7 @@ export function loadDriver<T>({ caller, name, versions, load, alternative = '', 
 }
 
 /** Returns the first line of the error from loading a package, and whether the package is not installed. */
-export function loadFailure(name: string, error: unknown): { reason: string; isMissing: boolean } {
+function loadFailure(name: string, error: unknown): { reason: string; isMissing: boolean } {
   const reason = messageOf(error).split('\n', 1)[0]!.replace(/\.$/, '');
   return { reason, isMissing: new RegExp(`Cannot find (module|package) '${name}['/]`).test(reason) };
 }

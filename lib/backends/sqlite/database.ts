@@ -1,10 +1,9 @@
 import { accessSync, constants, existsSync } from 'node:fs';
 import { HAS_MACHINE_CLOCK, machineNow } from '../../core/runtime/clock';
 import { LockConfigError } from '../../core/errors';
-import { loadFailure } from '../kit/driver';
 import { checkLocation } from './location';
 
-/** The API that node:sqlite and better-sqlite3 have in common. */
+/** The part of `node:sqlite` that the backend uses. */
 export interface Database {
   exec(sql: string): unknown;
   prepare(sql: string): Statement;
@@ -90,33 +89,13 @@ function prepare(database: Database, file: string): void {
 
 type Driver = new (path: string) => Database;
 
-export function loadSqlite(): Driver {
+function loadSqlite(): Driver {
   // Avoid `require`: some bundlers and versions of Jest do not know this module.
-  const builtIn = process.getBuiltinModule('node:sqlite') as { readonly DatabaseSync: Driver } | undefined;
-  if (builtIn) return builtIn.DatabaseSync;
+  const sqlite = process.getBuiltinModule('node:sqlite') as { readonly DatabaseSync: Driver } | undefined;
+  if (sqlite) return sqlite.DatabaseSync;
 
-  try {
-    // Check the version first: loading better-sqlite3 13 or newer before Node.js 22 crashes the process with a
-    // segmentation fault.
-    if (parseInt(process.versions.node) < 22 && driverVersion() > 12) throw new Error('this version needs Node.js 22');
-    const driver = require('better-sqlite3') as Driver;
-    new driver(':memory:').close(); // loads the native addon
-    return driver;
-  } catch (cause) {
-    const { reason, isMissing } = loadFailure('better-sqlite3', cause);
-    const message = isMissing
-      ? `sqliteBackend() needs Node.js 22.13 or newer. On ${process.version}, run: npm install better-sqlite3@12`
-      : `sqliteBackend() cannot load better-sqlite3 (${reason}). ` +
-        'Use Node.js 22.13 or newer, or install better-sqlite3@12 and build its native addon: ' +
-        'run "pnpm approve-builds" with pnpm, or "npm rebuild better-sqlite3" with npm.';
-    throw new LockConfigError(message, { cause });
-  }
-}
-
-function driverVersion(): number {
-  try {
-    return parseInt((require('better-sqlite3/package.json') as { version: string }).version);
-  } catch {
-    return 0; // a bundled application may not include the package.json
-  }
+  throw new LockConfigError(
+    `The SQLite backend needs node:sqlite, which is missing in this Node.js (${process.version}). ` +
+      'Use Node.js 26 or newer, without the flag --no-experimental-sqlite.',
+  );
 }

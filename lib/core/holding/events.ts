@@ -99,8 +99,8 @@ interface Held {
   readonly since: number;
 }
 
-const calls = tracingChannel<unknown, LockTrace>('nestlock:acquire');
-const sections = tracingChannel<unknown, LockTrace>('nestlock:hold');
+const calls = tracingChannel<LockTrace>('nestlock:acquire');
+const sections = tracingChannel<LockTrace>('nestlock:hold');
 const acquire = channel('nestlock:acquire');
 const contended = channel('nestlock:contended');
 const renew = channel('nestlock:renew');

@@ -30,4 +30,4 @@ const leadership = locks.lead(key, async ({ fencingToken, signal }) => {
   process.send!({ ...term, to });
 });
 
-process.on('SIGTERM', () => void locks.close().then(() => process.disconnect()));
+process.on('SIGTERM', () => void locks.close().then(() => process.disconnect!()));

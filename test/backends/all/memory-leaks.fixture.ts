@@ -71,6 +71,6 @@ async function main(): Promise<void> {
     bytes[name] = Math.round((await heapAfter(style, LOCKS)) - before) / LOCKS;
   }
   process.send!(bytes);
-  process.disconnect();
+  process.disconnect!();
 }
 void main();

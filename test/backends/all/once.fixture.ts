@@ -116,4 +116,4 @@ async function main(): Promise<void> {
 /** Exits when the parent process is gone. */
 const abandoned = (): void => process.exit(1);
 process.on('disconnect', abandoned);
-void main().then(() => process.off('disconnect', abandoned).disconnect());
+void main().then(() => process.off('disconnect', abandoned).disconnect!());

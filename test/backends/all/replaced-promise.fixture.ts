@@ -19,6 +19,6 @@ async function main(): Promise<void> {
   });
   process.send!({ wasHeld, wasApart: (await next!) >= end });
   await Promise.all([one!.close(), other!.close()]);
-  process.disconnect();
+  process.disconnect!();
 }
 void main();

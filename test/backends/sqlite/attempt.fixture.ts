@@ -24,7 +24,7 @@ async function main(): Promise<void> {
   const atBoot = await errorOf(locks.open());
   const ofLock = await errorOf(locks.run('k', () => undefined));
   await locks.close();
-  process.send!({ atBoot, ofLock, warnings } satisfies Attempt, () => process.disconnect());
+  process.send!({ atBoot, ofLock, warnings } satisfies Attempt, () => process.disconnect!());
 }
 
 void main();

@@ -6,7 +6,7 @@ import { LockService } from '../../../lib/core/lock-service';
 import { Command } from '../../cli/command';
 import { EXPIRING_TTL, Job } from '../../cli/job';
 import { startRedis } from '../../support/servers/redis';
-import { bun, nodeOf } from '../../package/node-versions';
+import { bun, oldestNode } from '../../package/node-versions';
 import { makeProject, type Project } from '../../package/project';
 import { SQLITE_CONFORMANCE } from './packed-conformance';
 
@@ -16,8 +16,8 @@ beforeAll(async () => {
 });
 afterAll(() => project?.remove());
 
-it.each(['22', '26'] as const)('the SQLite of Node.js %s keeps locks as every store does', async (major) => {
-  const { played, failed } = JSON.parse(await project.run('cases.cjs', SQLITE_CONFORMANCE, await nodeOf(major))) as {
+it('the SQLite of the oldest supported Node.js keeps locks as every store does', async () => {
+  const { played, failed } = JSON.parse(await project.run('cases.cjs', SQLITE_CONFORMANCE, await oldestNode())) as {
     played: number;
     failed: string[];
   };
@@ -31,8 +31,8 @@ const cliOn = (runtime: string, url: string, ...args: string[]): Command =>
     join(project.dir, 'node_modules/nestlock/dist/cli/main.js'),
   ]);
 
-it('the CLI does not print the ExperimentalWarning of Node.js 22', async () => {
-  const [node, file] = [await nodeOf('22'), join(project.dir, 'quiet.db')];
+it('the CLI prints no warning of Node.js about SQLite', async () => {
+  const [node, file] = [await oldestNode(), join(project.dir, 'quiet.db')];
   await cliOn(node, file, 'run', 'k', '--', 'true').ended; // creates the file, so that the next run prints no location warning
   expect(await cliOn(node, file, 'run', 'k', '--quiet', '--', 'true').ended).toEqual({
     code: 0,

@@ -2,8 +2,8 @@ import { once } from 'node:events';
 import { mkdtempSync, realpathSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { DatabaseSync } from 'node:sqlite';
 import { sqliteBackend } from '../../../lib/backends/sqlite';
-import { loadSqlite } from '../../../lib/backends/sqlite/database';
 import { LockService, type LockServiceInit } from '../../../lib/core/lock-service';
 import type { LockServiceOptions } from '../../../lib/core/options';
 import { spawnScript } from '../../support/processes/spawn';
@@ -82,7 +82,7 @@ export async function attemptOn(
 
 /** Runs SQL on a file, as another application does. Creates the file if there is none. */
 export function writeSql(file: string, sql: string): void {
-  const database = new (loadSqlite())(':memory:');
+  const database = new DatabaseSync(':memory:');
   database.exec(`ATTACH '${file}' AS other; ${sql}`);
   database.close();
 }

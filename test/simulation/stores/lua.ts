@@ -80,7 +80,7 @@ function read(index: number): Reply {
   if (type === LuaType.Number) return Math.trunc(lua._lua_tonumber(state, index));
   if (type === LuaType.String) {
     const start = lua._lua_tolstring(state, index, 0);
-    return Buffer.from(lua.HEAPU8.buffer, start, lua._lua_objlen(state, index)).toString();
+    return lua.UTF8ToString(start, lua._lua_objlen(state, index), true); // `true` reads past a NUL character
   }
   if (type !== LuaType.Table) return lua._lua_toboolean(state, index) ? 1 : null;
   const pop = (): Reply => [read(-1), lua._lua_settop(state, -2)][0] as Reply;

@@ -43,7 +43,7 @@ const pg: Open = (url) => {
 };
 
 const postgresJs: Open = (url) => {
-  const sql = load('postgres')(url);
+  const sql = load('postgres').default(url);
   return { transaction: (work) => sql.begin(work), close: () => sql.end() };
 };
 
@@ -86,9 +86,9 @@ const prisma =
   };
 
 const drizzle =
-  (driver: string): Open =>
+  (driver: string, connectionOf = (url: string): unknown => url): Open =>
   (url) => {
-    const db = load(`drizzle-orm/${driver}`).drizzle(url);
+    const db = load(`drizzle-orm/${driver}`).drizzle(connectionOf(url));
     return { transaction: (work) => db.transaction(work), close: () => (db.$client.promise?.() ?? db.$client).end() };
   };
 
@@ -129,7 +129,7 @@ export const ORMS: Readonly<Record<string, Readonly<Record<string, Open>>>> = {
     TypeORM: typeOrm('postgres'),
     Prisma: prisma('postgresql', (url) => new (load('@prisma/adapter-pg').PrismaPg)({ connectionString: url })),
     Drizzle: drizzle('node-postgres'),
-    'Drizzle on postgres.js': drizzle('postgres-js'),
+    'Drizzle on postgres.js': drizzle('postgres-js', (url) => ({ client: load('postgres').default(url) })),
     Kysely: kysely('PostgresDialect', (url) => new (load('pg').Pool)({ connectionString: url })),
     Knex: knex('pg'),
     Sequelize: sequelize,

@@ -101,5 +101,5 @@ const WORK = {
 export type Work = keyof typeof WORK;
 
 const [way, work] = JSON.parse(process.argv[2]!) as [BackendSetup, Work];
-process.disconnect(); // closes the IPC channel: the test only observes the exit
+process.disconnect!(); // closes the IPC channel: the test only observes the exit
 void WORK[work](new LockService({ backend: backendOf(way), ttl: 60_000, warn }));

@@ -208,7 +208,7 @@ const commands = {
   /** Closes the service and the IPC channel. The process then exits by itself, unless a handle has leaked. */
   async close(): Promise<void> {
     await locks.close();
-    process.off('disconnect', exitWithParent).disconnect();
+    process.off('disconnect', exitWithParent).disconnect!();
   },
 };
 

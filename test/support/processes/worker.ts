@@ -18,9 +18,6 @@ interface PendingRequest {
   reject(error: Error): void;
 }
 
-/** The Node.js flags of the child process. They suppress the warning of Node.js 22 that `node:sqlite` is experimental. */
-const FLAGS = ['--disable-warning=ExperimentalWarning'];
-
 /** Controls a LockService in a child process. See worker.fixture.ts for the commands. */
 export class Worker {
   readonly warnings: string[] = [];
@@ -38,7 +35,7 @@ export class Worker {
     before: readonly string[],
   ) {
     const args = [JSON.stringify([backend, options])];
-    this.child = spawnScript(join(__dirname, 'worker.fixture.ts'), args, more, FLAGS, before);
+    this.child = spawnScript(join(__dirname, 'worker.fixture.ts'), args, more, [], before);
     this.ended = once(this.child, 'exit');
     this.child.stderr!.on('data', (data: Buffer) => {
       // Ignore the warning that mysql2 prints when MySQL sends an error packet before closing an idle connection.

@@ -110,7 +110,8 @@ export class Host extends Namespace {
       String(port),
     ];
     const child = spawn(command, args, { stdio: ['pipe', 'pipe', 'ignore'] });
-    const connection = Duplex.from({ readable: child.stdout, writable: child.stdin });
+    // Node.js documents this argument, but its types list only the pair of web streams.
+    const connection = Duplex.from({ readable: child.stdout, writable: child.stdin } as never);
     return connection.on('error', () => {}).on('close', () => child.kill());
   }
 }

@@ -186,7 +186,7 @@ export class TcpProxy implements Target {
         act();
       });
     };
-    from.setNoDelay().on('data', (data) => {
+    from.setNoDelay().on('data', (data: Buffer) => {
       const { rewrite, rewriteReply } = this.options;
       const chunk = (direction === 'requests' ? rewrite : rewriteReply)?.(data) ?? data;
       if (!this.shouldDrop(link, direction)) enqueue(() => to.write(chunk));

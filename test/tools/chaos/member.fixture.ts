@@ -251,7 +251,7 @@ async function main(): Promise<void> {
   await Promise.all(Array.from({ length: plan.callers }, call));
   await locks.close();
   process.off('disconnect', exitWithParent);
-  process.disconnect();
+  process.disconnect!();
 }
 
 void main();

@@ -28,7 +28,6 @@ const PACKAGES = {
   mysql2: { name: 'mysql2' },
   mongodb: { name: 'mongodb' },
   zookeeper: { name: 'zookeeper', isNative: true },
-  'better-sqlite3': { name: 'better-sqlite3', isNative: true },
 } as const;
 
 /** The packages of the component `Nest`: those of the main tests, and the one that the test of the module order adds. */

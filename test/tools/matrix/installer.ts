@@ -109,7 +109,9 @@ function compilerEnv(node: Installed): NodeJS.ProcessEnv {
     ...envWith(node),
     npm_config_nodedir: dirname(dirname(node.path)), // the folder that contains the Node.js headers
     npm_config_build_from_source: 'true',
-    ...{ CFLAGS: '-O0', CXXFLAGS: '-O0', JOBS: 'max' }, // compile without optimisation, which would take minutes
+    CFLAGS: '-O0', // compiles faster
+    CXXFLAGS: '-Dnodezk=Nan', // see docs/backends/zookeeper.md
+    JOBS: 'max',
   };
 }
 

@@ -1,6 +1,5 @@
 // Prints the versions of the components that the arguments name, as JSON. Runs in a row's environment, starts the servers and loads
 // the drivers as the tests do, and asks each server for its product and version.
-import { loadSqlite } from '../../../lib/backends/sqlite/database';
 import { startMariaDb } from '../../support/servers/mariadb';
 import { startMongo } from '../../support/servers/mongodb';
 import { packageVersion } from '../../support/servers/package-version';
@@ -21,15 +20,7 @@ async function ask<S extends { stop(): Promise<void> }>(
   return question(server).finally(() => server.stop());
 }
 
-function sqliteDriver(): Versions {
-  const builtIn = process.getBuiltinModule('node:sqlite') as { readonly DatabaseSync: unknown } | undefined;
-  return loadSqlite() === builtIn?.DatabaseSync
-    ? { 'node:sqlite': `(SQLite ${process.versions['sqlite']})` }
-    : { 'better-sqlite3': packageVersion('better-sqlite3') };
-}
-
 async function probe(component: Component): Promise<Versions> {
-  if (component === 'better-sqlite3' || component === 'node:sqlite') return sqliteDriver();
   if (isDriver(component)) {
     module.require(importName(component)); // fails if the driver was compiled for another Node.js
     return { [component]: packageVersion(importName(component)) };
@@ -37,6 +28,8 @@ async function probe(component: Component): Promise<Versions> {
   switch (component) {
     case 'Node.js':
       return { 'Node.js': process.versions.node };
+    case 'node:sqlite':
+      return { 'node:sqlite': `(SQLite ${process.versions['sqlite']})` };
     case 'Nest':
       return { Nest: packageVersion('@nestjs/core') };
     case '@nestjs/schedule':

@@ -93,11 +93,7 @@ const ZOOKEEPER: Suite = {
   files: ['backends/zookeeper/conformance', 'backends/zookeeper/faults', 'backends/zookeeper/inherited-sockets'],
 };
 
-/** Returns the SQLite suite. The row's Node.js determines the driver: nestlock loads better-sqlite3 only if `node:sqlite` is missing. */
-const sqlite = (driver: 'better-sqlite3' | 'node:sqlite'): Suite => ({
-  uses: [driver],
-  files: ['backends/sqlite/conformance', 'backends/sqlite/faults'],
-});
+const SQLITE: Suite = { uses: ['node:sqlite'], files: ['backends/sqlite/conformance', 'backends/sqlite/faults'] };
 
 const LATEST_REDIS_DRIVERS = { ioredis: 'latest', 'node-redis': 'latest', iovalkey: 'latest' };
 
@@ -114,7 +110,7 @@ export const ROWS: readonly Row[] = [
   {
     name: 'oldest',
     versions: {
-      'Node.js': '20.19.0',
+      'Node.js': '26.0.0',
       Redis: '6.2.5',
       PostgreSQL: '10.6',
       MySQL: '8.0.19',
@@ -126,7 +122,6 @@ export const ROWS: readonly Row[] = [
       mysql2: '3.0.0',
       mongodb: '5.1.0', // 5.0 has an unhandled rejection when a change stream is closed
       zookeeper: '7.0.0',
-      'better-sqlite3': '12.0.0',
     },
     suites: [
       redis('Redis'),
@@ -138,13 +133,13 @@ export const ROWS: readonly Row[] = [
       MONGODB,
       MONGODB_FAILOVER,
       ZOOKEEPER,
-      sqlite('better-sqlite3'),
+      SQLITE,
     ],
   },
   {
     name: 'oldest-valkey',
-    versions: { 'Node.js': '22.13.0', Valkey: '9.0.3' }, // 22.13.0 is the first Node.js that has `node:sqlite` without a flag
-    suites: [redis('Valkey'), sqlite('node:sqlite')],
+    versions: { Valkey: '9.0.3' },
+    suites: [redis('Valkey')],
   },
   {
     name: 'mongodb-5',
@@ -172,7 +167,7 @@ export const ROWS: readonly Row[] = [
       mysql2: '3.27.0',
       mongodb: '8.0.0',
     },
-    suites: [redis('Redis'), ...SQL, SHARED_LEASES, MONGODB, MONGODB_CLIENTS, MONGODB_FAILOVER, sqlite('node:sqlite')],
+    suites: [redis('Redis'), ...SQL, SHARED_LEASES, MONGODB, MONGODB_CLIENTS, MONGODB_FAILOVER, SQLITE],
   },
   {
     name: 'latest',
@@ -192,14 +187,12 @@ export const ROWS: readonly Row[] = [
       SQL_POOLS,
       ...LATE_STATEMENTS,
       ...['backends/sql/write-stall', 'backends/sql/driver-members'].map(bothDatabases),
-      sqlite('node:sqlite'),
+      SQLITE,
     ],
   },
   {
     name: 'latest-valkey',
-    // The ZooKeeper tests run in this row, on Node.js 24, because the zookeeper 7.3 driver does not compile for Node.js 26.
     versions: {
-      'Node.js': '24.24.0',
       Valkey: 'latest',
       MongoDB: 'latest',
       ...LATEST_REDIS_DRIVERS,
@@ -210,8 +203,7 @@ export const ROWS: readonly Row[] = [
   },
   {
     name: 'latest-nest',
-    // nestlock uses its route guard only from Node.js 24 on.
-    versions: { 'Node.js': '24.24.0', Nest: 'latest', zookeeper: 'latest' },
+    versions: { Nest: 'latest', zookeeper: 'latest' },
     suites: [NEST],
   },
   {
@@ -248,7 +240,7 @@ export const ROWS: readonly Row[] = [
   },
   {
     name: 'git',
-    versions: { 'Node.js': '24.24.0' },
+    versions: {},
     suites: [{ uses: ['node:sqlite'], files: ['package/git/install'] }],
   },
   {

@@ -14,13 +14,13 @@ const names = fc.string({
   maxLength: 8,
 });
 
-test('all keys of a lock are in one slot of a Cluster', () => {
-  fc.assert(fc.property(names, (name) => expect(new Set(keysOf(name).map(hashTag)).size).toBe(1)));
+test('all keys of a lock are in one slot of a Cluster', async () => {
+  await fc.assert(fc.property(names, (name) => expect(new Set(keysOf(name).map(hashTag)).size).toBe(1)));
 });
 
-test('two locks have no key in common, even if one is named like a key of the other', () => {
+test('two locks have no key in common, even if one is named like a key of the other', async () => {
   const tails = fc.constantFrom('', ...keysOf('x').map((key) => key.slice('{x}'.length)));
-  fc.assert(
+  await fc.assert(
     fc.property(names, names, tails, (one, some, tail) => {
       const other = tail ? one + tail : some;
       fc.pre(one !== other);

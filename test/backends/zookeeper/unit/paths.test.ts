@@ -38,19 +38,19 @@ function isValidName(name: string): boolean {
 }
 
 describe('the name of the node for a key', () => {
-  test('has only characters that ZooKeeper allows', () => {
-    fc.assert(fc.property(keys, (key) => expect([key, isValidName(nodeNameOf(key))]).toEqual([key, true])));
+  test('has only characters that ZooKeeper allows', async () => {
+    await fc.assert(fc.property(keys, (key) => expect([key, isValidName(nodeNameOf(key))]).toEqual([key, true])));
   });
 
-  test('can be decoded to the key, so no two keys have the same', () => {
-    fc.assert(fc.property(keys, (key) => expect(decodeURIComponent(nodeNameOf(key))).toBe(key)));
+  test('can be decoded to the key, so no two keys have the same', async () => {
+    await fc.assert(fc.property(keys, (key) => expect(decodeURIComponent(nodeNameOf(key))).toBe(key)));
   });
 
-  test('is never that of the node for sessions', () => {
+  test('is never that of the node for sessions', async () => {
     const sessions = parentOf(heartbeatPath('/r', 'abc')).slice('/r/'.length);
     const near = fc.oneof(keys, fc.constantFrom(sessions, encodeURIComponent(sessions), `%25${sessions.slice(1)}`));
     expect(sessions).toBe('%sessions');
-    fc.assert(fc.property(near, (key) => expect(nodeNameOf(key)).not.toBe(sessions)));
+    await fc.assert(fc.property(near, (key) => expect(nodeNameOf(key)).not.toBe(sessions)));
   });
 
   test.each([
