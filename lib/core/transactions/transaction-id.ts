@@ -5,10 +5,13 @@ interface OrmTransaction {
    * The entity manager cannot identify it, since it is the same object outside transactions.
    */
   getTransactionContext?(): OrmTransaction | undefined;
-  /** Knex and MikroORM: the transaction that contains a savepoint. */
+  /** Knex and MikroORM 6: the transaction that contains a savepoint. */
   readonly parentTransaction?: OrmTransaction;
-  /** Knex and MikroORM: returns whether the transaction has ended. */
+  /** Knex and MikroORM 6: returns whether the transaction has ended. */
   isCompleted?(): boolean;
+  /** Kysely and MikroORM 7: one of these is true once the transaction has ended. A savepoint exposes no parent. */
+  readonly isCommitted?: boolean;
+  readonly isRolledBack?: boolean;
   /**
    * Sequelize: `parent` is the transaction that contains a savepoint, and `finished` is set when the transaction ends.
    */
@@ -56,8 +59,10 @@ export function isReused(transaction: unknown): boolean {
  * Checks whether the ORM reports the transaction as ended. The async context can still refer to an ended transaction.
  */
 export function hasEnded(transaction: unknown): boolean {
-  const { isCompleted, finished, sequelize, queryRunner } = rootOf(transaction) ?? {};
+  const { isCompleted, isCommitted, isRolledBack, finished, sequelize, queryRunner } = rootOf(transaction) ?? {};
   if (typeof isCompleted === 'function') return isCompleted();
+  if (isCommitted === true || isRolledBack === true) return true;
+
   const isFinished = sequelize !== undefined && finished !== undefined;
   return isFinished || queryRunner?.isReleased === true;
 }

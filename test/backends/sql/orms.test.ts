@@ -82,7 +82,6 @@ describe.each(DATABASES)('transactions of mappers in $name', (database) => {
     ['TypeORM', (tx, work) => tx.transaction(work)],
     ['Knex', (tx, work) => tx.transaction(work)],
     ['Sequelize', (tx, work) => tx.sequelize.transaction({ transaction: tx }, work)],
-    ['MikroORM', (tx, work) => tx.transactional(work, { propagation: 'nested' })],
   ])('%s: a savepoint has the id of its transaction, and the end of a transaction is detected', async (name, nest) => {
     const orm = await open(name);
     const perform = () =>
@@ -95,6 +94,21 @@ describe.each(DATABASES)('transactions of mappers in $name', (database) => {
     const [first, second] = [await perform(), await perform()];
     expect(first.id).not.toBe(second.id);
     expect(hasEnded(first.handle)).toBe(true);
+  });
+
+  // MikroORM's transactions are those of Kysely, whose savepoints do not expose their parent.
+  it.each(['commit', 'rollback'])('MikroORM: the end of a transaction by a %s is detected', async (ending) => {
+    const orm = await open('MikroORM');
+    const failure = new Error('Roll back');
+    let handle: unknown;
+    const transaction = orm.transaction(async (em: any) => {
+      handle = em.getTransactionContext();
+      expect(hasEnded(em)).toBe(false);
+      if (ending === 'rollback') throw failure;
+    });
+
+    expect(await transaction.catch((error: unknown) => error)).toBe(ending === 'rollback' ? failure : undefined);
+    expect(hasEnded(handle)).toBe(true);
   });
 
   it.each(names)('%s: updateVersioned updates a row only if its version is the one that was read', async (name) => {

@@ -32,10 +32,11 @@ const CLIENTS: readonly (readonly [method: string, run: RunOn])[] = [
 
 /**
  * Like `CLIENTS`, but for statements that change rows: Prisma's `$queryRawUnsafe` does not return the number
- * of changed rows.
+ * of changed rows, and MikroORM's `execute` returns it only in the mode `'run'`.
  */
 const CHANGING: typeof CLIENTS = [
   ['$executeRawUnsafe', (prisma, sql, values = []) => prisma['$executeRawUnsafe']!(sql, ...values)],
+  ['fork', (mikroOrm, sql, values = []) => mikroOrm['execute']!(withQuestionMarks(sql), values, 'run')],
   ...CLIENTS,
 ];
 
