@@ -18,7 +18,7 @@ import { POSITIONS, arrange, closeLater, errorOf, log, moduleOf, serve, until, w
 function handlersAt(position: Position) {
   const lock = (key: string) => DistributedLock(key, { waitTimeout: 0 });
   const [messageUpper, messageLower] = arrange(position, lock('{order.id}'), MessagePattern('message'));
-  const [eventUpper, eventLower] = arrange(position, lock('event'), EventPattern('event') as MethodDecorator);
+  const [eventUpper, eventLower] = arrange(position, lock('event'), EventPattern<string>('event'));
 
   @Controller()
   class Handlers {

@@ -54,11 +54,11 @@ it('parameter names are read from functions and arrow functions', () => {
   expect(namesOf(new Function('return async (a) => other(b)')())).toBe('a');
   expect(namesOf(new Function('return a => other(b, c)')())).toBe('a');
   expect(namesOf(new Function('return async $a => other(b, c)')())).toBe('$a');
-  expect(namesOf(((...args: never[]) => args) as any)).toBe('...args');
+  expect(namesOf((...args: never[]) => args)).toBe('...args');
 });
 
 it('parameter names cannot be read from native and bound functions and proxies', () => {
-  expect(namesOf(Math.max as any)).toBe('unreadable');
+  expect(namesOf(Math.max)).toBe('unreadable');
   expect(namesOf(method('m(a) {}').bind({}))).toBe('unreadable');
   expect(namesOf(new Proxy(method('m(a) {}'), {}))).toBe('unreadable');
 });

@@ -4,7 +4,7 @@ import { createClient, createCluster, createSentinel } from 'redis';
 import { createClient as createClient5 } from 'redis5';
 import type { RedisBackendOptions } from '../../../lib/backends/redis';
 import { createClient as createOwnClient } from '../../../lib/backends/redis/connection/connect';
-import { copyOf, type SingleClient } from '../../../lib/backends/redis/connection/node-redis/clients';
+import { copyOf } from '../../../lib/backends/redis/connection/node-redis/clients';
 import { resolveRedisOptions } from '../../../lib/backends/redis/connection/options';
 import { LockConfigError } from '../../../lib/core/errors';
 import { clientOf, serviceOn, useRedis } from './support';
@@ -89,7 +89,7 @@ describe("a copy of the application's client", () => {
 
   it('keeps options of node-redis that nestlock does not know', () => {
     const client = createClient({ url: redis.server.url, futureOption: 1, pingInterval: 5 } as object);
-    expect(copyOf(client as unknown as SingleClient).options).toMatchObject({
+    expect(copyOf(client).options).toMatchObject({
       futureOption: 1,
       pingInterval: undefined,
     });
