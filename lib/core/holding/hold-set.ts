@@ -147,6 +147,11 @@ export function holdOf(lock: Lock): Hold {
   throw new TypeError(`Expected the lock of a single key, got ${show(lock)}.`);
 }
 
+/** Returns the `Hold` of each key of a lock that the `LockService` has created. */
+export function holdsOf(lock: Lock): readonly Hold[] {
+  return lock instanceof HoldSet ? lock.holds : [holdOf(lock)];
+}
+
 /** Release results, worst first. A `HoldSet` reports the worst result among its holds. */
 const ANSWERS_BY_WEIGHT: readonly EndAnswer[] = ['lost', 'conflict', 'unknown'];
 

@@ -1,4 +1,3 @@
-import { types } from 'node:util';
 import type { Clock } from '../runtime/clock';
 import { LockConfigError } from '../errors';
 import { adviceOn, offeredNames } from './option-names';
@@ -93,22 +92,6 @@ export function checkFunction(call: string, name: string, value: unknown): void 
   );
 }
 
-/**
- * Warns if the result is an Observable or a generator.
- * Both are lazy, so their work would run after the lock is released.
- */
-export function warnOfLazyResult(result: unknown): void {
-  if (typeof result !== 'object' || result === null) return;
-  const isObservable = 'subscribe' in result && 'pipe' in result && !('next' in result); // a Subject is not lazy
-  if (!isObservable && !types.isGeneratorObject(result)) return;
-
-  const what = isObservable ? 'an Observable' : 'a generator';
-  const remedy = isObservable
-    ? 'Return lastValueFrom(…), or firstValueFrom(…) if it never completes'
-    : 'Consume it inside the function';
-  warnOfMistake('RESULT', `A function that runs under a lock returned ${what}, which runs without it. ${remedy}.`);
-}
-
 /** How often each warning has been emitted. */
 const warnings = new Map<string, number>();
 
@@ -116,7 +99,7 @@ const warnings = new Map<string, number>();
  * Warns about input that is valid but probably a mistake.
  * Emits each warning at most five times, because the call may be frequent.
  */
-export function warnOfMistake(code: 'ARGUMENT' | 'KEY' | 'RESULT', message: string): void {
+export function warnOfMistake(code: 'ARGUMENT' | 'KEY', message: string): void {
   const times = warnings.get(message) ?? 0;
   if (times >= 5 || warnings.size >= 100) return;
   warnings.set(message, times + 1);

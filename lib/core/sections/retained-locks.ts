@@ -57,6 +57,11 @@ export class RetainedLocks {
     });
   }
 
+  /** Checks whether the request has a lock on the key, which a call can reuse. */
+  has(owner: object, key: string): boolean {
+    return this.#slotsOf(owner, [key]).length > 0;
+  }
+
   /** Resolves the next time that a call stops using the request's locks. */
   nextReturn(): Promise<void> {
     return new Promise((resolve) => this.#onReturn.push(resolve));
@@ -124,6 +129,16 @@ export class RetainedLocks {
       const lost = idle.find(({ hold }) => hold!.isLost);
       if (lost) throw lost.hold!.lostError(result);
     });
+  }
+
+  /** Like `release`, but keeps the locks until `work` has resolved. No call reuses them meanwhile. Never rejects. */
+  async releaseAfter(work: Promise<unknown>): Promise<void> {
+    const idle = idleOf(this.#slots);
+    this.#remove(idle);
+    void this.release();
+
+    await work;
+    await this.#release(idle);
   }
 
   #release(slots: readonly Slot[]): Promise<unknown> {

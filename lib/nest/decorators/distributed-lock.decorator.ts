@@ -20,9 +20,10 @@ import { type LockedMethod, rejectStream } from '../methods/locked-method';
 import { LOCK_INSIDE_GENERATOR, lockMethod } from '../methods/run-locked';
 import { runOnce } from '../methods/skipping';
 import { runJob } from '../jobs/run-job';
+import { coverDecorators, coverDecoratorsAbove } from './cover-decorators';
 import { checkCalled, methodOf } from './decorated-method';
 import { type AnyMethod, compileKey, compileRequestKey } from '../keys/method-key';
-import { addLock } from '../methods/method-locks';
+import { addLock, lockOfWrapper } from '../methods/method-locks';
 import { checkSetup } from '../handlers/setup-check';
 
 const { signal: _, ...RUN_OPTIONS } = CALL_OPTIONS.run;
@@ -36,20 +37,17 @@ const OPTIONS: Record<keyof DistributedLockOptions, unknown> = {
   scope: 1,
 };
 
-/** The lock of each wrapped method, for detecting a second decorator with the same key. */
-const decorated = new WeakMap<AnyMethod, LockedMethod>();
-
 /** Declared return types that are neither a promise nor an Observable. */
 const PRIMITIVES: readonly unknown[] = [String, Number, Boolean, Symbol, BigInt, Array];
 
 /**
  * Runs the method under a distributed lock. The lock is acquired before each call, and released when the returned
  * promise settles or the returned Observable ends. The method never starts without the lock. A route or message handler
- * keeps the lock until its interceptors have finished: see `scope`.
+ * keeps the lock until its interceptors have finished, and a route until its streamed response has ended: see `scope`.
  *
- * Works in every class that Nest creates, above or below `@Get`, `@OnEvent` and similar decorators. Put it above
- * decorators that wrap the method, such as `@Transactional`, so that the lock covers them. A scheduled job needs
- * `@OncePerTick`.
+ * Works in every class that Nest creates, above or below other decorators. The lock is kept until the decorators above
+ * it, such as `@Transactional`, have finished. A call inside the caller's open transaction is refused: see
+ * `allowInTransaction`. A scheduled job needs `@OncePerTick`.
  *
  * A call rejects with the errors of `LockService.run`, with `LockKeyError` if a placeholder has no usable value, and
  * with `LockNotReadyError` if there is no `LockModule`.
@@ -148,6 +146,7 @@ export function lockDecorator(name: string, key: unknown, options: DistributedLo
     if (!descriptor) Object.defineProperty(target, property, own!);
 
     connectToModule(locked, own!);
+    coverDecoratorsAbove(locked);
   };
 }
 
@@ -173,7 +172,7 @@ function checkReturns(method: AnyMethod, locked: LockedMethod, returns: Distribu
 
 /** Rejects a lock with the same key template as the lock decorator directly below it. @throws LockConfigError */
 function rejectSameKeyTwice(method: AnyMethod, locked: LockedMethod): void {
-  const inner = decorated.get(method);
+  const inner = lockOfWrapper(method);
   const isSameLock = inner?.template === locked.template && inner.instance === locked.instance;
   if (!isSameLock || inner.options.reentrant) return;
 
@@ -192,8 +191,7 @@ function adviceForSameKey(locks: readonly LockedMethod[]): string {
 
 /** Returns the function that replaces the method, and records its lock. */
 function wrapMethod(method: AnyMethod, locked: LockedMethod): AnyMethod {
-  const wrapper = lockMethod(method, locked);
-  decorated.set(wrapper, locked);
+  const wrapper = lockMethod(coverDecorators(method, locked), locked);
   addLock(wrapper, locked);
   return wrapper;
 }

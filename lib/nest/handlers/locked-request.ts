@@ -6,12 +6,15 @@ import { callerClock, systemClock } from '../../core/runtime/clock';
 import { RetainedLocks } from '../../core/sections/retained-locks';
 import { runWithRetained } from '../../core/sections/sections';
 import { manualPage } from '../../core/runtime/manual';
+import { httpAdapterOf } from '../container/lock-service-ref';
 import { loggerOf, warnOnce } from '../container/nest-copies';
-import { hasMetadata } from '../container/nest-metadata';
+import { hasMetadata, writesResponse } from '../container/nest-metadata';
 import type { LockedMethod } from '../methods/locked-method';
 import { isEventHandler, logUnhandled } from '../requests/log-unhandled';
 import { RequestContext } from '../requests/request-context';
 import type { RequestProgress } from '../requests/request-progress';
+import type { OpenBody } from '../responses/open-body';
+import { answerSkipped, ignoreLateWrites } from '../responses/unanswered';
 
 /**
  * If a request fails while it waits, an interceptor that has delayed a release for this many ms is reported as a
@@ -46,6 +49,7 @@ export function outlastingLocks(handler: object, locks: readonly LockedMethod[])
  */
 export class LockedRequest implements RequestProgress, Observer<unknown> {
   hasStarted = false;
+  wasSkipped = false;
   isAbandoned = false;
   hasSucceeded: boolean | undefined;
   readonly context: RequestContext;
@@ -67,6 +71,8 @@ export class LockedRequest implements RequestProgress, Observer<unknown> {
    * Those of a retry come later.
    */
   readonly #orphans: boolean[] = [];
+  /** The response bodies that the method has left unfinished. */
+  readonly #bodies: OpenBody[] = [];
   #firstAbandoned = Infinity;
   #handling!: Subscription;
   #stuckAlarm: Alarm | undefined;
@@ -120,7 +126,10 @@ export class LockedRequest implements RequestProgress, Observer<unknown> {
     };
 
     const isSuccess = !this.context.hasErrorStatus;
-    this.#end(isSuccess, values.at(-1)).then(respond, (loss) => this.subscriber.error(loss));
+    const result = values.at(-1);
+    let ending = this.#end(isSuccess, result);
+    if (this.wasSkipped && !this.hasStarted) ending = ending.then(() => this.#answerSkipped(result));
+    ending.then(respond, (loss) => this.#fail(loss));
   };
 
   readonly error = (error: unknown): void => {
@@ -129,7 +138,7 @@ export class LockedRequest implements RequestProgress, Observer<unknown> {
     this.onError();
     logUnhandled(error, this.execution, this.interceptor, this.subscriber.closed);
 
-    const fail = (): void => this.subscriber.error(error); // a LockLostError never replaces the application's error
+    const fail = (): void => this.#fail(error); // a LockLostError never replaces the application's error
     this.#end(false).then(fail, fail);
   };
 
@@ -192,6 +201,10 @@ export class LockedRequest implements RequestProgress, Observer<unknown> {
     this.#commits.add(commit);
   }
 
+  keepFor(body: OpenBody): void {
+    this.#bodies.push(body);
+  }
+
   readonly deferRecord = (record: () => Promise<void>): Promise<void> | void => {
     // The method has outlasted the request, and still has its lock.
     if (this.hasSucceeded && !this.isOrphan()) return record();
@@ -243,7 +256,26 @@ export class LockedRequest implements RequestProgress, Observer<unknown> {
 
   #release(result: unknown): Promise<void> {
     this.#stuckAlarm?.stop();
-    return this.#retained.release(result);
+    if (this.#bodies.length === 0) return this.#retained.release(result);
+
+    // Nest sends a returned body only after this request has completed.
+    const bodies = this.#bodies.splice(0);
+    const released = this.#retained.releaseAfter(Promise.all(bodies.map(({ done }) => done)));
+    if (bodies.length === 1) bodies[0]!.released = released;
+    return Promise.resolve();
+  }
+
+  #fail(error: unknown): void {
+    if (this.hasStarted) ignoreLateWrites(this.execution);
+    this.subscriber.error(error);
+  }
+
+  async #answerSkipped(result: unknown): Promise<void> {
+    const route = this.locks[0]!;
+    if (this.execution.getType() !== 'http' || !writesResponse(route)) return;
+
+    const adapter = httpAdapterOf(this.interceptor, route.instance);
+    if (adapter) await answerSkipped(this.execution, adapter, result);
   }
 
   /** Logs a warning unless the locks are released soon. Never releases them, because a commit may be in progress. */

@@ -42,7 +42,7 @@ export interface DistributedLockOptions extends Omit<RunOptions, 'signal'> {
    * - `'method'`: acquired after the pipes, and released when the method has settled. If the request has a timeout,
    *   use this scope. Read the data, and begin and commit the transaction, inside the method.
    * - `'handler'`: acquired after the pipes, and released when the method has settled and the interceptors
-   *   have finished.
+   *   have finished. If the method has returned or begun a response body of unknown length, that body must end too.
    * - `'request'`: like `'handler'`, but acquired after the guards, before the interceptors and pipes.
    *   The key may use `{req.…}`, but not the method's arguments.
    */

@@ -58,6 +58,8 @@ export interface MethodBody extends LockedBody {
   held?: (Lock | undefined)[];
 }
 
+const NO_TRANSACTIONS: readonly object[] = [];
+
 /**
  * One call of a locked method. `joinEnclosingCalls` and `joinRequest` adjust it, if they apply, before `runLocked`
  * acquires the lock.
@@ -76,6 +78,10 @@ export class MethodCall {
   progress: RequestProgress | undefined; // set only for the handler's innermost lock
   /** Set by `runJob` if the call belongs to a tick. */
   tick: CurrentTick | undefined;
+  /** The open transactions that the decorators above the lock have begun, as far as nestlock can see them. */
+  transactions: readonly object[] = NO_TRANSACTIONS;
+  /** Whether the call has joined an earlier call of the decorators above the lock. */
+  isRepeat = false;
   hasStarted = false;
 
   /** @throws LockNotReadyError, LockKeyError */

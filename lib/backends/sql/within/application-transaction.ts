@@ -1,5 +1,6 @@
 import { show } from '../../../core/input/checks';
 import { LockConfigError } from '../../../core/errors';
+import { type Library, libraryOf } from '../../../core/transactions/clients';
 import type { Result } from '../database/database';
 
 /** Runs one statement without parameters in a transaction that the application has begun. */
@@ -8,37 +9,42 @@ export type Statements = (sql: string) => Promise<Result['rows']>;
 type Client = Readonly<Record<string, (...given: unknown[]) => PromiseLike<unknown>>>;
 type Run = (sql: string, values?: readonly unknown[]) => PromiseLike<unknown>;
 type RunOn = (client: Client, ...statement: Parameters<Run>) => PromiseLike<unknown>;
+type Runners = Readonly<Partial<Record<Library, RunOn>>>;
 
 /** Runs a statement on mysql2, overriding the pool options that change the shape of rows. */
 const onMysql2: RunOn = (client, sql, ...values) =>
   client['query']!({ sql, rowsAsArray: false, nestTables: false }, ...values);
 
-/**
- * How to run a statement on each kind of client.
- * The first entry whose method exists on the client is used, so the order matters.
- */
-const CLIENTS: readonly (readonly [method: string, run: RunOn])[] = [
-  ['$queryRawUnsafe', (prisma, sql, values = []) => prisma['$queryRawUnsafe']!(sql, ...values)],
-  // mysql2's callback API.
-  ['promise', (mysql2, ...statement) => onMysql2((mysql2 as unknown as { promise(): Client }).promise(), ...statement)],
-  ['changeUser', onMysql2],
-  ['unsafe', (postgresJs, ...statement) => postgresJs['unsafe']!(...statement)],
-  ['raw', (knex, sql, ...values) => knex['raw']!(withQuestionMarks(sql), ...values)],
-  ['executeQuery', (kysely, ...statement) => kysely['executeQuery']!(compiled(...statement))],
-  ['query', (client, ...statement) => client['query']!(...statement)], // TypeORM, pg
-  ['fork', (mikroOrm, sql, ...values) => mikroOrm['execute']!(withQuestionMarks(sql), ...values)],
-  ['execute', (drizzle, sql, params) => drizzle['execute']!(params ? { getSQL: () => queryOf(sql, params) } : sql)],
-];
+const onSequelize: RunOn = (transaction, sql, bind) => {
+  const sequelize = transaction['sequelize'] as unknown as Client;
+  if (!bind) return sequelize['query']!(sql, { transaction });
+  return sequelize['query']!(numbered(sql), { transaction, bind });
+};
+
+/** How to run a statement with each library. */
+const CLIENTS: Runners = {
+  prisma: (prisma, sql, values = []) => prisma['$queryRawUnsafe']!(sql, ...values),
+  mysql2Callbacks: (mysql2, ...statement) =>
+    onMysql2((mysql2 as unknown as { promise(): Client }).promise(), ...statement),
+  mysql2: onMysql2,
+  postgresJs: (postgresJs, ...statement) => postgresJs['unsafe']!(...statement),
+  knex: (knex, sql, ...values) => knex['raw']!(withQuestionMarks(sql), ...values),
+  kysely: (kysely, ...statement) => kysely['executeQuery']!(compiled(...statement)),
+  pg: (client, ...statement) => client['query']!(...statement), // also TypeORM
+  mikroOrm: (mikroOrm, sql, ...values) => mikroOrm['execute']!(withQuestionMarks(sql), ...values),
+  drizzle: (drizzle, sql, params) => drizzle['execute']!(params ? { getSQL: () => queryOf(sql, params) } : sql),
+  sequelize: onSequelize,
+};
 
 /**
  * Like `CLIENTS`, but for statements that change rows: Prisma's `$queryRawUnsafe` does not return the number
  * of changed rows, and MikroORM's `execute` returns it only in the mode `'run'`.
  */
-const CHANGING: typeof CLIENTS = [
-  ['$executeRawUnsafe', (prisma, sql, values = []) => prisma['$executeRawUnsafe']!(sql, ...values)],
-  ['fork', (mikroOrm, sql, values = []) => mikroOrm['execute']!(withQuestionMarks(sql), values, 'run')],
+const CHANGING: Runners = {
   ...CLIENTS,
-];
+  prisma: (prisma, sql, values = []) => prisma['$executeRawUnsafe']!(sql, ...values),
+  mikroOrm: (mikroOrm, sql, values = []) => mikroOrm['execute']!(withQuestionMarks(sql), values, 'run'),
+};
 
 /**
  * Returns a function that runs a statement in the application's transaction and resolves with the rows.
@@ -71,18 +77,10 @@ export function changesIn(transaction: unknown, caller: string): (...statement: 
   };
 }
 
-function runnerOf(transaction: unknown, caller: string, clients: typeof CLIENTS): Run {
-  const client = (transaction ?? {}) as Client;
-  const known = clients.find(([method]) => typeof client[method] === 'function');
-  if (known) {
-    const [, runOn] = known;
-    return (...statement) => runOn(client, ...statement);
-  }
-
-  const { sequelize } = client as { sequelize?: { query(sql: string, options: object): PromiseLike<unknown> } };
-  if (sequelize) {
-    return (sql, bind) => sequelize.query(bind ? numbered(sql) : sql, { transaction, ...(bind && { bind }) });
-  }
+function runnerOf(transaction: unknown, caller: string, runners: Runners): Run {
+  const library = libraryOf(transaction);
+  const runOn = library && runners[library];
+  if (runOn) return (...statement) => runOn(transaction as Client, ...statement);
 
   if (typeof transaction === 'function') return transaction as Run;
   throw new LockConfigError(

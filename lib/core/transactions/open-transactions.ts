@@ -1,0 +1,84 @@
+// A lock that is acquired inside an open transaction ends before the commit, so the next holder reads stale data. Such a
+// call is refused if nestlock can see the transaction: among the arguments of a locked method, or through a provider
+// that knows the transaction of the current async context (an "ambient" transaction).
+import { LockConfigError } from '../errors';
+import type { LockedBody, LockedBy } from '../locked-body';
+import { inAllCopies } from '../runtime/copies';
+import { manualPage } from '../runtime/manual';
+import { findBody } from '../sections/sections';
+import { isKnownClient, isObject, openTransactionOf } from './clients';
+
+/** Returns the open transaction of the current async context, if there is one. */
+export type TransactionReader = () => object | undefined;
+
+/** The readers of each `LockService`. `LockModule` adds those of the application's providers. */
+export const readersOf = inAllCopies('transaction readers', () => new WeakMap<object, TransactionReader[]>());
+
+/** The properties of an argument that may hold a transaction, as in `{ transaction }`. */
+const OPTION_NAMES = [
+  ...['transaction', 'tx', 'trx', 'session', 'client', 'db', 'prisma'],
+  ...['manager', 'entityManager', 'transactionManager', 'queryRunner', 'em'],
+];
+
+/** Returns the ambient transactions, except those that an enclosing event handler, job or leader has inherited. */
+export function ambientTransactions(readers: readonly TransactionReader[] = []): object[] {
+  const found: object[] = [];
+  for (const read of readers) {
+    const transaction = tryToRead(read);
+    if (transaction && !isInherited(transaction)) found.push(transaction);
+  }
+  return found;
+}
+
+/** Returns the open transactions among the arguments of a method, and in their options such as `{ transaction }`. */
+export function passedTransactions(args: readonly unknown[]): object[] {
+  const found: object[] = [];
+  for (const arg of args) {
+    if (!isObject(arg)) continue;
+
+    const transaction = tryToRead(() => openTransactionOf(arg) ?? openTransactionInOptions(arg));
+    if (transaction) found.push(transaction);
+  }
+  return found;
+}
+
+/** Checks whether a transaction that was found earlier is still open, as far as its library reports. */
+export function mayBeOpen(transaction: object): boolean {
+  return !isKnownClient(transaction) || openTransactionOf(transaction) !== undefined;
+}
+
+export function insideTransactionError(key: string, { where, template }: LockedBy): LockConfigError {
+  const lock = template === undefined ? 'A lock' : `The lock of ${where}`;
+  return new LockConfigError(
+    `${lock} was requested inside an open transaction, and would be released before the commit, which loses ` +
+      'updates. Acquire the lock around the transaction, or use acquireWithin(). If the lock protects nothing in ' +
+      'that transaction, set "allowInTransaction: true". If an event listener makes this call, lock the listener ' +
+      `itself. See ${manualPage('guide/transactions.md#a-lock-inside-a-transaction')}.`,
+    { key },
+  );
+}
+
+/** A provider's getter or a Proxy may throw, for example outside the request to which it belongs. */
+function tryToRead(read: TransactionReader): object | undefined {
+  try {
+    return read();
+  } catch {
+    return undefined;
+  }
+}
+
+function isInherited(transaction: object): boolean {
+  const heir = findBody<LockedBody>((body) => body.inheritedTransactions?.includes(transaction) === true);
+  return heir !== undefined;
+}
+
+function openTransactionInOptions(options: object): object | undefined {
+  for (const name of OPTION_NAMES) {
+    if (!Object.hasOwn(options, name)) continue;
+
+    // Reading the descriptor runs no getter.
+    const transaction = openTransactionOf(Object.getOwnPropertyDescriptor(options, name)!.value);
+    if (transaction) return transaction;
+  }
+  return undefined;
+}

@@ -1,0 +1,12 @@
+import 'reflect-metadata';
+import type { AnyMethod } from '../keys/method-key';
+
+/** Replaces the calls of a method. Its name, length, properties and metadata stay the same. */
+export function proxyMethod(method: AnyMethod, call: (self: unknown, args: unknown[]) => unknown): AnyMethod {
+  const proxy = new Proxy(method, { apply: (_, self: unknown, args: unknown[]) => call(self, args) });
+
+  for (const key of Reflect.getOwnMetadataKeys(method)) {
+    Reflect.defineMetadata(key, Reflect.getOwnMetadata(key, method), proxy);
+  }
+  return proxy;
+}

@@ -1,0 +1,96 @@
+// Finds the unfinished body in a value that a route returns, or passes to `send()`.
+import { errorMonitor } from 'node:events';
+import { Readable } from 'node:stream';
+import type { StreamableFile } from '@nestjs/common';
+import { setImmediate } from '../../core/runtime/clock';
+import { isStored, isWebResponse, type OpenBody } from './open-body';
+
+/** Returns `undefined` unless the value is a stream of unknown length. */
+export function returnedBody(result: unknown): OpenBody | undefined {
+  if (typeof result !== 'object' || result === null || isStored(result)) return undefined;
+
+  if (result instanceof ReadableStream) return relay(result, (copy) => copy);
+  if (isWebResponse(result)) return result.body ? relay(result.body, (copy) => withBody(result, copy)) : undefined;
+  if (isNodeStream(result)) return followStream(result, result);
+
+  if (isStreamableFile(result)) {
+    const stream = result.getStream();
+    const hasKnownLength = result.getHeaders().length !== undefined || isStored(stream);
+    return hasKnownLength ? undefined : followStream(stream, result);
+  }
+
+  // Nest streams any async iterable, but only the end of the response shows that such a source has ended.
+  if (!(Symbol.asyncIterator in result)) return undefined;
+  const { promise: done, resolve } = Promise.withResolvers<void>();
+  return { result, done, cancel: resolve };
+}
+
+/** Follows a stream of Node.js. Adds no listener for errors, which would hide them. */
+export function followStream(stream: Readable, result: unknown): OpenBody | undefined {
+  if (stream.readableEnded || stream.closed) return undefined;
+
+  const { promise: done, resolve: finish } = Promise.withResolvers<unknown>();
+  for (const event of ['end', 'close', errorMonitor]) stream.once(event, finish);
+
+  const cancel = (): void => {
+    stream.destroy?.(); // "close" follows when the source has finished its current step
+    if (!(stream instanceof Readable)) finish(undefined); // the streams of some packages emit no "close"
+  };
+  return { result, done, cancel };
+}
+
+/** Also accepts the streams of packages such as `readable-stream`, which do not extend `Readable`. */
+function isNodeStream(value: Partial<Readable>): value is Readable {
+  return typeof value.pipe === 'function' && typeof value.once === 'function';
+}
+
+/** Does not use `instanceof`, because the application may use another copy of Nest. */
+function isStreamableFile(value: Partial<StreamableFile>): value is StreamableFile {
+  return typeof value.getStream === 'function' && typeof value.getHeaders === 'function';
+}
+
+function withBody(response: Response, body: ReadableStream): Response {
+  const copy = new Response(body, response);
+  Object.defineProperty(copy, 'type', { value: response.type }); // Nest drops the encoding of a fetched response
+  return copy;
+}
+
+/** Copies a web stream, because the stream itself shows only its reader when it has ended or has been cancelled. */
+function relay(source: ReadableStream, toResult: (copy: ReadableStream) => unknown): OpenBody | undefined {
+  if (source.locked) return undefined;
+
+  const reader = source.getReader();
+  const { promise: done, resolve: finish } = Promise.withResolvers<unknown>();
+  let isRead = false;
+  let isCancelled = false;
+
+  const stopSource = async (reason: unknown): Promise<void> => {
+    // A web stream around a file closes that file only if it has begun to read.
+    if (!isRead) {
+      reader.read().catch(() => undefined);
+      await new Promise((resolve) => setImmediate(resolve));
+    }
+    await reader.cancel(reason);
+  };
+
+  const cancel = (reason?: unknown): void => {
+    if (isCancelled) return;
+    isCancelled = true;
+    finish(stopSource(reason).catch(() => undefined));
+  };
+
+  const pull = async (controller: ReadableStreamDefaultController): Promise<void> => {
+    isRead = true;
+    const next = await reader.read();
+    if (!next.done) return controller.enqueue(next.value);
+
+    // A `Response` around a buffer is a stream too. Its client may send the next request as soon as the body has ended.
+    await body.released;
+    controller.close();
+  };
+
+  const copy = new ReadableStream({ pull, cancel }, { highWaterMark: 0 });
+  const body: OpenBody = { result: toResult(copy), done, cancel };
+  reader.closed.then(finish, finish);
+  return body;
+}

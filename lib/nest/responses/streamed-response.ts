@@ -1,0 +1,124 @@
+// A route may return before its work is done, if that work produces the body of the response. The request then keeps its
+// locks until a body of unknown length, which the method has returned or begun, has ended. A body of known length exists
+// already, and needs no lock.
+//
+// The response is cut off if its lock is lost, or if its client stops reading and would keep the lock for ever.
+import type { ServerResponse } from 'node:http';
+import type { Writable } from 'node:stream';
+import type { ExecutionContext } from '@nestjs/common';
+import type { Hold } from '../../core/holding/hold';
+import { Alarm } from '../../core/runtime/alarm';
+import type { Clock } from '../../core/runtime/clock';
+import { manualPage } from '../../core/runtime/manual';
+import { loggerOf } from '../container/nest-copies';
+import { type Route, writesResponse } from '../container/nest-metadata';
+import type { OpenBody, Reply } from './open-body';
+import { returnedBody } from './returned-body';
+import { WrittenBody } from './written-body';
+
+const STREAMS_PAGE = manualPage('guide/streaming.md#limits');
+
+const STOPPED_READING =
+  'has cut off a streamed response, because its client stopped reading and would have kept the lock. ' +
+  `If the stream needs no lock, set the response's Content-Length, or scope: 'method'. See ${STREAMS_PAGE}.`;
+
+const LOCK_LOST = 'has cut off a streamed response, because its lock is no longer held.';
+
+const STILL_RUNNING =
+  'keeps its lock, because the source of its streamed response is still running after the response was closed. ' +
+  `To limit that time, set "maxHold". See ${STREAMS_PAGE}.`;
+
+/** Follows the response of one call of a locked route. */
+export class StreamedResponse {
+  readonly #response: ServerResponse;
+  readonly #written: WrittenBody | undefined;
+
+  private constructor(
+    private readonly reply: Reply,
+    private readonly route: Route & { readonly where: string },
+  ) {
+    this.#response = reply.raw ?? reply;
+    this.#written = writesResponse(route) ? new WrittenBody(reply) : undefined;
+  }
+
+  /** Call it before the method. Returns `undefined` unless the request has an HTTP response of Node.js. */
+  static of(execution: ExecutionContext, route: Route & { readonly where: string }): StreamedResponse | undefined {
+    if (execution.getType() !== 'http') return undefined;
+
+    const reply = execution.getArgByIndex<Reply | undefined>(1);
+    const isNodeResponse = typeof (reply?.raw ?? reply)?.hasHeader === 'function';
+    return isNodeResponse ? new StreamedResponse(reply!, route) : undefined;
+  }
+
+  /** Returns the body that the method has left unfinished, if any. */
+  find(result: unknown): OpenBody | undefined {
+    if (this.reply.hasHeader('content-length')) return undefined;
+    return this.#written ? this.#written.find(result) : returnedBody(result);
+  }
+
+  /** Cancels the body when the response is closed, and closes the response when it cannot continue. */
+  supervise(body: OpenBody, holds: readonly Hold[], clock: Clock): void {
+    const response = this.#response;
+    const cancel = (): void => body.cancel();
+    const onLoss = (): void => this.#cutOff(body, LOCK_LOST);
+    const stopChecking = this.#checkProgress(body, holds[0]!.ttl, clock);
+
+    for (const { signal } of holds) signal.addEventListener('abort', onLoss);
+    if (this.#isClosed) cancel();
+    else response.once('close', cancel);
+
+    void body.done.then(() => {
+      stopChecking();
+      for (const { signal } of holds) signal.removeEventListener('abort', onLoss);
+      response.removeListener('close', cancel);
+    });
+  }
+
+  /** Also asks the socket: a response that waits behind another on its connection emits no "close". */
+  get #isClosed(): boolean {
+    return this.#response.destroyed || this.#response.req?.socket?.destroyed === true;
+  }
+
+  /** Cuts the response off if its client accepts no data for a whole interval. Returns a function that stops this. */
+  #checkProgress(body: OpenBody, interval: number, clock: Clock): () => void {
+    const response = this.#response;
+    const writable = (response as { stream?: Writable }).stream ?? response; // HTTP/2
+    const alarm = new Alarm(clock).unref();
+    let wasBlocked = false;
+
+    const onDrain = (): void => {
+      wasBlocked = false;
+    };
+    const check = (): void => {
+      if (!wasBlocked && !this.#isClosed) {
+        wasBlocked = writable.writableNeedDrain;
+        alarm.set(interval, check);
+        return;
+      }
+
+      this.#cutOff(body, STOPPED_READING);
+      alarm.set(interval, () => this.#warn(STILL_RUNNING));
+    };
+
+    response.on('drain', onDrain);
+    alarm.set(interval, check);
+    return () => {
+      alarm.stop();
+      response.removeListener('drain', onDrain);
+    };
+  }
+
+  #cutOff(body: OpenBody, problem: string): void {
+    if (this.#isClosed) return body.cancel();
+
+    this.#warn(problem);
+    // Cancel after "close", when a pipe has let go of its source. A queued response emits no such event.
+    const isQueued = this.#response.socket === null;
+    this.#response.destroy();
+    if (isQueued) body.cancel();
+  }
+
+  #warn(problem: string): void {
+    loggerOf('DistributedLock').warn(`${this.route.where} ${problem}`);
+  }
+}

@@ -1,0 +1,110 @@
+// Watches the response that a route receives with `@Res()`. The response counts as an unfinished body only if the method
+// has begun it. An untouched response belongs to other code, such as `next()` or the publisher of a long poll.
+//
+// Node.js has no events for most of these calls, so they are wrapped, as compression middleware wraps them.
+import type { ServerResponse } from 'node:http';
+import { Duplex, Readable } from 'node:stream';
+import { isStored, type OpenBody, type Reply } from './open-body';
+import { followStream, returnedBody } from './returned-body';
+
+export class WrittenBody {
+  readonly #response: ServerResponse;
+  readonly #ended = Promise.withResolvers<void>();
+  /** The stream that the method has passed to `send()`. */
+  #sent: OpenBody | undefined;
+  /** The first stream that the method has piped to the response. */
+  #piped: Readable | undefined;
+  #hasWriter = false;
+  /** Whether all data exists already, so that sending it needs no lock. */
+  #isComplete = false;
+  #hasReturned = false;
+
+  constructor(reply: Reply) {
+    const response = reply.raw ?? reply;
+    this.#response = response;
+    this.#watchSend(reply);
+
+    response.once('pipe', (source: Readable) => {
+      this.#piped = source;
+    });
+    // Every writer that respects backpressure listens to "drain", such as `pipeline()` with a generator.
+    before(response, 'on', (event) => {
+      this.#hasWriter ||= event === 'drain';
+    });
+    // `hasHeader()` may not know the headers of this call.
+    before(response, 'writeHead', (...args) => {
+      this.#isComplete ||= args.some(hasContentLength);
+    });
+    // Compression middleware delays the real `end()` until the client has read the body.
+    before(response, 'end', () => this.#onEnd());
+  }
+
+  /** Returns the body that the method has left unfinished, if any. Call it when the method has returned. */
+  find(result: unknown): OpenBody | undefined {
+    this.#hasReturned = true;
+    if (this.#sent) return Object.assign(this.#sent, { result });
+
+    const response = this.#response;
+    const piped = this.#piped;
+    const hasBegun = piped ? !isStored(piped) : this.#hasWriter || response.headersSent;
+    if (!hasBegun || this.#isComplete || response.writableEnded) return undefined;
+
+    // `pipe()` leaves the response open if its source fails.
+    const { promise: done, resolve: finish } = this.#ended;
+    piped?.once('close', () => {
+      if (piped.readableAborted) finish();
+    });
+    return { result, done, cancel: () => this.#cancel() };
+  }
+
+  /** Fastify touches Node's response only after its hooks, or after the first chunk of a web stream. */
+  #watchSend(reply: Reply): void {
+    const send = reply.send?.bind(reply);
+    if (!send) return;
+
+    reply.send = (...args) => {
+      const mayBeStream = !this.#hasReturned && !reply.hasHeader('content-length');
+      this.#sent = mayBeStream ? returnedBody(args[0]) : undefined;
+      this.#isComplete = this.#sent === undefined;
+      return this.#sent ? send(this.#sent.result) : send(...args);
+    };
+  }
+
+  #onEnd(): void {
+    this.#isComplete = true;
+
+    // If an exception filter ends the response, the source is still running. `#cancel` then stops it.
+    const isSourceRunning = this.#piped?.readable === true;
+    if (!isSourceRunning) this.#ended.resolve();
+  }
+
+  /** Stops the piped source, and waits for its current step. `pipe()` alone would leave that step running. */
+  #cancel(): void {
+    const source = this.#piped;
+    const body = source && isOwnedByResponse(source) ? followStream(source, undefined) : undefined;
+    body?.cancel();
+    this.#ended.resolve(body?.done as Promise<void> | undefined);
+  }
+}
+
+/** Checks that no other code needs the source. Other code writes to a `Duplex`, and may pipe it to further responses. */
+function isOwnedByResponse(source: Readable): boolean {
+  if (source.destroyed) return true;
+  return source instanceof Readable && !(source instanceof Duplex) && source.listenerCount('data') === 0;
+}
+
+function hasContentLength(headers: unknown): boolean {
+  if (typeof headers !== 'object' || headers === null) return false;
+
+  const names = Array.isArray(headers) ? headers.flat() : Object.keys(headers);
+  return names.some((name) => String(name).toLowerCase() === 'content-length');
+}
+
+/** Calls the listener before each call of a method of the response. */
+function before(response: ServerResponse, name: 'on' | 'writeHead' | 'end', listener: (...args: unknown[]) => void) {
+  const method = Reflect.get(response, name) as (...args: unknown[]) => unknown;
+  Reflect.set(response, name, (...args: unknown[]) => {
+    listener(...args);
+    return method.apply(response, args);
+  });
+}
