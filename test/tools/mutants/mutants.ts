@@ -8,7 +8,9 @@ import { latency } from './list/latency';
 import { mongodb } from './list/mongodb';
 import { nest } from './list/nest';
 import { sqliteAndCli } from './list/sqlite-and-cli';
+import { openTransactions } from './list/open-transactions';
 import { redis } from './list/redis';
+import { responses } from './list/responses';
 import { simulated } from './list/simulated';
 import { sql } from './list/sql';
 import { sqlIntegration } from './list/sql-integration';
@@ -35,6 +37,8 @@ export const MUTANTS: readonly Mutant[] = [
   ...simulated,
   ...kit,
   ...advice,
+  ...openTransactions,
+  ...responses,
 ];
 
 /**
