@@ -186,14 +186,13 @@ describe('a nested call for the same key', () => {
 });
 
 it('an Observable that run() was given does all its steps under the lock', async () => {
-  const warn = jest.spyOn(process, 'emitWarning').mockImplementation();
   const locks = await open(backend(), { prefix: prefix() });
   const counter = new Counter();
   const step = rxjs.defer(() => counter.increment());
   const steps = rxjs.concat(step, step);
 
-  await locks.run('steps', () => steps);
-  const name = printed(String(warn.mock.calls[0]![0]), /Return (\w+)\(…\)/);
+  const { message } = await errorOf(locks.run('steps', () => steps));
+  const name = printed(message, /Return (\w+)\(…\)/);
 
   await locks.run('steps', () => evaluate(`rxjs.${name}(steps)`, { rxjs, steps }));
   expect(counter.value).toBe(2);

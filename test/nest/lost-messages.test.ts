@@ -42,6 +42,10 @@ class Consumer {
   @DistributedLock('k')
   async locked() {}
 
+  @EventPattern<string>('limited')
+  @DistributedLock('k', { waitTimeout: 0 })
+  async limited() {}
+
   @EventPattern<string>('unlocked')
   async unlocked() {
     await this.ledger.book();
@@ -71,11 +75,11 @@ describe.each(['a microservice', 'a hybrid application'])('in %s', (kind) => {
     const hasInterceptor = pattern === 'locked' || kind === 'a microservice';
     const where = hasInterceptor ? `Consumer.${pattern}` : 'A handler';
 
-    async function expectErrors(cause: string): Promise<void> {
+    async function expectErrors(cause: string, handler = where): Promise<void> {
       await until(() => log.errors.length >= 3);
       await settle();
       const line = new RegExp(
-        `^${where} did not handle a message \\(lock "k"\\)\\. .*${cause}.* To retry it, see .*/messages\\.md`,
+        `^${handler} did not handle a message \\(lock "k"\\)\\. .*${cause}.* To retry it, see .*/messages\\.md`,
       );
       expect(log.errors).toEqual(Array(3).fill(expect.stringMatching(line)));
     }
@@ -83,8 +87,11 @@ describe.each(['a microservice', 'a hybrid application'])('in %s', (kind) => {
     it('if the lock is busy', async () => {
       const { backend, client } = await start(0);
       await backend.holdElsewhere('k');
-      for (let i = 0; i < 3; i++) client.emit(pattern, i);
-      await expectErrors('raise "waitTimeout"');
+
+      // A locked handler stops waiting only if its decorator sets `waitTimeout`.
+      const limited = pattern === 'locked' ? 'limited' : pattern;
+      for (let i = 0; i < 3; i++) client.emit(limited, i);
+      await expectErrors('raise "waitTimeout"', where.replace(pattern, limited));
     });
 
     it('if the store is down', async () => {

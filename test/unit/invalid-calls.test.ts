@@ -1,4 +1,3 @@
-import { of } from 'rxjs';
 import { mongoBackend } from '../../lib/backends/mongodb';
 import { redisBackend } from '../../lib/backends/redis';
 import { mysqlBackend, mysqlTable } from '../../lib/backends/sql/mysql';
@@ -7,10 +6,6 @@ import { sqliteBackend } from '../../lib/backends/sqlite';
 import { zookeeperBackend } from '../../lib/backends/zookeeper';
 import { LockConfigError, LockModule, LockService, memoryBackend } from '../../lib';
 import { withMemory } from './support';
-
-let emitWarning: jest.SpiedFunction<typeof process.emitWarning>;
-beforeEach(() => (emitWarning = jest.spyOn(process, 'emitWarning').mockReturnValue()));
-afterEach(() => emitWarning.mockRestore());
 
 // A backend connects on its first use, so these tests reach no server and create no file.
 test.each<[(target: any, more?: object) => unknown, string, string]>([
@@ -65,19 +60,4 @@ test.each(['free', 'forget'] as const)('%s rejects a condition, but accepts the 
   const call = Reflect.apply(locks[name], locks, ['k', { label: 'web-1' }]);
   await expect(call).rejects.toThrow(`Expected ${name}() to have one argument, got 2.`);
   await expect(Promise.all(['other', 'k'].map(locks[name], locks))).resolves.toEqual([false, true]);
-});
-
-test.each<[string, () => unknown]>([
-  ['an Observable', () => of(1)],
-  ['a generator', function* () {}],
-  ['a generator', async function* () {}],
-])('run warns of a function that returns %s, which runs without the lock', async (what, work) => {
-  const { locks } = withMemory();
-  await locks.run('k', () => ({ subscribe: 1 }));
-  expect(emitWarning).not.toHaveBeenCalled();
-  await locks.run('k', work);
-  expect(emitWarning).toHaveBeenCalledWith(expect.stringContaining(`returned ${what}, which runs without it`), {
-    type: 'NestlockWarning',
-    code: 'NESTLOCK_RESULT',
-  });
 });

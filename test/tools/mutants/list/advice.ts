@@ -53,7 +53,7 @@ export const advice: readonly Mutant[] = [
   {
     name: 'advice-observable-loses-steps',
     breaks: 'The printed function lets an Observable do all its steps.',
-    file: 'core/input/checks.ts',
+    file: 'core/sections/lazy-result.ts',
     from: 'Return lastValueFrom(…)',
     to: 'Return firstValueFrom(…)',
     suspects: ['advice/methods.test.ts'],
