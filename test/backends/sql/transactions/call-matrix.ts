@@ -1,6 +1,6 @@
 import { EventEmitter } from 'node:events';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { LockReentryError, LockTimeoutError } from '../../../../lib/core/errors';
+import { LockReentryError } from '../../../../lib/core/errors';
 import type { LockService } from '../../../../lib/core/lock-service';
 import { DATABASES } from '../databases';
 import { useDatabase } from '../support';
@@ -56,12 +56,11 @@ const CELLS = (Object.keys(CALLS) as Call[]).flatMap((call) => {
  * Tests each way to call a method with the key of the current critical section: the call joins, waits, or is refused.
  *
  * @param isComplete - also runs the cases that do not depend on the ORM: those of MySQL
- * @param hidesAwait - whether the library's wrapper hides an `await` from stack traces, so that a deadlock ends with a timeout
  */
 export function describeCalls(
   libraries: readonly (keyof typeof LIBRARIES)[],
   setups: readonly Setup[],
-  { isComplete = false, hidesAwait = false } = {},
+  { isComplete = false } = {},
 ): void {
   const databases = DATABASES.filter(({ name }) => isComplete || name === 'PostgreSQL');
   const variants = libraries.flatMap((library) => setups.map((setup) => ({ library, setup })));
@@ -92,20 +91,18 @@ export function describeCalls(
           await query(`UPDATE counters SET number = ${Number(row!['number']) + 1}`);
           order.push(`/${section}`);
         };
-        const isHidden = outcome === 'is refused' && hidesAwait && arrangement === 'locked above';
         const unawaited: Promise<void>[] = [];
         const method = ARRANGEMENTS[arrangement as keyof typeof ARRANGEMENTS](locks, library, async () => {
           order.push('method');
           const reentrant = outcome === 'joins';
-          const inner = (): Promise<void> =>
-            locks.run('k', work('call'), { reentrant, ...(isHidden && { waitTimeout: 500 }) });
+          const inner = (): Promise<void> => locks.run('k', work('call'), { reentrant });
           await CALLS[call](inner, (promise) => unawaited.push(promise));
           await sleep(30);
           await work('rest')();
           order.push('/method');
         });
         if (outcome === 'is refused') {
-          await expect(method).rejects.toThrow(isHidden ? LockTimeoutError : LockReentryError);
+          await expect(method).rejects.toThrow(LockReentryError);
           return;
         }
         await method;

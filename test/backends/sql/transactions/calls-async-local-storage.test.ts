@@ -3,4 +3,4 @@ import { describeCalls } from './call-matrix';
 
 load('typeorm-transactional').initializeTransactionalContext({ storageDriver: 'ASYNC_LOCAL_STORAGE' });
 
-describeCalls(['typeorm-transactional'], ['transactions'], { hidesAwait: true });
+describeCalls(['typeorm-transactional'], ['transactions']);
