@@ -9,7 +9,7 @@ import type { Server, ServerResponse } from 'node:http';
 import { z } from 'zod';
 import { contended, gate, type Platform, serve, settle, withBackend } from '../nest/support';
 import { until } from '../support/servers/until';
-import { load, locked, service } from './examples';
+import { load, locked, printed, service } from './examples';
 import { example } from './pages';
 import { expectAllToHaveRun } from './run';
 
@@ -100,6 +100,12 @@ interface Form {
   readonly savesAfterDisconnect: boolean;
 }
 
+const RETURNED: Form = {
+  name: 'a returned stream',
+  loadParts: (replace) => loadController('TurnsController', replace),
+  send: post,
+  savesAfterDisconnect: false,
+};
 const RESPONSE: Form = {
   name: '@Res()',
   loadParts: (replace) => loadController('TextController', replace),
@@ -171,9 +177,9 @@ async function stopAndAskAgain(form: Form, platform: Platform, replace?: Record<
 }
 
 describe.each([
-  ...formsOn('express', RESPONSE, SDK, ROUTE, SSE),
-  ...formsOn('node', RESPONSE, SDK, ROUTE, SSE),
-  ...formsOn('fastify', ROUTE, SSE),
+  ...formsOn('express', RETURNED, RESPONSE, SDK, ROUTE, SSE),
+  ...formsOn('node', RETURNED, RESPONSE, SDK, ROUTE, SSE),
+  ...formsOn('fastify', RETURNED, ROUTE, SSE),
 ])('$name on $platform', ({ platform, ...form }) => {
   it('streams and saves four concurrent turns of two instances', async () => {
     const instances = [await startInstance(form, platform), await startInstance(form, platform)];
@@ -215,6 +221,16 @@ it('a generator on a route responds with 423 while the chat is busy', async () =
   const { status } = await service().run(KEY, () => ask('a'));
 
   expect(status).toBe(423);
+});
+
+it("a returned stream cannot lock its route's key", async () => {
+  const firstStep = 'const messages = await loadHistory(id);';
+  const lockAgain = `await this.locks.run('${KEY}', () => 0, { waitTimeout: 50 }).catch((error) => console.log(error.name));`;
+  const { ask } = await startInstance(RETURNED, 'express', { [firstStep]: `${lockAgain} ${firstStep}` });
+
+  await ask('a');
+
+  expect(printed).toEqual(['LockTimeoutError']);
 });
 
 it('maxHold ends the lock of a generator that nobody reads', async () => {

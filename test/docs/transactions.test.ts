@@ -1,12 +1,14 @@
-import { Module } from '@nestjs/common';
+import { type DynamicModule, Injectable, Module } from '@nestjs/common';
+import { EventEmitter2, EventEmitterModule, OnEvent } from '@nestjs/event-emitter';
 import { ClsPluginTransactional, TransactionHost } from '@nestjs-cls/transactional';
 import { TransactionalAdapterTypeOrm } from '@nestjs-cls/transactional-adapter-typeorm';
-import { getLockServiceToken, type LockService } from 'nestlock';
+import { DistributedLock, getLockServiceToken, LockConfigError, type LockService } from 'nestlock';
+import { LockTestingModule } from 'nestlock/testing';
 import { ClsModule } from 'nestjs-cls';
 import { DataSource } from 'typeorm';
-import { boot } from '../nest/support';
+import { boot, log } from '../nest/support';
 import { Account, balanceOf, openAccounts, openConnections } from './accounts';
-import { keysOf, load, locked, postgres, toClose } from './examples';
+import { keysOf, load, locked, postgres, service, toClose } from './examples';
 import { example } from './pages';
 import { expectAllToHaveRun } from './run';
 
@@ -53,21 +55,132 @@ it.each(['findOneByOrFail', 'prisma.$transaction'])('%s: no update is lost', asy
   expect(await balanceOf(dataSource)).toBe(92);
 });
 
-it('lock and data are one transaction', async () => {
-  const { ledgerLockModule, LedgerService } = await load(example('transactions', 'inject: [TransactionHost]'));
-  const { OrderService } = await load(example('transactions', '@Transactional()'));
+/** Configures `@nestjs-cls/transactional` for the test's database. */
+function clsModule(): DynamicModule {
   const source = { provide: DataSource, useValue: dataSource };
   @Module({ providers: [source], exports: [source] })
   class Database {}
   const adapter = new TransactionalAdapterTypeOrm({ dataSourceToken: DataSource });
   const plugins = [new ClsPluginTransactional({ imports: [Database], adapter })];
+  return ClsModule.forRoot({ global: true, plugins });
+}
+
+it('lock and data are one transaction', async () => {
+  const { ledgerLockModule, LedgerService } = await load(example('transactions', 'inject: [TransactionHost]'));
+  const { OrderService } = await load(example('transactions', '@Transactional()'));
   const app = await boot({
-    imports: [ClsModule.forRoot({ global: true, plugins }), locked(), ledgerLockModule],
+    imports: [clsModule(), locked(), ledgerLockModule],
     providers: [OrderService, LedgerService],
   });
   expect(await keysOf(() => app.get<any>(OrderService).cancel('7'))).toEqual(['order:7']);
   expect(await keysOf(() => app.get<any>(LedgerService).withdraw('8', 5))).toEqual(['account:8']);
   expect(app.get(TransactionHost).isTransactionActive()).toBe(false);
+});
+
+it.each([
+  ['above', {}],
+  ['below', { '@Transactional()': '', '@DistributedLock(': '@Transactional() @DistributedLock(' }],
+])('a lease %s @Transactional() is held at the commit', async (_, replace) => {
+  const { OrderService } = await load(example('transactions', '@Transactional()'), replace);
+  const app = await boot({ imports: [clsModule(), locked()], providers: [OrderService] });
+  const other = service();
+  const holders: number[] = [];
+  const afterTransactionCommit = async () => void holders.push((await other.inspect('order:7')).holders.length);
+  dataSource.subscribers.push({ afterTransactionCommit });
+
+  await app.get<any>(OrderService).cancel('7');
+
+  expect(holders).toEqual([1]);
+});
+
+describe('a lock inside a transaction', () => {
+  beforeEach(async () => {
+    await dataSource.query("CREATE TABLE article AS SELECT 7 AS id, '{}'::text[] AS tags");
+    toClose.push(() => dataSource.query('DROP TABLE article'));
+  });
+
+  const savedTags = async (): Promise<string[]> => (await dataSource.query('SELECT tags FROM article'))[0].tags;
+
+  /** Returns replacements that move the lock to the method that receives the transaction. */
+  const lockInside = (options = '{}') => ({
+    "@DistributedLock('article:{id}')": '',
+    'private async appendTag': `@DistributedLock('article:{id}', ${options}) async appendTag`,
+  });
+
+  async function startInstance(replace: Record<string, string> = {}, locks = locked({ waitTimeout: '1m' })) {
+    const { ArticleService } = await load(example('transactions', 'class ArticleService'), replace);
+    const providers = [ArticleService, { provide: DataSource, useValue: dataSource }];
+    const app = await boot({ imports: [locks], providers });
+    return app.get<{ addTag(id: number, tag: string): Promise<void> }>(ArticleService);
+  }
+
+  it('is refused before the method runs', async () => {
+    const articles = await startInstance(lockInside());
+
+    const call = articles.addTag(7, 'a');
+
+    await expect(call).rejects.toThrow(LockConfigError);
+    await expect(call).rejects.toThrow('transactions.md#a-lock-inside-a-transaction');
+    expect(await savedTags()).toEqual([]);
+  });
+
+  it('loses no update on two instances once it is around the transaction', async () => {
+    const instances = [await startInstance(), await startInstance()];
+    const tags = [...'abcdefgh'];
+    await openConnections(dataSource, tags.length);
+
+    await Promise.all(tags.map((tag, i) => instances[i % 2]!.addTag(7, tag)));
+
+    expect((await savedTags()).toSorted()).toEqual(tags);
+  });
+
+  it("loses an unlocked listener's event, but not that of a locked listener", async () => {
+    const indexed: string[] = [];
+
+    @Injectable()
+    class SearchIndex {
+      @OnEvent('changed')
+      async unlocked() {
+        await this.update('unlocked');
+      }
+
+      @OnEvent('changed')
+      @DistributedLock('index')
+      async locked() {
+        await this.update('locked');
+      }
+
+      @DistributedLock('index', { reentrant: true })
+      async update(listener: string) {
+        indexed.push(listener);
+      }
+    }
+    const app = await boot({
+      imports: [clsModule(), locked(), EventEmitterModule.forRoot()],
+      providers: [SearchIndex],
+    });
+
+    await app.get(TransactionHost).withTransaction(() => app.get(EventEmitter2).emitAsync('changed'));
+
+    expect(indexed).toEqual(['locked']);
+    expect(log.errors).toEqual([expect.stringContaining('inside an open transaction')]);
+  });
+
+  it('runs with allowInTransaction on the decorator', async () => {
+    const articles = await startInstance(lockInside('{ allowInTransaction: true }'));
+
+    await articles.addTag(7, 'a');
+
+    expect(await savedTags()).toEqual(['a']);
+  });
+
+  it('runs with allowInTransaction on the testing module', async () => {
+    const articles = await startInstance(lockInside(), LockTestingModule.forRoot({ allowInTransaction: true }));
+
+    await articles.addTag(7, 'a');
+
+    expect(await savedTags()).toEqual(['a']);
+  });
 });
 
 expectAllToHaveRun('transactions');

@@ -118,13 +118,24 @@ it('an Observable around the transaction loses an update', async () => {
   expect(await tables.totals()).toEqual({ balance: 1, deposits: 2 });
 });
 
-it('a transaction that is already open loses an update', async () => {
-  const replace = {
-    "@Post(':id/deposits')":
-      "@Post(':id/deposits') route() { return this.dataSource.transaction((tx) => this.deposit(7, tx)); }",
+/** Returns replacements that call the locked method in an open transaction, which it receives as `argument`. */
+function inOpenTransaction(argument: string, transaction: string): Record<string, string> {
+  return {
+    "@Post(':id/deposits')": `@Post(':id/deposits') route() { return this.dataSource.transaction((tx) => this.deposit(7, ${argument})); }`,
     [METHOD]: 'async deposit(id, outer)',
-    'await this.dataSource.transaction': 'await outer.transaction',
+    'await this.dataSource.transaction': `await ${transaction}.transaction`,
   };
+}
+
+it('a transaction that is already open is refused if nestlock sees it', async () => {
+  const bank = await startBank(database, { replace: inOpenTransaction('tx', 'outer') });
+
+  expect(await bank.deposit()).toBe(500);
+  expect(await tables.totals()).toEqual({ balance: 0, deposits: 0 });
+});
+
+it('a transaction that is already open loses an update if a closure hides it', async () => {
+  const replace = inOpenTransaction('() => tx', 'outer()');
   const bank = await startBank(database, { replace });
   const other = await startBank(database);
   const otherHasRead = other.before('UPDATE');
