@@ -14,4 +14,11 @@ export function describeHandlers(project: () => Project): void {
     );
     expect(JSON.parse(printed)).toEqual({ express: sold, fastify: sold });
   });
+
+  it('a streamed response keeps its lock, and a skipped route with @Res() is answered, on Express and Fastify', async () => {
+    const program = compiled(fixture('responses'), ts.ModuleKind.ESNext);
+    const printed = await project().run('responses.mjs', program);
+    const results = { file: 4, passthrough: 4, pipe: 4, skipped: 'sold out' };
+    expect(JSON.parse(printed)).toEqual({ express: results, fastify: results });
+  });
 }
