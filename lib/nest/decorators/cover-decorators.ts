@@ -1,62 +1,61 @@
-// Wraps the decorators above a lock, so that `OuterCall` sees when they begin and finish.
+// Wraps each decorator above a lock, so that `OuterCall` sees when it begins and finishes. One wrapper around all of them
+// would not suffice: a debounce or a queue finishes before the `@Transactional()` below it has begun.
 import { ambientTransactions, passedTransactions, readersOf } from '../../core/transactions/open-transactions';
 import { locksOf } from '../container/lock-service-ref';
 import type { AnyMethod } from '../keys/method-key';
 import type { LockedMethod } from '../methods/locked-method';
 import { lockOfWrapper, locksAt } from '../methods/method-locks';
-import { OuterCall } from '../methods/outer-call';
-import { proxyMethod } from '../methods/proxy-method';
+import { OuterCall, type OuterDecorator } from '../methods/outer-call';
+import { copyMetadata, proxyMethod } from '../methods/proxy-method';
 
-/**
- * Covers the decorators above the outermost lock of a method.
- * Waits for one microtask, by which time the class and all its decorators have been evaluated.
- */
-export function coverDecoratorsAbove(locked: LockedMethod): void {
-  const { target, property } = locked;
+const covers = new WeakSet<object>();
+let lastLevel = 0;
 
+/** Covers the decorators that are applied after this lock. */
+export function coverDecoratorsAbove(locked: LockedMethod, descriptor: PropertyDescriptor): void {
+  coverAssignments(locked, descriptor);
+
+  // A decorator may also return a new descriptor, or wrap the methods of its class. All have run after one microtask.
   void Promise.resolve().then(() => {
+    const { target, property } = locked;
     const method: unknown = Object.getOwnPropertyDescriptor(target, property)?.value;
-    const isOutermost = locksAt(target, property)[0] === locked;
-    if (!isOutermost || typeof method !== 'function') return;
+    if (typeof method !== 'function') return;
 
-    Reflect.defineProperty(target, property, { value: coverDecorators(method as AnyMethod, locked) });
+    Reflect.defineProperty(target, property, { value: coverDecorator(method as AnyMethod, locked) });
   });
 }
 
-/** Wraps the method if another decorator has wrapped one of the locks that have been applied to it so far. */
-export function coverDecorators(method: AnyMethod, { target, property }: LockedMethod): AnyMethod {
+/** Wraps the method if it is another decorator's wrapper around the locks that have been applied so far. */
+export function coverDecorator(method: AnyMethod, { target, property }: LockedMethod): AnyMethod {
   const locks = locksAt(target, property).filter(({ returns }) => returns === 'promise');
-  if (locks.length === 0 || lockOfWrapper(method)) return method;
+  if (locks.length === 0 || lockOfWrapper(method) || covers.has(method)) return method;
 
-  return proxyMethod(method, (self, args) => {
-    const call = (): unknown => Reflect.apply(method, self, args);
-
-    // Between two locks: the decorators further out finish later, so their call keeps all locks.
-    const furtherOut = OuterCall.above(locks[0]!);
-    if (furtherOut && furtherOut.locks.length > locks.length) return call();
-
-    const outer = new OuterCall(locks, args, openTransactions(locks[0]!, self, args));
-    return outer.run(() => callDecorators(outer, call));
+  lastLevel++;
+  const decorator: OuterDecorator = { locks, level: lastLevel, running: new Set(), repeating: new Set() };
+  const cover = proxyMethod(method, (self, args) => {
+    const outer = new OuterCall(decorator, args, openTransactions(locks[0]!, self, args));
+    return outer.run(() => Reflect.apply(method, self, args));
   });
+
+  covers.add(cover);
+  return cover;
 }
 
-function callDecorators(outer: OuterCall, call: () => unknown): unknown {
-  let isPending = false;
-  try {
-    const result = call();
+/** Covers each wrapper that a later decorator assigns to `descriptor.value`. */
+function coverAssignments(locked: LockedMethod, descriptor: PropertyDescriptor): void {
+  let assigned = descriptor.value as AnyMethod;
+  let value = assigned;
 
-    // Decorators that return the lock's own promise do nothing after the method.
-    const passesThrough = result === outer.innerPromise;
-    isPending = isThenable(result) && !passesThrough;
-    return isPending ? outer.finish(Promise.resolve(result)) : result;
-  } finally {
-    if (!isPending) void outer.end();
-  }
-}
-
-/** A transaction of Knex is a thenable, but no promise. */
-function isThenable(value: unknown): boolean {
-  return typeof (value as Partial<PromiseLike<unknown>> | null | undefined)?.then === 'function';
+  Object.defineProperty(descriptor, 'value', {
+    get(): unknown {
+      if (value !== assigned) copyMetadata(assigned, value); // the decorator may have added some since its assignment
+      return value;
+    },
+    set(wrapper: AnyMethod): void {
+      assigned = wrapper;
+      value = typeof wrapper === 'function' ? coverDecorator(wrapper, locked) : wrapper;
+    },
+  });
 }
 
 function openTransactions({ where, instance }: LockedMethod, self: unknown, args: unknown[]): readonly object[] {
@@ -64,6 +63,6 @@ function openTransactions({ where, instance }: LockedMethod, self: unknown, args
     const readers = readersOf.get(locksOf(self, where, instance));
     return [...passedTransactions(args), ...ambientTransactions(readers)];
   } catch {
-    return []; // the lock reports a missing LockService, if the decorators call it
+    return []; // the lock reports a missing LockService, if the decorator calls it
   }
 }

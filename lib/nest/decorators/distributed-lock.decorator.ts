@@ -20,7 +20,7 @@ import { type LockedMethod, rejectStream } from '../methods/locked-method';
 import { LOCK_INSIDE_GENERATOR, lockMethod } from '../methods/run-locked';
 import { runOnce } from '../methods/skipping';
 import { runJob } from '../jobs/run-job';
-import { coverDecorators, coverDecoratorsAbove } from './cover-decorators';
+import { coverDecorator, coverDecoratorsAbove } from './cover-decorators';
 import { checkCalled, methodOf } from './decorated-method';
 import { type AnyMethod, compileKey, compileRequestKey } from '../keys/method-key';
 import { addLock, lockOfWrapper } from '../methods/method-locks';
@@ -146,7 +146,7 @@ export function lockDecorator(name: string, key: unknown, options: DistributedLo
     if (!descriptor) Object.defineProperty(target, property, own!);
 
     connectToModule(locked, own!);
-    coverDecoratorsAbove(locked);
+    coverDecoratorsAbove(locked, own!);
   };
 }
 
@@ -191,7 +191,7 @@ function adviceForSameKey(locks: readonly LockedMethod[]): string {
 
 /** Returns the function that replaces the method, and records its lock. */
 function wrapMethod(method: AnyMethod, locked: LockedMethod): AnyMethod {
-  const wrapper = lockMethod(coverDecorators(method, locked), locked);
+  const wrapper = lockMethod(coverDecorator(method, locked), locked);
   addLock(wrapper, locked);
   return wrapper;
 }

@@ -58,8 +58,6 @@ export interface MethodBody extends LockedBody {
   held?: (Lock | undefined)[];
 }
 
-const NO_TRANSACTIONS: readonly object[] = [];
-
 /**
  * One call of a locked method. `joinEnclosingCalls` and `joinRequest` adjust it, if they apply, before `runLocked`
  * acquires the lock.
@@ -78,10 +76,6 @@ export class MethodCall {
   progress: RequestProgress | undefined; // set only for the handler's innermost lock
   /** Set by `runJob` if the call belongs to a tick. */
   tick: CurrentTick | undefined;
-  /** The open transactions that the decorators above the lock have begun, as far as nestlock can see them. */
-  transactions: readonly object[] = NO_TRANSACTIONS;
-  /** Whether the call has joined an earlier call of the decorators above the lock. */
-  isRepeat = false;
   hasStarted = false;
 
   /** @throws LockNotReadyError, LockKeyError */
@@ -89,7 +83,7 @@ export class MethodCall {
     readonly method: LockedMethod,
     readonly self: object,
     keyOf: () => LockKey,
-    section: (lock: Lock | undefined, call: MethodCall) => unknown,
+    section: (lock: Lock | undefined) => unknown,
   ) {
     this.locks = locksOf(self, method.where, method.instance);
     this.key = keyOf();
@@ -108,7 +102,7 @@ export class MethodCall {
       this.hasStarted = true;
       if (method.job) setTick(this.tick ?? null);
       if (this.progress) this.progress.hasStarted = true;
-      return section(lock, this);
+      return section(lock);
     };
     this.body = Object.assign(body, { held, method, self });
   }

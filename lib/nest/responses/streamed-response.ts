@@ -26,7 +26,13 @@ const LOCK_LOST = 'has cut off a streamed response, because its lock is no longe
 
 const STILL_RUNNING =
   'keeps its lock, because the source of its streamed response is still running after the response was closed. ' +
-  `To limit that time, set "maxHold". See ${STREAMS_PAGE}.`;
+  `If the stream needs no lock, set scope: 'method'. Otherwise, limit that time with "maxHold". See ${STREAMS_PAGE}.`;
+
+/**
+ * Node.js reports no progress until a whole chunk has been sent. A client therefore gets one further `ttl` for each
+ * this many bytes that are waiting for it.
+ */
+const BYTES_PER_TTL = 1_048_576;
 
 /** Follows the response of one call of a locked route. */
 export class StreamedResponse {
@@ -84,20 +90,22 @@ export class StreamedResponse {
     const response = this.#response;
     const writable = (response as { stream?: Writable }).stream ?? response; // HTTP/2
     const alarm = new Alarm(clock).unref();
-    let wasBlocked = false;
+    /** Set while the client is blocking the response. */
+    let intervalsLeft: number | undefined;
 
     const onDrain = (): void => {
-      wasBlocked = false;
+      intervalsLeft = undefined;
     };
     const check = (): void => {
-      if (!wasBlocked && !this.#isClosed) {
-        wasBlocked = writable.writableNeedDrain;
-        alarm.set(interval, check);
+      if (intervalsLeft === 0 || this.#isClosed) {
+        this.#cutOff(body, STOPPED_READING);
+        alarm.set(interval, () => this.#warn(STILL_RUNNING));
         return;
       }
 
-      this.#cutOff(body, STOPPED_READING);
-      alarm.set(interval, () => this.#warn(STILL_RUNNING));
+      if (intervalsLeft !== undefined) intervalsLeft--;
+      else if (writable.writableNeedDrain) intervalsLeft = Math.floor(writable.writableLength / BYTES_PER_TTL);
+      alarm.set(interval, check);
     };
 
     response.on('drain', onDrain);

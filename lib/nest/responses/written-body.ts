@@ -82,7 +82,9 @@ export class WrittenBody {
   #cancel(): void {
     const source = this.#piped;
     const body = source && isOwnedByResponse(source) ? followStream(source, undefined) : undefined;
-    body?.cancel();
+
+    // The application may have resumed the source, to finish its work without the client.
+    if (!source?.readableFlowing) body?.cancel();
     this.#ended.resolve(body?.done as Promise<void> | undefined);
   }
 }

@@ -1,0 +1,181 @@
+// Decorators may make several locked calls, which must not wait for a section that the same decorators keep:
+// - A call with the same key in the same transaction joins that section.
+// - A retry ends the section as a failure, so that `once` is not recorded.
+// - Any other call of the method or for the key ends the section as a success, unless its transaction is still open.
+import { LockLostError } from '../../core/errors';
+import { mayBeOpen } from '../../core/transactions/open-transactions';
+import { KeptSection, type Link } from './kept-section';
+import type { MethodCall } from './locked-method';
+import { OuterCall } from './outer-call';
+
+/** The calls whose method has yet to return. */
+const pendingCalls = new WeakMap<MethodCall, DecoratedCall>();
+
+/** A locked call that decorators have made: those above its own lock, or those of another locked method. */
+export class DecoratedCall {
+  /** The decorators above the call's own lock, innermost first. */
+  readonly #above: OuterCall[] = [];
+  #links: readonly Link<OuterCall>[] = [];
+  readonly #returned = Promise.withResolvers<void>();
+  #hasJoined = false;
+
+  private constructor(
+    private readonly call: MethodCall,
+    private readonly args: readonly unknown[],
+    /** The running decorators of all methods, innermost first. */
+    private readonly around: readonly OuterCall[],
+  ) {
+    for (const outer of around) {
+      const { locks, level } = outer.decorator;
+      const isFurtherOut = level > (this.#above.at(-1)?.decorator.level ?? 0);
+      if (!isFurtherOut || !locks.includes(call.method)) break;
+      this.#above.push(outer);
+    }
+  }
+
+  /** Returns `undefined` if no running decorator has made the call, or if its lock cannot outlast the method. */
+  static of(call: MethodCall, args: readonly unknown[], promise: unknown): DecoratedCall | undefined {
+    const around = OuterCall.around();
+    if (around.length === 0) return undefined;
+
+    around[0]!.innerPromise = promise;
+    return call.locks.canRetain === true ? new DecoratedCall(call, args, around) : undefined;
+  }
+
+  /** Checks whether the decorators above the lock have begun the transaction, so that the lock covers it. */
+  covers(transaction: object): boolean {
+    return this.#above.some((outer) => outer.hasBegun(transaction));
+  }
+
+  /** Registers the call with its decorators. Call `end` afterwards. */
+  begin(transactions: readonly object[]): void {
+    let open = transactions;
+    this.#links = this.#above.map((keeper) => {
+      keeper.onCall(this.call, this.#returned.promise);
+      const covered = open.filter((each) => this.covers(each));
+      open = keeper.earlierTransactions; // the others end with this decorator
+      return { keeper, transactions: covered, isRepeat: keeper.decorator.repeating.has(keeper) };
+    });
+    pendingCalls.set(this.call, this);
+  }
+
+  /** Whether the decorators have made another call, which this one must take into account. */
+  get followsOtherCall(): boolean {
+    return this.around.some((outer) => outer.kept.size > 0) || this.#pendingTwin() !== undefined;
+  }
+
+  /** Ends the kept sections that are in the way. Returns the section that the call must join instead, if any. */
+  async makeWay(): Promise<KeptSection | undefined> {
+    for (let twin = this.#pendingTwin(); twin; twin = this.#pendingTwin()) await twin;
+
+    for (const link of this.#links) {
+      const isTwin = (section: KeptSection): boolean =>
+        this.#isTwin(link, section.call, section.transactionsOf(link.keeper));
+      const twin = link.keeper.kept.values().find(isTwin);
+      this.#hasJoined = twin !== undefined;
+      if (twin) return twin;
+    }
+
+    await Promise.allSettled(this.around.flatMap((outer) => this.#endSectionsOf(outer)));
+    return undefined;
+  }
+
+  /** Calls what is below the lock. */
+  callBelow(below: () => unknown): unknown {
+    const isInnermostLock = this.#above[0]?.decorator.locks.at(-1) === this.call.method;
+    return isInnermostLock ? OuterCall.leave(below) : below();
+  }
+
+  /**
+   * Keeps the current critical section for the decorators, if they need it. Call it when the method has returned.
+   *
+   * @param released - settles when the lock has been released
+   * @throws LockLostError if the decorator of the call's transaction has given up, so that `once` is not recorded
+   */
+  keep(result: unknown, released: Promise<unknown>): KeptSection | undefined {
+    const running = this.#links.filter(({ keeper }) => !keeper.hasEnded);
+    const isCovered = (transaction: object): boolean => running.some(({ keeper }) => keeper.hasBegun(transaction));
+    const hasLostCover = this.#links[0]?.transactions.every(isCovered) === false;
+    if (hasLostCover) throw new LockLostError(String(this.call.key), { reason: 'released', result });
+
+    // A decorator may be awaiting a parallel call, which needs this lock.
+    const links = running.filter(
+      ({ keeper, transactions }) => !keeper.hasParallelCalls || transactions.some(mayBeOpen),
+    );
+    if (this.#hasJoined || links.length === 0) return undefined;
+
+    const section = new KeptSection(this.call, this.args, links, released);
+    this.end(true);
+    return section;
+  }
+
+  /** Called when the method has returned, or the call has ended without that. */
+  end(isSuccess: boolean): void {
+    if (!pendingCalls.delete(this.call)) return;
+
+    for (const outer of this.#above) {
+      outer.pending.delete(this.call);
+      outer.hasResult ||= isSuccess && outer.hasPassedOn(this.args);
+    }
+    this.#returned.resolve();
+  }
+
+  /** Returns a promise that resolves when an earlier call with the same key and transaction has returned. */
+  #pendingTwin(): Promise<void> | undefined {
+    for (const link of this.#links) {
+      if (link.transactions.length === 0) continue;
+
+      for (const [other, returned] of link.keeper.pending) {
+        if (other === this.call) break;
+        const otherLink = pendingCalls.get(other)!.#linkTo(link.keeper)!;
+        if (this.#isTwin(link, other, otherLink.transactions)) return returned;
+      }
+    }
+    return undefined;
+  }
+
+  /** Checks whether another call has the same lock and keys, and runs in the same transaction. */
+  #isTwin(link: Link, other: MethodCall, transactions: readonly object[]): boolean {
+    const { method, key } = this.call;
+    return other.method === method && String(other.key) === String(key) && overlap(link.transactions, transactions);
+  }
+
+  /** Ends the sections that a decorator must not keep during this call, and returns their releases. */
+  #endSectionsOf(outer: OuterCall): (Promise<unknown> | undefined)[] {
+    const link = this.#linkTo(outer);
+    const sections = [...outer.kept].filter((each) => !overlap(each.transactionsOf(outer), link?.transactions ?? []));
+    const withKey = sections.filter(({ call }) => sharesKey(call, this.call));
+    const letGo = (inTheWay: KeptSection[]) =>
+      inTheWay.filter((section) => !section.isUncommittedIn(outer)).map((section) => outer.letGo(section));
+    if (!link) return letGo(withKey);
+
+    // A retry has a new transaction, or the decorator's own arguments. A duplicate in a list has neither.
+    const hasNewTransaction = withKey.some((section) => section.transactionsOf(outer).length > 0);
+    const isRetry = withKey.length > 0 && (hasNewTransaction || outer.hasPassedOn(this.args));
+    if (!isRetry) return letGo(sections);
+
+    // Wait for the lock like any other caller, rather than run the work of `once` twice.
+    if (this.call.runOnce && this.#mayBelongToOtherCall(outer)) return [];
+
+    const error = new Error(`A decorator has repeated the call of ${this.call.method.where}.`);
+    return sections.map((section) => section.abandon(outer, { error }));
+  }
+
+  /** Some queues start a call in the async context of the previous one, where it looks like a retry. */
+  #mayBelongToOtherCall(outer: OuterCall): boolean {
+    const isQueued = (other: OuterCall): boolean => other !== outer && other.pending.size === 0 && !other.hasResult;
+    return outer.decorator.running.values().some((other) => isQueued(other) && other.hasPassedOn(this.args));
+  }
+
+  #linkTo(outer: OuterCall): Link | undefined {
+    return this.#links.find(({ keeper }) => keeper === outer);
+  }
+}
+
+function overlap(a: readonly unknown[], b: readonly unknown[]): boolean {
+  return a.some((each) => b.includes(each));
+}
+
+function sharesKey(a: MethodCall, b: MethodCall): boolean {
+  return a.locks === b.locks && overlap([a.key].flat(), [b.key].flat());
+}
