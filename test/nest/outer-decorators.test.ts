@@ -58,6 +58,27 @@ const OneByOne = around(async (call, [items]) => {
   for (const item of items) await call(item);
 });
 
+/** Runs one call at a time. Like several real queues, it starts the next call when the previous one settles. */
+function queued(): MethodDecorator {
+  const waiting: (() => void)[] = [];
+  const startNext = (): void => {
+    waiting.shift();
+    waiting[0]?.();
+  };
+
+  return around((call, args) => {
+    const { promise, resolve, reject } = Promise.withResolvers();
+    const run = (): void => {
+      void call(...args)
+        .then(resolve, reject)
+        .finally(startNext);
+    };
+    waiting.push(run);
+    if (waiting.length === 1) run();
+    return promise;
+  });
+}
+
 describe.each([
   ['a visible', (): Provider[] => [host.provider]],
   ['an invisible', (): Provider[] => []],
@@ -276,11 +297,12 @@ describe('several locks on one method', () => {
 describe('a timeout above the lock', () => {
   const timedOut = new Error('Timed out');
 
-  async function timeOutDuringMethod(Inner: MethodDecorator) {
+  async function timeOutDuringMethod(Inner: MethodDecorator, Outer = Traced) {
     const started = gate();
     const finish = gate();
     const Timeout = around((call) => Promise.race([call(), started.passed.then(() => Promise.reject(timedOut))]));
     class Invoices {
+      @Outer
       @Timeout
       @Inner
       @DistributedLock('invoice', ONCE)
@@ -307,14 +329,174 @@ describe('a timeout above the lock', () => {
     expect(keysAfterTimeout).toEqual(['invoice']);
   });
 
-  it('makes the transaction below it roll back, since the commit would have no lock', async () => {
+  it('lets the transaction below it commit under the lock, and record "once"', async () => {
+    const keysAtCommit = recordKeysAtCommit();
     await timeOutDuringMethod(host.Transactional);
-    await until(() => host.endings.length > 0);
+
+    const { ran } = await locks.once('invoice', () => undefined, { remember: '1h' });
+    expect(keysAtCommit).toEqual([['invoice']]);
+    expect(ran).toBe(false);
+  });
+
+  it('records no "once" if it has made the transaction above it roll back', async () => {
+    await timeOutDuringMethod(Traced, host.Transactional);
 
     const { ran } = await locks.once('invoice', () => undefined, { remember: '1h' });
     expect(host.endings).toEqual(['rollback']);
     expect(ran).toBe(true);
   });
+});
+
+describe.each([
+  ['a visible', (): Provider[] => [host.provider]],
+  ['an invisible', (): Provider[] => []],
+])('%s transaction below a decorator that defers the call', (_, providers) => {
+  it('commits under the lock after that decorator has returned', async () => {
+    const due = gate();
+    const deferred: Promise<unknown>[] = [];
+    const Deferred = around((call) => {
+      deferred.push(due.passed.then(() => call()));
+    });
+    class Drafts {
+      @Deferred
+      @host.Transactional
+      @DistributedLock('draft')
+      async save() {}
+    }
+    const drafts = await start(Drafts, providers());
+    const keysAtCommit = recordKeysAtCommit();
+
+    await drafts.save();
+    due.open();
+    await Promise.all(deferred);
+    expect(keysAtCommit).toEqual([['draft']]);
+  });
+
+  it('commits under the lock if a queue starts the call in the async context of the previous one', async () => {
+    class Accounts {
+      @queued()
+      @host.Transactional
+      @DistributedLock('account:{0}')
+      async deposit(_id: string) {}
+    }
+    const accounts = await start(Accounts, providers());
+    const keysAtCommit = recordKeysAtCommit();
+
+    await Promise.all(['a', 'b', 'c'].map((id) => accounts.deposit(id)));
+    expect(keysAtCommit).toEqual([['account:a'], ['account:b'], ['account:c']]);
+  });
+});
+
+describe('a queue that starts a call in the async context of the previous one', () => {
+  it('releases that call and keeps its "once", while the previous call waits for its retry', async () => {
+    const backoff = gate();
+    const RetriedLater = around((call, args) => call(...args).catch(() => backoff.passed.then(() => call(...args))));
+    class Payments {
+      @RetriedLater
+      @queued()
+      @DistributedLock('payment:{0}', ONCE)
+      async pay(_id: string) {
+        runs.push('attempt');
+        if (runs.length === 1) throw new Error('The bank is unavailable');
+      }
+    }
+    const payments = await start(Payments);
+
+    const failing = payments.pay('7');
+    await payments.pay('7');
+    const keysInBackoff = await heldKeys();
+    backoff.open();
+    await failing;
+
+    expect(keysInBackoff).toEqual([]);
+    expect(runs).toEqual(['attempt', 'attempt']);
+  });
+
+  it('is no retry of the previous call, whose outer decorator is still running', async () => {
+    const Audited = around(async (call, args) => {
+      await call(...args);
+      await settle();
+    });
+    class Payments {
+      @Audited
+      @queued()
+      @DistributedLock('payment:{0}', ONCE)
+      async pay(id: string) {
+        runs.push(id);
+      }
+    }
+    const payments = await start(Payments);
+
+    await Promise.all([payments.pay('7'), payments.pay('7')]);
+    expect(runs).toEqual(['7']);
+  });
+});
+
+it('a decorator keeps the metadata that it adds to its wrapper after assigning it', async () => {
+  const Tagged: MethodDecorator = (_target, _property, descriptor: PropertyDescriptor) => {
+    const method = descriptor.value;
+    const wrapper = async function (this: unknown) {
+      await method.call(this);
+    };
+    descriptor.value = wrapper;
+    Reflect.defineMetadata('tag', 'billing', wrapper);
+  };
+  class Invoices {
+    @Tagged
+    @DistributedLock('invoice')
+    async send() {}
+  }
+  const invoices = await start(Invoices);
+
+  expect(Reflect.getMetadata('tag', invoices.send)).toBe('billing');
+});
+
+describe('a decorator that returns a new descriptor', () => {
+  const Transactional: MethodDecorator = (target, property, descriptor) => {
+    const copy = { ...descriptor };
+    host.Transactional(target, property, copy);
+    return copy;
+  };
+
+  it.each(['above', 'between'] as const)('commits under the locks if it stands %s them', async (method) => {
+    class Accounts {
+      @Transactional
+      @DistributedLock('from')
+      @DistributedLock('to')
+      async above() {}
+
+      @DistributedLock('from')
+      @Transactional
+      @DistributedLock('to')
+      async between() {}
+    }
+    const accounts = await start(Accounts);
+    const keysAtCommit = recordKeysAtCommit();
+
+    await accounts[method]();
+    expect(keysAtCommit).toEqual([['from', 'to']]);
+  });
+});
+
+it('a decorator that retries its own failed commit is not skipped by "once"', async () => {
+  const Retrying = around((call, args) => {
+    const attempt = (): Promise<unknown> => host.begin(() => call(...args));
+    return attempt().catch(attempt);
+  });
+  class Invoices {
+    @Retrying
+    @DistributedLock('invoice:{0}', ONCE)
+    async send(id: string) {
+      runs.push(id);
+    }
+  }
+  const invoices = await start(Invoices, []);
+  host.failNextCommit();
+
+  await invoices.send('7');
+  await invoices.send('7');
+  expect(runs).toEqual(['7', '7']);
+  expect(host.endings).toEqual(['rollback', 'commit', 'commit']);
 });
 
 describe('a decorator that calls the method several times in one transaction', () => {

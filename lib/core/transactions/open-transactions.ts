@@ -53,7 +53,7 @@ export function insideTransactionError(key: string, { where, template }: LockedB
     `${lock} was requested inside an open transaction, and would be released before the commit, which loses ` +
       'updates. Acquire the lock around the transaction, or use acquireWithin(). If the lock protects nothing in ' +
       'that transaction, set "allowInTransaction: true". If an event listener makes this call, lock the listener ' +
-      `itself, and give this call "reentrant: true". See ${manualPage('guide/transactions.md#a-lock-inside-a-transaction')}.`,
+      `itself. If it uses the same key, give this call "reentrant: true". See ${manualPage('guide/transactions.md#a-lock-inside-a-transaction')}.`,
     { key },
   );
 }

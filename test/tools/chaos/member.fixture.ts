@@ -92,7 +92,8 @@ class HeldInterval {
 
   private async linger(): Promise<void> {
     for (const end = now() + this.ms; now() < end && this.checkHeld();)
-      await sleep(Math.min(CHECK_INTERVAL, end - now()));
+      const remaining = Math.max(0, end - now()); // Node.js warns of a negative delay
+      await sleep(Math.min(CHECK_INTERVAL, remaining));
   }
 
   /** Increments both registers. Writes to the fenced register even if the lock was lost after the read. */
