@@ -5,7 +5,7 @@ import { type Provider, SetMetadata, type Type } from '@nestjs/common';
 import { EventEmitter2, EventEmitterModule, OnEvent } from '@nestjs/event-emitter';
 import { DistributedLock, LockService } from 'nestlock';
 import type { TestLockBackend } from 'nestlock/testing';
-import { around, type Call, FakeHost, FakeTransaction } from './fake-transactions';
+import { around, FakeHost, FakeTransaction } from './fake-transactions';
 import { boot, contended, errorOf, gate, settle, until, withBackend } from './support';
 
 const ONCE = { once: '1h' } as const;
@@ -634,23 +634,8 @@ describe('a decorator that calls the method several times without a transaction'
 
 describe('other decorators above the lock', () => {
   it('a queue that starts each call in the async context of the previous one runs "once" work once', async () => {
-    const queue: (() => void)[] = [];
-    const startNext = (): void => {
-      queue.shift();
-      queue[0]?.();
-    };
-    const enqueue = (call: Call): Promise<unknown> => {
-      const { promise, resolve } = Promise.withResolvers();
-      queue.push(() => {
-        const result = call();
-        resolve(result);
-        void result.then(startNext, startNext);
-      });
-      if (queue.length === 1) queue[0]!();
-      return promise;
-    };
     class Invoices {
-      @around(enqueue)
+      @queued()
       @DistributedLock('invoice', ONCE)
       async send() {
         runs.push('send');

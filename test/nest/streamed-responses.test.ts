@@ -7,7 +7,7 @@ import type { ServerResponse } from 'node:http';
 import { connect } from 'node:net';
 import { PassThrough, Readable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
-import { concatMap } from 'rxjs';
+import { concatMap, of } from 'rxjs';
 import {
   type Decorator,
   endless,
@@ -50,6 +50,7 @@ const STOPPABLE: Record<string, Form> = {
   'a web stream': (chunks) => returning(() => ReadableStream.from(chunks)),
   'a Node stream': nodeStream,
   'a StreamableFile': (chunks) => returning(() => new StreamableFile(Readable.from(chunks))),
+  'an Observable of a StreamableFile': (chunks) => returning(() => of(new StreamableFile(Readable.from(chunks)))),
   'pipe()': pipe,
 };
 
@@ -76,6 +77,9 @@ const stoppableOn = (platform: Platform) => Object.entries({ ...STOPPABLE, ...(p
 
 /** One form for each way in which nestlock follows a body. */
 const MAIN_FORMS = Object.entries({ 'a Response': webResponse, 'a Node stream': nodeStream, 'pipe()': pipe });
+
+/** A chunk that exceeds the high-water mark of a response. */
+const CHUNK = Buffer.alloc(128 * 1024);
 
 /** A chunk that exceeds the buffers of a connection, so that only a reading client lets the response drain. */
 const LARGE_CHUNK = Buffer.alloc(32 * 1024 * 1024);
@@ -288,10 +292,27 @@ describe.each(PLATFORMS)('on %s', (platform) => {
   });
 
   describe.each(MAIN_FORMS)('with %s', (_, form) => {
+    /** Requests an endless body, and then lets its connection accept no data. */
+    async function startBlocked() {
+      const blocked = gate();
+      async function* chunks(): Chunks {
+        yield Buffer.from('first');
+        await blocked.passed;
+        yield* endless(CHUNK);
+      }
+      const served = await serveRoute(platform, form(chunks()));
+      const response = await open(served.url);
+      await once(response, 'data');
+
+      const sent = served.responses[0]!;
+      sent.socket!.cork();
+      blocked.open();
+      await until(() => sent.writableNeedDrain);
+      return { ...served, response, sent };
+    }
+
     it('a client that stops reading is cut off after one to two ttl', async () => {
-      const { url, clock, responses, isHeld, untilFree } = await serveRoute(platform, form(endless(LARGE_CHUNK)));
-      const response = await open(url);
-      await until(() => responses[0]!.writableNeedDrain);
+      const { clock, sent, isHeld, untilFree } = await startBlocked();
 
       await clock.advance(TTL);
       expect(await isHeld()).toBe(true);
@@ -300,23 +321,47 @@ describe.each(PLATFORMS)('on %s', (platform) => {
       await clock.advance(TTL);
       expect(log.warnings).toEqual([expect.stringMatching(/^Routes\.route has cut off .* stopped reading/)]);
       await untilFree();
-      await expect(response.toArray()).rejects.toMatchObject({ code: 'ECONNRESET' });
+      expect(sent.destroyed).toBe(true);
     });
 
     it('a slow client that keeps reading is not cut off', async () => {
-      const { url, clock, responses, isHeld } = await serveRoute(platform, form(endless(LARGE_CHUNK)));
-      const response = await open(url);
+      const { clock, sent, isHeld } = await startBlocked();
 
       for (let interval = 0; interval < 3; interval++) {
-        await until(() => responses[0]!.writableNeedDrain);
+        await until(() => sent.writableNeedDrain);
         await clock.advance(TTL);
         expect(log.warnings).toEqual([]);
 
-        response.resume();
-        await once(responses[0]!, 'drain');
-        response.pause();
+        const drained = once(sent, 'drain');
+        sent.socket!.uncork();
+        sent.socket!.cork();
+        await drained;
       }
       expect(await isHeld()).toBe(true);
+    });
+
+    it('a client may take longer than two ttl for one large chunk', async () => {
+      const { url, clock, responses, isHeld } = await serveRoute(platform, form(endless(LARGE_CHUNK)));
+      const response = await open(url);
+      await until(() => responses[0]!.writableNeedDrain);
+      await clock.advance(5 * TTL);
+
+      response.resume();
+      await once(responses[0]!, 'drain');
+      expect(await isHeld()).toBe(true);
+      expect(log.warnings).toEqual([]);
+    });
+
+    it('a client that stops reading a large chunk is cut off', async () => {
+      const route = { ...form(endless(LARGE_CHUNK)), decorators: [DistributedLock('k', { ttl: 200 })] };
+      const { url, clock, responses, untilFree } = await serveRoute(platform, route);
+      const response = await open(url);
+      await until(() => responses[0]!.writableNeedDrain);
+
+      await clock.advance(200);
+      await untilFree();
+      expect(log.warnings).toEqual([expect.stringMatching(/^Routes\.route has cut off .* stopped reading/)]);
+      await expect(response.toArray()).rejects.toMatchObject({ code: 'ECONNRESET' });
     });
 
     it('a lost lock cuts the response off, and stops its source', async () => {
@@ -329,6 +374,44 @@ describe.each(PLATFORMS)('on %s', (platform) => {
       source.finishStep();
       await until(() => source.hasStopped);
     });
+  });
+
+  it('a source that the application resumes after a disconnect finishes its work under the lock', async () => {
+    let hasFinished = false;
+    const resuming: Form = (chunks) =>
+      writing((response) => {
+        const stream = Readable.from(chunks).once('end', () => (hasFinished = true));
+        stream.pipe(response);
+        response.once('close', () => stream.resume());
+      });
+    const { source, disconnect, isHeld, untilFree } = await startStream(resuming);
+
+    await disconnect();
+    expect(await isHeld()).toBe(true);
+
+    source.finishStep();
+    await untilFree();
+    expect(hasFinished).toBe(true);
+  });
+
+  it('a declared Observable keeps the lock until the body that it emits has ended', async () => {
+    const source = new Source();
+    @Controller()
+    class Exports {
+      @Get()
+      @DistributedLock('k', { returns: 'observable' })
+      download() {
+        return of(new StreamableFile(Readable.from(source.chunks())));
+      }
+    }
+    const { url, isHeld, untilFree } = await serveControllers(platform, [Exports]);
+    const client = get(url);
+    await until(() => source.isInStep);
+    expect(await isHeld()).toBe(true);
+
+    source.finishStep();
+    expect(await client.answer).toMatchObject({ text: 'one two' });
+    await untilFree();
   });
 
   it('maxHold cuts the response off', async () => {

@@ -14,6 +14,7 @@ import { loggerOf } from '../container/nest-copies';
 import { type Route, writesResponse } from '../container/nest-metadata';
 import type { OpenBody, Reply } from './open-body';
 import { returnedBody } from './returned-body';
+import { watchForStall } from './stalled-client';
 import { WrittenBody } from './written-body';
 
 const STREAMS_PAGE = manualPage('guide/streaming.md#limits');
@@ -27,12 +28,6 @@ const LOCK_LOST = 'has cut off a streamed response, because its lock is no longe
 const STILL_RUNNING =
   'keeps its lock, because the source of its streamed response is still running after the response was closed. ' +
   `If the stream needs no lock, set scope: 'method'. Otherwise, limit that time with "maxHold". See ${STREAMS_PAGE}.`;
-
-/**
- * Node.js reports no progress until a whole chunk has been sent. A client therefore gets one further `ttl` for each
- * this many bytes that are waiting for it.
- */
-const BYTES_PER_TTL = 1_048_576;
 
 /** Follows the response of one call of a locked route. */
 export class StreamedResponse {
@@ -65,65 +60,43 @@ export class StreamedResponse {
   /** Cancels the body when the response is closed, and closes the response when it cannot continue. */
   supervise(body: OpenBody, holds: readonly Hold[], clock: Clock): void {
     const response = this.#response;
-    const cancel = (): void => body.cancel();
-    const onLoss = (): void => this.#cutOff(body, LOCK_LOST);
-    const stopChecking = this.#checkProgress(body, holds[0]!.ttl, clock);
+    const { ttl } = holds[0]!;
+    const stuck = new Alarm(clock).unref();
+
+    const cancel = (): void => {
+      stuck.set(ttl, () => this.#warn(STILL_RUNNING));
+      body.cancel();
+    };
+    const onLoss = (): void => this.#cutOff(LOCK_LOST, cancel);
+    const stopWatching = watchForStall(response, ttl, clock, () => this.#cutOff(STOPPED_READING, cancel));
 
     for (const { signal } of holds) signal.addEventListener('abort', onLoss);
     if (this.#isClosed) cancel();
     else response.once('close', cancel);
 
     void body.done.then(() => {
-      stopChecking();
+      stuck.stop();
+      stopWatching();
       for (const { signal } of holds) signal.removeEventListener('abort', onLoss);
       response.removeListener('close', cancel);
     });
   }
 
-  /** Also asks the socket: a response that waits behind another on its connection emits no "close". */
+  /** An HTTP/2 response has `destroyed` only on its stream. */
   get #isClosed(): boolean {
-    return this.#response.destroyed || this.#response.req?.socket?.destroyed === true;
+    const { stream } = this.#response as { stream?: Writable };
+    return (stream ?? this.#response).destroyed;
   }
 
-  /** Cuts the response off if its client accepts no data for a whole interval. Returns a function that stops this. */
-  #checkProgress(body: OpenBody, interval: number, clock: Clock): () => void {
-    const response = this.#response;
-    const writable = (response as { stream?: Writable }).stream ?? response; // HTTP/2
-    const alarm = new Alarm(clock).unref();
-    /** Set while the client is blocking the response. */
-    let intervalsLeft: number | undefined;
-
-    const onDrain = (): void => {
-      intervalsLeft = undefined;
-    };
-    const check = (): void => {
-      if (intervalsLeft === 0 || this.#isClosed) {
-        this.#cutOff(body, STOPPED_READING);
-        alarm.set(interval, () => this.#warn(STILL_RUNNING));
-        return;
-      }
-
-      if (intervalsLeft !== undefined) intervalsLeft--;
-      else if (writable.writableNeedDrain) intervalsLeft = Math.floor(writable.writableLength / BYTES_PER_TTL);
-      alarm.set(interval, check);
-    };
-
-    response.on('drain', onDrain);
-    alarm.set(interval, check);
-    return () => {
-      alarm.stop();
-      response.removeListener('drain', onDrain);
-    };
-  }
-
-  #cutOff(body: OpenBody, problem: string): void {
-    if (this.#isClosed) return body.cancel();
-
+  #cutOff(problem: string, cancel: () => void): void {
+    if (this.#isClosed) return;
     this.#warn(problem);
-    // Cancel after "close", when a pipe has let go of its source. A queued response emits no such event.
+
+    // The body is cancelled at "close", when a pipe has let go of its source.
+    // A response that waits behind another on its connection emits that event only when its turn comes.
     const isQueued = this.#response.socket === null;
     this.#response.destroy();
-    if (isQueued) body.cancel();
+    if (isQueued) cancel();
   }
 
   #warn(problem: string): void {
