@@ -350,8 +350,22 @@ describe('a timeout above the lock', () => {
 describe.each([
   ['a visible', (): Provider[] => [host.provider]],
   ['an invisible', (): Provider[] => []],
-])('%s transaction below a decorator that defers the call', (_, providers) => {
-  it('commits under the lock after that decorator has returned', async () => {
+])('%s transaction below another decorator', (_, providers) => {
+  it('commits under the lock in each of several parallel calls for one key', async () => {
+    class Accounts {
+      @InParallel
+      @host.Transactional
+      @DistributedLock('account')
+      async deposit(_amounts: unknown) {}
+    }
+    const accounts = await start(Accounts, providers());
+    const keysAtCommit = recordKeysAtCommit();
+
+    await accounts.deposit([1, 2, 3]);
+    expect(keysAtCommit).toEqual([['account'], ['account'], ['account']]);
+  });
+
+  it('commits under the lock if that decorator defers the call', async () => {
     const due = gate();
     const deferred: Promise<unknown>[] = [];
     const Deferred = around((call) => {
