@@ -434,6 +434,7 @@ describe('a queue that starts a call in the async context of the previous one', 
     class Payments {
       @Audited
       @queued()
+      @DistributedLock('account')
       @DistributedLock('payment:{0}', ONCE)
       async pay(id: string) {
         runs.push(id);
@@ -452,11 +453,13 @@ it('a decorator keeps the metadata that it adds to its wrapper after assigning i
     const wrapper = async function (this: unknown) {
       await method.call(this);
     };
+    Reflect.defineMetadata('tag', Reflect.getMetadata('tag', method), wrapper);
     descriptor.value = wrapper;
     Reflect.defineMetadata('tag', 'billing', wrapper);
   };
   class Invoices {
     @Tagged
+    @SetMetadata('tag', 'default')
     @DistributedLock('invoice')
     async send() {}
   }
@@ -489,6 +492,75 @@ describe('a decorator that returns a new descriptor', () => {
 
     await accounts[method]();
     expect(keysAtCommit).toEqual([['from', 'to']]);
+  });
+});
+
+describe('"once" skips a call that a decorator repeats', () => {
+  it('after a timeout below that decorator, if the method has succeeded meanwhile', async () => {
+    const timedOut = gate();
+    const returned = gate();
+    const RetriedLater = around((call) =>
+      call().catch(async () => {
+        timedOut.open();
+        await returned.passed;
+        await settle();
+        return call();
+      }),
+    );
+    let attempts = 0;
+    const TimesOutOnce = around(async (call) => {
+      attempts++;
+      const result = call();
+      if (attempts === 1) throw new Error('Timed out');
+      return result;
+    });
+    class Payments {
+      @RetriedLater
+      @TimesOutOnce
+      @DistributedLock('payment', ONCE)
+      async charge() {
+        await timedOut.passed;
+        runs.push('charge');
+        returned.open();
+      }
+    }
+    const payments = await start(Payments);
+
+    await payments.charge();
+    expect(runs).toEqual(['charge']);
+  });
+
+  it('after the commit of a visible transaction below that decorator', async () => {
+    const Twice = around((call) => call().then(() => call()));
+    class Payments {
+      @Twice
+      @host.Transactional
+      @DistributedLock('payment', ONCE)
+      async charge() {
+        runs.push('charge');
+      }
+    }
+    const payments = await start(Payments);
+
+    await payments.charge();
+    expect(runs).toEqual(['charge']);
+  });
+
+  it('for a duplicate that it appends to the arguments', async () => {
+    const ForEachRecipient = around(async (call, args) => {
+      for (const recipient of ['ann', 'ann', 'bob']) await call(...args, recipient);
+    });
+    class Mails {
+      @ForEachRecipient
+      @DistributedLock('mail:{1}', ONCE)
+      async send(_subject: string, recipient?: string) {
+        runs.push(recipient!);
+      }
+    }
+    const mails = await start(Mails);
+
+    await mails.send('news');
+    expect(runs).toEqual(['ann', 'bob']);
   });
 });
 

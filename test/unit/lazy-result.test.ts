@@ -39,6 +39,7 @@ const EAGER: [string, unknown][] = [
   ['a BehaviorSubject', new BehaviorSubject(1)],
   ['a connectable Observable, as from ClientProxy.emit()', connectable(of(1))],
   ['a client with a method "subscribe"', { subscribe() {} }],
+  ['a row with the columns "subscribe" and "pipe"', { subscribe: true, pipe: 'a' }],
   ['an iterator over an array', [1].values()],
   ['null', null],
 ];

@@ -15,7 +15,7 @@ export function rejectLazyResult(result: unknown): void {
 
 /** Subscribing starts no work in a Subject, or in the connectable result of `ClientProxy.emit()`. */
 function isColdObservable(value: object): boolean {
-  const isObservable = 'subscribe' in value && 'pipe' in value;
+  const isObservable = 'subscribe' in value && 'pipe' in value && typeof value.subscribe === 'function';
   return isObservable && !('next' in value) && !('connect' in value);
 }
 

@@ -1,12 +1,13 @@
 // Wraps each decorator above a lock, so that `OuterCall` sees when it begins and finishes. One wrapper around all of them
-// would not suffice: a debounce or a queue finishes before the `@Transactional()` below it has begun.
+// would not suffice: a debounce or a queue finishes before the `@Transactional()` below it has begun. Only the
+// decorators from one that returns a new descriptor outwards share a wrapper, because their assignments cannot be seen.
 import { ambientTransactions, passedTransactions, readersOf } from '../../core/transactions/open-transactions';
 import { locksOf } from '../container/lock-service-ref';
 import type { AnyMethod } from '../keys/method-key';
 import type { LockedMethod } from '../methods/locked-method';
 import { lockOfWrapper, locksAt } from '../methods/method-locks';
 import { OuterCall, type OuterDecorator } from '../methods/outer-call';
-import { copyMetadata, proxyMethod } from '../methods/proxy-method';
+import { ownMetadata, proxyMethod } from '../methods/proxy-method';
 
 const covers = new WeakSet<object>();
 let lastLevel = 0;
@@ -43,19 +44,32 @@ export function coverDecorator(method: AnyMethod, { target, property }: LockedMe
 
 /** Covers each wrapper that a later decorator assigns to `descriptor.value`. */
 function coverAssignments(locked: LockedMethod, descriptor: PropertyDescriptor): void {
-  let assigned = descriptor.value as AnyMethod;
-  let value = assigned;
+  let value: unknown = descriptor.value;
+  let updateMetadata: (() => void) | undefined;
 
   Object.defineProperty(descriptor, 'value', {
     get(): unknown {
-      if (value !== assigned) copyMetadata(assigned, value); // the decorator may have added some since its assignment
+      updateMetadata?.();
       return value;
     },
-    set(wrapper: AnyMethod): void {
-      assigned = wrapper;
-      value = typeof wrapper === 'function' ? coverDecorator(wrapper, locked) : wrapper;
+    set(wrapper: unknown): void {
+      value = typeof wrapper === 'function' ? coverDecorator(wrapper as AnyMethod, locked) : wrapper;
+      updateMetadata = value === wrapper ? undefined : followMetadata(wrapper as AnyMethod, value as AnyMethod);
     },
   });
+}
+
+/** Returns a function that copies the metadata which a decorator has set on its wrapper after assigning it. */
+function followMetadata(wrapper: AnyMethod, cover: AnyMethod): () => void {
+  let copied = ownMetadata(wrapper);
+
+  return () => {
+    const current = ownMetadata(wrapper);
+    for (const [key, value] of current) {
+      if (copied.get(key) !== value) Reflect.defineMetadata(key, value, cover);
+    }
+    copied = current;
+  };
 }
 
 function openTransactions({ where, instance }: LockedMethod, self: unknown, args: unknown[]): readonly object[] {

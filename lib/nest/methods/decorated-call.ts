@@ -93,7 +93,10 @@ export class DecoratedCall {
    * @throws LockLostError if the decorator of the call's transaction has given up, so that `once` is not recorded
    */
   keep(result: unknown, released: Promise<unknown>): KeptSection | undefined {
-    const running = this.#links.filter(({ keeper }) => !keeper.hasEnded);
+    // If a decorator has given up, as a timeout does, those further out will never receive the result.
+    const failed = this.#links.findIndex(({ keeper }) => keeper.hasFailed);
+    const receiving = failed === -1 ? this.#links : this.#links.slice(0, failed);
+    const running = receiving.filter(({ keeper }) => !keeper.hasEnded);
     const isCovered = (transaction: object): boolean => running.some(({ keeper }) => keeper.hasBegun(transaction));
     const hasLostCover = this.#links[0]?.transactions.every(isCovered) === false;
     if (hasLostCover) throw new LockLostError(String(this.call.key), { reason: 'released', result });
@@ -149,16 +152,25 @@ export class DecoratedCall {
       inTheWay.filter((section) => !section.isUncommittedIn(outer)).map((section) => outer.letGo(section));
     if (!link) return letGo(withKey);
 
-    // A retry has a new transaction, or the decorator's own arguments. A duplicate in a list has neither.
-    const hasNewTransaction = withKey.some((section) => section.transactionsOf(outer).length > 0);
-    const isRetry = withKey.length > 0 && (hasNewTransaction || outer.hasPassedOn(this.args));
+    const isRetry = withKey.some((section) => this.#repeatsFailed(section, outer));
     if (!isRetry) return letGo(sections);
 
     // Wait for the lock like any other caller, rather than run the work of `once` twice.
-    if (this.call.runOnce && this.#mayBelongToOtherCall(outer)) return [];
+    const hasOnce = sections.some(({ call }) => call.runOnce);
+    if (hasOnce && this.#mayBelongToOtherCall(outer)) return [];
 
     const error = new Error(`A decorator has repeated the call of ${this.call.method.where}.`);
     return sections.map((section) => section.abandon(outer, { error }));
+  }
+
+  /** Checks whether the decorator repeats a call with the same key because its own commit may have failed. */
+  #repeatsFailed(section: KeptSection, outer: OuterCall): boolean {
+    // The transaction of a decorator further in would have reported its failure.
+    const isInVisibleTransaction = this.#links[0]!.transactions.length > 0;
+    if (isInVisibleTransaction) return section.transactionsOf(outer).length > 0;
+
+    // A duplicate in a list has other arguments than the decorator.
+    return outer.hasPassedOn(this.args);
   }
 
   /** Some queues start a call in the async context of the previous one, where it looks like a retry. */

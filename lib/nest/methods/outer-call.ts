@@ -1,7 +1,7 @@
 // A decorator above the lock, such as `@Transactional()`, may commit after the locked method has returned. The method's
 // result is therefore passed on early, and its critical section is kept open until each such decorator has finished.
 import { contextOf } from '../../core/sections/contexts';
-import { mayBeSavepoint } from '../../core/transactions/clients';
+import { isObject, mayBeSavepoint } from '../../core/transactions/clients';
 import type { Keeper, KeptSection } from './kept-section';
 import type { LockedMethod, MethodCall } from './locked-method';
 
@@ -29,6 +29,7 @@ export class OuterCall implements Keeper {
   /** Whether a locked call with the decorator's arguments has succeeded in this async context. */
   hasResult = false;
   hasEnded = false;
+  hasFailed = false;
   readonly #reached = new Set<LockedMethod>();
   /** The releases of the sections that have ended early, as a success. */
   readonly #releases: Promise<unknown>[] = [];
@@ -90,9 +91,10 @@ export class OuterCall implements Keeper {
     return !earlier.includes(transaction) && !mayBeSavepoint(transaction);
   }
 
-  /** Checks whether a locked call has received the decorator's arguments, rather than an item of them, for example. */
+  /** Checks whether a locked call has the decorator's arguments, and no further one but an object such as a connection. */
   hasPassedOn(args: readonly unknown[]): boolean {
-    return this.args.every((arg) => args.includes(arg));
+    const isItem = (arg: unknown): boolean => arg !== undefined && !isObject(arg) && !this.args.includes(arg);
+    return this.args.every((arg) => args.includes(arg)) && !args.some(isItem);
   }
 
   /** Stops keeping a section before the decorator has finished, as a success. */
@@ -111,6 +113,7 @@ export class OuterCall implements Keeper {
       for (const section of this.kept) releases.push(section.leave(this));
       if (!this.hasResult) releases.push(...this.#endStraySections());
     } catch (error) {
+      this.hasFailed = true;
       for (const section of this.kept) releases.push(section.abandon(this, { error }));
       this.#end();
       await Promise.allSettled(releases.splice(0));

@@ -2,7 +2,7 @@
 import type { ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
 import { Alarm } from '../../core/runtime/alarm';
-import type { Clock } from '../../core/runtime/clock';
+import { type Clock, MAX_TIMER_MS } from '../../core/runtime/clock';
 
 /**
  * Above this many waiting bytes, a slow client may need longer than an interval for one "drain" event.
@@ -31,12 +31,11 @@ export function watchForStall(response: ServerResponse, interval: number, clock:
 
     const socket = http2Stream ?? response.socket;
     const isLarge = socket !== null && writable.writableLength > LARGE_BACKLOG;
-    // The first expiry of the socket's timeout only notes the progress so far.
-    if (isLarge) stopTimeout = replaceTimeout(socket, interval / 2, onStall);
+    if (isLarge) stopTimeout = replaceTimeout(socket, timeoutOf(socket, interval), onStall);
     else wasBlocked = true;
   };
 
-  response.on('drain', onDrain);
+  response.prependListener('drain', onDrain); // compression middleware redirects `on` to its own stream
   alarm.set(interval, check);
 
   return (): void => {
@@ -46,10 +45,18 @@ export function watchForStall(response: ServerResponse, interval: number, clock:
   };
 }
 
+function timeoutOf(socket: Socket, interval: number): number {
+  // A TLS socket notices no progress within a chunk, so its client gets time in proportion to the size.
+  if ('encrypted' in socket) return (interval * socket.writableLength) / LARGE_BACKLOG;
+
+  // The first expiry only notes the progress so far.
+  return interval / 2;
+}
+
 /** Sets the timeout of a socket. Returns a function that restores the previous one. */
 function replaceTimeout(socket: Socket, ms: number, onTimeout: () => void): () => void {
   const previous = socket.timeout ?? 0;
-  socket.setTimeout(ms);
+  socket.setTimeout(Math.min(ms, MAX_TIMER_MS));
   socket.prependOnceListener('timeout', onTimeout); // before the server's listener, which destroys the socket
 
   return () => {
