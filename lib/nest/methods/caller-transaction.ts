@@ -9,10 +9,14 @@ import type { MethodCall } from './locked-method';
  */
 export function noteTransactions(call: MethodCall, args: readonly unknown[], decorated?: DecoratedCall): object[] {
   const { self, method, locks, body } = call;
+  body.callerTransaction = 'none';
+
+  // The lock of a handler outlasts every transaction of its request.
+  const isKeptByRequest = body.retains && locks.canRetain;
+  if (isKeptByRequest && !decorated) return [];
+
   const passed = passedTransactions(args);
   const ambient = ambientTransactions(readersOf.get(locks));
-
-  body.callerTransaction = 'none';
   if (passed.length === 0 && ambient.length === 0) return passed;
 
   const outlasts = (transaction: object): boolean => !decorated?.covers(transaction);

@@ -67,7 +67,7 @@ export class OuterCall implements Keeper {
 
       // A decorator that returns the promise of the function below it does nothing after the method.
       isPending = isThenable(result) && result !== this.innerPromise;
-      if (isPending) result = storage.run(this, () => this.#finish(result as PromiseLike<unknown>));
+      if (isPending) result = this.#finish(this.#promiseOf(result));
 
       if (caller && !caller.hasEnded) caller.innerPromise = result;
       return result;
@@ -104,8 +104,13 @@ export class OuterCall implements Keeper {
     return released;
   }
 
+  /** A lazy thenable starts its work when it is awaited, which must happen in this call's async context. */
+  #promiseOf(thenable: unknown): Promise<unknown> {
+    return thenable instanceof Promise ? thenable : storage.run(this, () => Promise.resolve(thenable));
+  }
+
   /** Waits for the decorator, and then for the releases. @throws the decorator's error, or LockLostError */
-  async #finish(decorator: PromiseLike<unknown>): Promise<unknown> {
+  async #finish(decorator: Promise<unknown>): Promise<unknown> {
     const releases: (Promise<unknown> | undefined)[] = this.#releases;
     let result: unknown;
     try {
@@ -121,9 +126,7 @@ export class OuterCall implements Keeper {
     }
 
     this.#end();
-    for (const release of await Promise.allSettled(releases.splice(0))) {
-      if (release.status === 'rejected') throw release.reason;
-    }
+    for (const release of releases.splice(0)) await release;
     return result;
   }
 

@@ -51,8 +51,8 @@ export const openTransactions: readonly Mutant[] = [
     name: 'outer-decorator-loss-in-commit-ignored',
     breaks: 'A call rejects if its lock is lost during the commit.',
     file: 'nest/methods/outer-call.ts',
-    from: "if (release.status === 'rejected') throw release.reason;",
-    to: '',
+    from: 'await release;',
+    to: 'await release?.catch(() => undefined);',
     suspects: OUTER,
   },
   {
