@@ -2,6 +2,7 @@
 // has begun it. An untouched response belongs to other code, such as `next()` or the publisher of a long poll.
 //
 // Node.js has no events for most of these calls, so they are wrapped, as compression middleware wraps them.
+// Each wrapper slows the route down, so only the necessary ones are installed.
 import type { ServerResponse } from 'node:http';
 import { Duplex, Readable } from 'node:stream';
 import { isStored, type OpenBody, type Reply } from './open-body';
@@ -22,7 +23,7 @@ export class WrittenBody {
   constructor(reply: Reply) {
     const response = reply.raw ?? reply;
     this.#response = response;
-    this.#watchSend(reply);
+    if (reply.raw) this.#watchSend(reply);
 
     response.once('pipe', (source: Readable) => {
       this.#piped = source;
@@ -31,12 +32,16 @@ export class WrittenBody {
     before(response, 'on', (event) => {
       this.#hasWriter ||= event === 'drain';
     });
-    // `hasHeader()` may not know the headers of this call.
-    before(response, 'writeHead', (...args) => {
-      this.#isComplete ||= args.some(hasContentLength);
-    });
-    // Compression middleware delays the real `end()` until the client has read the body.
-    before(response, 'end', () => this.#onEnd());
+
+    // `hasHeader()` knows the headers of `writeHead()` only if another header was set before.
+    if (response.getHeaderNames().length === 0) {
+      before(response, 'writeHead', (...args) => {
+        this.#isComplete ||= args.some(hasContentLength);
+      });
+    }
+
+    // Middleware with its own `end()`, such as compression, delays `writableEnded` until the client has read the body.
+    if (Object.hasOwn(response, 'end')) before(response, 'end', () => this.#onEnd());
   }
 
   /** Returns the body that the method has left unfinished, if any. Call it when the method has returned. */
@@ -47,7 +52,10 @@ export class WrittenBody {
     const response = this.#response;
     const piped = this.#piped;
     const hasBegun = piped ? !isStored(piped) : this.#hasWriter || response.headersSent;
-    if (!hasBegun || this.#isComplete || response.writableEnded) return undefined;
+    const hasFailed = piped?.closed && piped.readableAborted;
+    if (!hasBegun || hasFailed || this.#isComplete || response.writableEnded) return undefined;
+
+    if (!Object.hasOwn(response, 'end')) before(response, 'end', () => this.#onEnd());
 
     // `pipe()` leaves the response open if its source fails.
     const { promise: done, resolve: finish } = this.#ended;
