@@ -146,6 +146,7 @@ describe.each(PLATFORMS)('on %s', (platform) => {
 
     await clock.advance(3 * TTL);
     expect(responses[0]!.destroyed).toBe(false);
+    expect(responses[0]!.socket!.timeout).toBeFalsy();
   });
 
   it('an untouched @Res() blocks nobody, as in a long poll', async () => {

@@ -546,6 +546,20 @@ describe('"once" skips a call that a decorator repeats', () => {
     expect(runs).toEqual(['charge']);
   });
 
+  it('for a duplicate in its list of objects', async () => {
+    class Mails {
+      @OneByOne
+      @DistributedLock('mail:{0.name}', ONCE)
+      async send(_recipients: unknown) {
+        runs.push('send');
+      }
+    }
+    const mails = await start(Mails);
+
+    await mails.send([{ name: 'ann' }, { name: 'ann' }]);
+    expect(runs).toEqual(['send']);
+  });
+
   it('for a duplicate that it appends to the arguments', async () => {
     const ForEachRecipient = around(async (call, args) => {
       for (const recipient of ['ann', 'ann', 'bob']) await call(...args, recipient);

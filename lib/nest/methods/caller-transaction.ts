@@ -17,7 +17,8 @@ export function noteTransactions(call: MethodCall, args: readonly unknown[], dec
 
   const passed = passedTransactions(args);
   const ambient = ambientTransactions(readersOf.get(locks));
-  if (passed.length === 0 && ambient.length === 0) return passed;
+  const all = [...passed, ...ambient];
+  if (all.length === 0 || isKeptByRequest) return all;
 
   const outlasts = (transaction: object): boolean => !decorated?.covers(transaction);
 
@@ -27,5 +28,5 @@ export function noteTransactions(call: MethodCall, args: readonly unknown[], dec
   else if (ambient.some(outlasts)) body.callerTransaction = 'ambient';
 
   if (passed.some(outlasts) && !method.job) body.callerTransaction = 'passed';
-  return [...passed, ...ambient];
+  return all;
 }

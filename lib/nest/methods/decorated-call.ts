@@ -144,7 +144,7 @@ export class DecoratedCall {
   }
 
   /** Ends the sections that a decorator must not keep during this call, and returns their releases. */
-  #endSectionsOf(outer: OuterCall): (Promise<unknown> | undefined)[] {
+  #endSectionsOf(outer: OuterCall): Promise<unknown>[] {
     const link = this.#linkTo(outer);
     const sections = [...outer.kept].filter((each) => !overlap(each.transactionsOf(outer), link?.transactions ?? []));
     const withKey = sections.filter(({ call }) => sharesKey(call, this.call));

@@ -53,20 +53,20 @@ export class KeptSection {
     return this.links[this.#indexOf(keeper)]!.isRepeat && !this.isUncommittedIn(keeper);
   }
 
-  /** Removes a decorator that has succeeded. Returns the release, if no other decorator keeps the section. */
-  leave(keeper: Keeper): Promise<unknown> | undefined {
+  /** Removes a decorator that has succeeded. Ends the section, and waits for the release, unless another keeps it. */
+  leave(keeper: Keeper): Promise<unknown> {
     return this.#remove(keeper, 1);
   }
 
   /** Like `leave`, but also removes the decorators further out. Those further in may still be committing. */
-  abandon(keeper: Keeper, failure?: { error: unknown }): Promise<unknown> | undefined {
+  abandon(keeper: Keeper, failure?: { error: unknown }): Promise<unknown> {
     return this.#remove(keeper, Infinity, failure);
   }
 
-  #remove(first: Keeper, count: number, failure?: { error: unknown }): Promise<unknown> | undefined {
+  #remove(first: Keeper, count: number, failure?: { error: unknown }): Promise<unknown> {
     const removed = this.links.splice(this.#indexOf(first), count);
     for (const { keeper } of removed) keeper.kept.delete(this);
-    if (this.links.length > 0) return undefined;
+    if (this.links.length > 0) return Promise.resolve();
 
     if (failure) this.#outcome.reject(failure.error);
     else this.#outcome.resolve();

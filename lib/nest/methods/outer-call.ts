@@ -98,9 +98,9 @@ export class OuterCall implements Keeper {
   }
 
   /** Stops keeping a section before the decorator has finished, as a success. */
-  letGo(section: KeptSection): Promise<unknown> | undefined {
+  letGo(section: KeptSection): Promise<unknown> {
     const released = section.abandon(this);
-    if (released) this.#releases.push(released);
+    this.#releases.push(released);
     return released;
   }
 
@@ -111,7 +111,7 @@ export class OuterCall implements Keeper {
 
   /** Waits for the decorator, and then for the releases. @throws the decorator's error, or LockLostError */
   async #finish(decorator: Promise<unknown>): Promise<unknown> {
-    const releases: (Promise<unknown> | undefined)[] = this.#releases;
+    const releases = this.#releases;
     let result: unknown;
     try {
       result = await decorator;
@@ -134,8 +134,8 @@ export class OuterCall implements Keeper {
    * Some queues start a call in the async context of the previous one, which then keeps the wrong section.
    * Ends such a section when the call to which it belongs has succeeded.
    */
-  #endStraySections(): (Promise<unknown> | undefined)[] {
-    const releases: (Promise<unknown> | undefined)[] = [];
+  #endStraySections(): Promise<unknown>[] {
+    const releases: Promise<unknown>[] = [];
     for (const other of this.decorator.repeating) {
       const strays = other.kept.values().filter((section) => section.mayBeStrayIn(other));
       for (const section of strays) {

@@ -91,9 +91,10 @@ class HeldInterval {
   }
 
   private async linger(): Promise<void> {
-    for (const end = now() + this.ms; now() < end && this.checkHeld();)
+    for (const end = now() + this.ms; now() < end && this.checkHeld();) {
       const remaining = Math.max(0, end - now()); // Node.js warns of a negative delay
       await sleep(Math.min(CHECK_INTERVAL, remaining));
+    }
   }
 
   /** Increments both registers. Writes to the fenced register even if the lock was lost after the read. */

@@ -27,7 +27,7 @@ export const openTransactions: readonly Mutant[] = [
     name: 'outer-decorator-inner-lock-ends-early',
     breaks: 'All locks of a method last until the outermost decorator has finished.',
     file: 'nest/methods/kept-section.ts',
-    from: 'if (this.links.length > 0) return undefined;',
+    from: 'if (this.links.length > 0) return Promise.resolve();',
     to: '',
     suspects: OUTER,
   },
@@ -52,7 +52,7 @@ export const openTransactions: readonly Mutant[] = [
     breaks: 'A call rejects if its lock is lost during the commit.',
     file: 'nest/methods/outer-call.ts',
     from: 'await release;',
-    to: 'await release?.catch(() => undefined);',
+    to: 'await release.catch(() => undefined);',
     suspects: OUTER,
   },
   {
@@ -186,9 +186,9 @@ export const openTransactions: readonly Mutant[] = [
   {
     name: 'open-transaction-handler-refused',
     breaks: "A handler's lease, which outlasts the transaction of an interceptor, is not refused.",
-    file: 'core/lease-sections.ts',
-    from: ' || isKeptByRequest',
-    to: '',
+    file: 'nest/methods/caller-transaction.ts',
+    from: 'body.retains && locks.canRetain',
+    to: 'false',
     suspects: REFUSED,
   },
   {
