@@ -15,12 +15,6 @@ export interface DistributedLockOptions extends Omit<RunOptions, 'signal'> {
   /** The name of the `LockModule` registration to use: its `instance` option. Default: the unnamed module. */
   instance?: string;
   /**
-   * How long to wait for the lock: ms, or a string such as `'5s'`. Use 0 for a single attempt, or `Infinity` for no
-   * limit. Default: the `waitTimeout` of the module, but no limit for the first lock of an `@EventPattern` handler,
-   * except with Kafka.
-   */
-  waitTimeout?: Duration;
-  /**
    * The outcome of a call if another caller still holds the lock after `waitTimeout`. Default: `'throw'`.
    *
    * - `'throw'`: the call rejects with `LockTimeoutError`.
