@@ -13,7 +13,7 @@ const SLOW = [
   { until: 0.3, pattern: /\/(mongodb\/failover|zookeeper\/(closing|ensemble)|lost-messages|sentinel)\.test/ },
   {
     until: 0.3,
-    pattern: /\/sql\/(late-statements\/slow|long-sections|outage|stuck-row)\.test|\/(conformance|faults)(-\w+)?\.test/,
+    pattern: /\/sql\/(long-sections|outage|stuck-row)\.test|\/(conformance|faults)(-\w+)?\.test/,
   },
   { until: 0.3, pattern: /\/test\/(tools\/chaos|compat|cli|simulation|backends\/all)\/|\/earlier-\w+\.test/ },
   { until: 0.4, pattern: /\/test\/backends\/(redis\/conformance|zookeeper(?!\/unit))\// },

@@ -182,6 +182,8 @@ export function grantOf(lock: Lock, caller: string): Grant {
     );
   }
 
+  if (hold.lease.grant.isFinishing) return hold.lease.grant;
+
   lock.assertHeld();
   const { grant } = hold;
   if (hold.isEntered) return grant;

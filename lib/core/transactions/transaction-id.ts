@@ -18,8 +18,8 @@ interface OrmTransaction {
   readonly sequelize?: unknown;
   readonly parent?: OrmTransaction | null;
   readonly finished?: string;
-  /** TypeORM: the connection of the transaction. A released connection means that the transaction has ended. */
-  readonly queryRunner?: { readonly isReleased?: boolean };
+  /** TypeORM: the connection of the transaction. */
+  readonly queryRunner?: { readonly isReleased?: boolean; readonly isTransactionActive?: boolean };
   /** Exists on the pooled clients of `pg` and `mysql2`, and on the entity manager of TypeORM. */
   release?(): unknown;
 }
@@ -64,7 +64,16 @@ export function hasEnded(transaction: unknown): boolean {
   if (isCommitted === true || isRolledBack === true) return true;
 
   const isFinished = sequelize !== undefined && finished !== undefined;
-  return isFinished || queryRunner?.isReleased === true;
+  return isFinished || queryRunner?.isReleased === true || queryRunner?.isTransactionActive === false;
+}
+
+/**
+ * Checks whether `hasEnded` notices the end of this transaction. It does not for Prisma, Drizzle, Kysely's callback
+ * form, or the clients of drivers.
+ */
+export function reportsItsEnd(transaction: unknown): boolean {
+  const { isCompleted, isCommitted, sequelize, queryRunner } = rootOf(transaction) ?? {};
+  return [isCompleted, isCommitted, sequelize, queryRunner].some((member) => member !== undefined);
 }
 
 /** Returns the outermost transaction, as an object that does not depend on the async context. */

@@ -1,6 +1,14 @@
 import assert from 'node:assert/strict';
 import { LockConfigError, LockConflictError } from '../../core/errors';
+import { grantOf } from '../../core/holding/hold-set';
+import type { Lock } from '../../core/lock';
 import type { CaseDefinition } from './case-context';
+
+/** Asks for the lock's transaction, if it has one. The SQL backends repeat only a critical section that has done so. */
+function useTransaction(lock: Lock): unknown {
+  const grant: object = grantOf(lock, 'This case');
+  return 'client' in grant ? grant.client : undefined;
+}
 
 /**
  * @internal Cases for optimistic backends, which run critical sections concurrently and detect conflicts on release.
@@ -39,7 +47,8 @@ export const optimisticCases: readonly CaseDefinition[] = [
     async run(t) {
       const [a, b] = await t.services(2);
       let runs = 0;
-      const overtaken = a!.run(t.key, async () => {
+      const overtaken = a!.run(t.key, async (lock) => {
+        useTransaction(lock);
         runs++;
         if (runs === 1) await b!.run(t.key, () => undefined);
         return runs;
@@ -52,7 +61,10 @@ export const optimisticCases: readonly CaseDefinition[] = [
     lacks: 'acquire',
     async run(t) {
       const [a, b] = await t.services(2);
-      const overtaken = a!.run(t.key, () => b!.run(t.key, () => undefined));
+      const overtaken = a!.run(t.key, (lock) => {
+        useTransaction(lock);
+        return b!.run(t.key, () => undefined);
+      });
       await t.rejects(overtaken, LockConflictError, 'run()');
     },
   },

@@ -3,6 +3,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { createPool, type PoolOptions } from 'mysql2/promise';
 import { Client, Pool } from 'pg';
 import { mysqlBackend } from '../../../lib/backends/sql/mysql';
+import type { Lock } from '../../../lib/core/lock';
 import { LockService } from '../../../lib/core/lock-service';
 import { startMariaDb } from '../../support/servers/mariadb';
 import { until, untilRenewed } from '../../support/servers/until';
@@ -67,8 +68,10 @@ describe.each(DATABASES)('$name: the pool of the application', (database) => {
       await on().service({ strategy, pool: unusualPool() }),
     ];
     let inside = 0;
-    const work = async (): Promise<void> => {
-      if (strategy !== 'optimistic') expect(++inside).toBe(1);
+    const work = async (lock: Lock): Promise<void> => {
+      if (strategy === 'optimistic')
+        database.clientOf(lock); // otherwise, a conflict is not retried
+      else expect(++inside).toBe(1);
       await sleep(300);
       inside--;
     };

@@ -221,7 +221,9 @@ const mariadb: Database = {
     "WHERE ID <> CONNECTION_ID() AND USER IN ('nestlock', 'app')",
   // Sleeps before the query, because InnoDB refreshes its cached INNODB_TRX table only after 100 ms without a read.
   transactions: ['DO SLEEP(0.12)', 'SELECT trx_mysql_thread_id AS id FROM information_schema.INNODB_TRX'],
-  waiting: `SELECT ID AS id FROM information_schema.PROCESSLIST WHERE INFO REGEXP 'nestlock.*FOR UPDATE($|;)' AND ${IS_WAITING}`,
+  waiting:
+    `SELECT ID AS id FROM information_schema.PROCESSLIST WHERE INFO REGEXP 'nestlock.*FOR UPDATE($|;)' ` +
+    `AND INFO NOT LIKE 'SELECT * FROM (%' AND ${IS_WAITING}`, // the reads of `once` lock nothing
   blocked: `SELECT INFO AS query FROM information_schema.PROCESSLIST WHERE INFO IS NOT NULL AND ${IS_WAITING}`,
   settings:
     'SELECT VARIABLE_NAME AS name, VARIABLE_VALUE AS value ' +

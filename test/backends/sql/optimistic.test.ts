@@ -75,6 +75,15 @@ describe.each(DATABASES)('$name, optimistic', (database) => {
     },
   );
 
+  it('the last error of a repeated section names the missing row', async () => {
+    const locks = await on().service({ strategy: 'optimistic', attempts: 2 });
+    const running = locks.run('c', async (lock) => {
+      await on().write(lock, 'undone');
+      checkUpdated(0, { table: 'account', id: 7, version: 1, set: {} });
+    });
+    await expect(running).rejects.toThrow(/^Attempt 2 failed. No row of "account" .* does not exist/);
+  });
+
   it('a section that fails with any other error is not run again, and run rejects with that error', async () => {
     const locks = await on().service({ strategy: 'optimistic' });
     const error = Object.assign(new Error('mine'), { code: '23505', errno: 1062 });
@@ -107,14 +116,46 @@ describe.each(DATABASES)('$name, optimistic', (database) => {
       expect(emitWarning.mock.calls).toEqual([warningFor('charge'), warningFor('refund')]);
     });
 
-    it('causes the warning if it is retried, and its last error names the missing row', async () => {
-      const locks = await on().service({ strategy: 'optimistic', attempts: 2 });
-      const update = (): never => checkUpdated(0, { table: 'account', id: 7, version: 1, set: {} }) as never;
-      await expect(locks.run('c', update)).rejects.toThrow(/^Attempt 2 failed. No row of "account" .* does not exist/);
+    it('is not repeated after an overlap, and rejects', async () => {
+      const locks = await on().service({ strategy: 'optimistic' });
+      const all = gateFor(4);
+      const withdraw = async (): Promise<void> => {
+        await on().query('UPDATE counters SET number = number - 1');
+        await all();
+      };
+      const outcomes = await Promise.allSettled(Array.from({ length: 4 }, () => locks.run('c', withdraw)));
+
+      const errors = outcomes.flatMap((outcome) => (outcome.status === 'rejected' ? [outcome.reason as unknown] : []));
+      const message = expect.stringContaining('was not repeated');
+      expect(errors).toMatchObject(Array(3).fill({ code: 'LOCK_TRANSACTION', outcome: 'unknown', key: 'c', message }));
+      expect(await on().query('SELECT number FROM counters')).toEqual([{ number: -4 }]);
+    });
+
+    it('is not repeated after it has thrown a conflict, and rejects with that error', async () => {
+      const locks = await on().service({ strategy: 'optimistic' });
+      let runs = 0;
+      const update = (): void => {
+        runs++;
+        checkUpdated(0, { table: 'account', id: 7, version: 1, set: {} });
+      };
+      await expect(locks.run('c', update)).rejects.toThrow(/^No row of "account" .* does not exist/);
+      expect(runs).toBe(1);
       expect(emitWarning.mock.calls).toEqual([warningFor('update')]);
     });
 
-    it('is the only one that causes it', async () => {
+    it('is repeated if it asks for the transaction before its early return, as the error advises', async () => {
+      const locks = await on().service({ strategy: 'optimistic' });
+      let runs = 0;
+      await locks.run('c', async (lock) => {
+        database.clientOf(lock);
+        runs++;
+        if (runs === 1) await on().query('UPDATE nestlock SET version = version + 1');
+      });
+      expect(runs).toBe(2);
+      expect(emitWarning).not.toHaveBeenCalled();
+    });
+
+    it('is the only one that causes the warning', async () => {
       const [optimistic, pessimistic] = await Promise.all(
         (['optimistic', 'transaction'] as const).map((strategy) => on().service({ strategy })),
       );

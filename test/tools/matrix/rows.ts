@@ -60,7 +60,7 @@ const SQL_BATCHES = [
 const TABLE_REPAIR = bothDatabases('backends/sql/table-repair');
 const SQL = [POSTGRES, MYSQL_CONFORMANCE, MYSQL_FAULTS, TABLE_REPAIR, ...SQL_BATCHES];
 const SQL_POOLS = bothDatabases('backends/sql/application-pool');
-const LATE_STATEMENTS = ['outcome', 'property', 'slow'].map((name) =>
+const LATE_STATEMENTS = ['commit', 'property', 'rollback'].map((name) =>
   bothDatabases(`backends/sql/late-statements/${name}`),
 );
 
@@ -128,7 +128,8 @@ export const ROWS: readonly Row[] = [
       redisClients('Redis'),
       ...SQL,
       SQL_POOLS,
-      bothDatabases('backends/sql/late-statements/outcome'),
+      bothDatabases('backends/sql/late-statements/commit'),
+      bothDatabases('backends/sql/late-statements/rollback'),
       SHARED_LEASES,
       MONGODB,
       MONGODB_FAILOVER,
@@ -215,6 +216,8 @@ export const ROWS: readonly Row[] = [
       'backends/sql/within-shared-object',
       'backends/sql/late-statements/property',
       'backends/sql/mysql/implicit-commits',
+      'backends/sql/mysql/splitting-proxy',
+      'backends/sql/transactions/ended-early',
       'backends/sql/transactions/failed-statement',
       'backends/sql/transactions/decorators',
       'backends/sql/configuration/typeorm',

@@ -56,7 +56,8 @@ export abstract class Connection<Client extends DriverConnection = DriverConnect
   /** Returns the connection to its pool, or closes the connection if it is broken. */
   protected abstract giveBack(isBroken: boolean): void;
 
-  protected get hasEnded(): boolean {
+  /** Whether the connection was released or discarded, or has failed. */
+  get hasEnded(): boolean {
     return this.#isReturned || this.failure !== undefined;
   }
 

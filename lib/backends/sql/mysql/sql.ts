@@ -35,6 +35,15 @@ export function pathOf(holder: string, part = ''): string {
   return `CONCAT('$."', ${holder}, '"${part}')`;
 }
 
+/**
+ * Makes a proxy that splits reads from writes send a SELECT of at most `count` rows to the primary.
+ * The statement locks nothing: FOR UPDATE does not apply to a subquery, whose LIMIT keeps the server from merging it.
+ * The outer LIMIT overrides `sql_select_limit`.
+ */
+export function onPrimary(select: string, count: number): string {
+  return `SELECT * FROM (${select} LIMIT ${count}) found LIMIT ${count} FOR UPDATE`;
+}
+
 /** Combines statements into one compound statement, which stops at the first failure. MariaDB only. */
 export function block(...statements: readonly string[]): string {
   const body = statements.map((statement) => `${statement}; `).join('');

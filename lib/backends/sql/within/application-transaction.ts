@@ -77,6 +77,16 @@ export function changesIn(transaction: unknown, caller: string): (...statement: 
   };
 }
 
+/** Runs a SELECT that always has one row, and resolves with that row. */
+export async function selectOne(run: Statements, select: string): Promise<Result['rows'][number] | undefined> {
+  const [row] = await run(select);
+  if (row) return row;
+
+  // Prisma skips a statement, without an error, if an earlier statement of the same event loop turn has failed.
+  const [repeated] = await run(select);
+  return repeated;
+}
+
 function runnerOf(transaction: unknown, caller: string, runners: Runners): Run {
   const library = libraryOf(transaction);
   const runOn = library && runners[library];

@@ -1,7 +1,9 @@
+import { DataSource, type EntitySchema } from 'typeorm';
 import type { Lock } from '../../../../lib/core/lock';
 import type { LockService } from '../../../../lib/core/lock-service';
 import { startPgBouncer } from '../../../support/servers/pgbouncer';
 import type { PostgresServer } from '../../../support/servers/postgres';
+import { until } from '../../../support/servers/until';
 import { type Database, DATABASES } from '../databases';
 import { closeLater, type Fixture } from '../support';
 
@@ -27,9 +29,10 @@ export const SETUPS: readonly Setup[] = [
 
 /** With this ttl, no renewal interferes with the end of a critical section. */
 export const LONG_TTL = { ttl: '1h' } as const;
+export const NOT_SENT = { code: 'LOCK_CONFIG', message: expect.stringContaining('This statement was not sent') };
 export const FAILURE = new RangeError('The critical section has failed');
 export const ENDS = ['returns', 'throws'] as const;
-export type End = (typeof ENDS)[number];
+type End = (typeof ENDS)[number];
 
 /** Resolves with `'ok'`, or with the promise's error. */
 export function outcomeOf(promise: Promise<unknown>): Promise<unknown> {
@@ -39,11 +42,8 @@ export function outcomeOf(promise: Promise<unknown>): Promise<unknown> {
   );
 }
 
-/**
- * Resolves after all pending microtasks, but before any I/O. If the calling critical section ends at once, nestlock has
- * then sent the first request of its commit or rollback, and has not received the reply.
- */
-export function whileEnding(): Promise<void> {
+/** Resolves after all pending microtasks, but before any I/O, which is when an ORM passes a statement to the driver. */
+export function afterMicrotasks(): Promise<void> {
   return new Promise((resolve) => queueMicrotask(() => process.nextTick(resolve)));
 }
 
@@ -56,9 +56,28 @@ export async function runSection(locks: LockService, end: End, work: (lock: Lock
   expect(await outcomeOf(running)).toBe(end === 'throws' ? FAILURE : 'ok');
 }
 
-/** Sends the statements while the lock's transaction ends, and resolves with their outcomes. */
+/** Sends the statements one by one, from just after the end of the critical section. Resolves with their outcomes. */
 export async function sendLate(database: Database, lock: Lock, ...statements: string[]): Promise<unknown[]> {
   const client = database.clientOf(lock);
-  await whileEnding();
-  return Promise.all(statements.map((sql) => outcomeOf(client.query(sql))));
+  await afterMicrotasks();
+
+  const outcomes: unknown[] = [];
+  for (const sql of statements) outcomes.push(await outcomeOf(client.query(sql)));
+  return outcomes;
+}
+
+/** Awaits the promise, but fails the test sooner than Jest would if the promise never settles. */
+export async function settled(outcome: Promise<unknown>): Promise<unknown> {
+  let isSettled = false;
+  void outcome.then(() => (isSettled = true));
+  await until('the statement to settle', () => isSettled);
+  return outcome;
+}
+
+/** Opens a TypeORM `DataSource`, which is closed after the test. */
+export async function openDataSource(fixture: Fixture, entities: EntitySchema[] = []): Promise<DataSource> {
+  const type = fixture.database.name === 'PostgreSQL' ? 'postgres' : 'mysql';
+  const source = await new DataSource({ type, url: fixture.server.url, entities, synchronize: true }).initialize();
+  closeLater(() => source.destroy());
+  return source;
 }

@@ -88,7 +88,7 @@ describe.each(TABLES)(`${database.name}, a table $name`, ({ name, table }) => {
     };
 
     expect(await pay()).toBe(false);
-    expect(statements.filter((sql) => sql.includes('FOR UPDATE'))).toHaveLength(1);
+    expect(statements.filter((sql) => / AS id, .+ FOR UPDATE/.test(sql))).toHaveLength(1);
     expect(await pay()).toBe(true);
   });
 

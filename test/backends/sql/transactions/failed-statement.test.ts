@@ -86,9 +86,9 @@ describe.each(DATABASES)("the application's transaction in $name", (database) =>
     });
   } else {
     const allFaults: Fault[] = IS_MYSQL ? commonFaults : [...commonFaults, 'error 1020'];
-    it.each(allFaults)('after %s, later writes and the record of once commit without the lock', async (fault) => {
+    it.each(allFaults)('after %s, later writes commit, but the call rejects and can be repeated', async (fault) => {
       const { locks, query } = await startApplication(on(), database, 1);
-      await locks.once(
+      const running = locks.once(
         fault,
         async (lock) => {
           await query(insert('before'));
@@ -101,10 +101,11 @@ describe.each(DATABASES)("the application's transaction in $name", (database) =>
         },
         { remember: '1h' },
       );
+      await expect(running).rejects.toMatchObject({ code: 'LOCK_TRANSACTION', outcome: 'unknown', key: fault });
 
       const repeated = jest.fn();
       await locks.once(fault, repeated, { remember: '1h' });
-      expect(repeated).not.toHaveBeenCalled();
+      expect(repeated).toHaveBeenCalled();
     });
   }
 

@@ -357,9 +357,9 @@ export const bursts: readonly Mutant[] = [
   {
     name: 'mysql-select-limit-hides-records',
     breaks: 'Finished work is not repeated on a server with sql_select_limit.',
-    file: 'backends/sql/mysql/done.ts',
-    from: '${limitTo(rows)}',
-    to: '',
+    file: 'backends/sql/mysql/sql.ts',
+    from: 'found LIMIT ${count} FOR',
+    to: 'found FOR',
     suspects: ['backends/sql/batches/select-limit.test.ts'],
   },
   {

@@ -53,9 +53,9 @@ export const sqlIntegration: readonly Mutant[] = [
   {
     name: 'shared-object-skipped-question',
     breaks: 'A skipped statement does not count as another session.',
-    file: 'backends/sql/within/within.ts',
-    from: 'if (!found) [found] = await run(select);',
-    to: '',
+    file: 'backends/sql/within/application-transaction.ts',
+    from: 'if (row) return row;',
+    to: 'return row;',
     suspects: ['backends/sql/within-shared-object.test.ts'],
   },
   {

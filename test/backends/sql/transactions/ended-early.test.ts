@@ -1,0 +1,202 @@
+// With the option `transactions`, a call reports no success if its transaction has ended before its critical section.
+import { AsyncLocalStorage } from 'node:async_hooks';
+import type { EntityManager } from 'typeorm';
+import { statementsIn } from '../../../../lib/backends/sql/within/application-transaction';
+import type { Transactions } from '../../../../lib/core/options';
+import { installOrms } from '../../../support/orms/install';
+import { ORMS } from '../../../support/orms/orms';
+import { until } from '../../../support/servers/until';
+import { DATABASES } from '../databases';
+import { prepareDeadlock, VICTIM } from '../deadlock';
+import { closeLater, gate, insert, useDatabase } from '../support';
+import { LIBRARIES } from './libraries';
+
+const ENDED = { code: 'LOCK_TRANSACTION', outcome: 'unknown', key: 'k' };
+const REMEMBER = { remember: '1h' } as const;
+const nothing = (): void => undefined;
+
+beforeAll(installOrms);
+
+describe.each(DATABASES)('$name', (database) => {
+  const on = useDatabase(database);
+  const isPostgres = database.name === 'PostgreSQL';
+
+  async function start(name: string, url = on().server.url) {
+    const orm = await ORMS[database.name]![name]!(url);
+    closeLater(() => orm.close());
+
+    const current = new AsyncLocalStorage<unknown>();
+    const begin = <T>(work: () => Promise<T>): Promise<T> => orm.transaction((tx) => current.run(tx, work));
+    const transactions: Transactions = {
+      get tx() {
+        return current.getStore();
+      },
+      withTransaction: (work) => (current.getStore() ? work() : begin(work)),
+    };
+    const locks = await on().service({ strategy: 'transaction', url }, { transactions });
+    const query = (sql: string) => statementsIn(current.getStore())(sql);
+    return { locks, begin, query, transactions };
+  }
+
+  describe.each(Object.keys(ORMS[database.name]!))('with %s', (name) => {
+    beforeEach(() => on().query('DROP TABLE IF EXISTS nestlock'));
+
+    it.each(['commit', 'rollback'])('a call that outlives the %s rejects, and once is not recorded', async (end) => {
+      const { locks, begin } = await start(name);
+      const calls = [
+        (work: () => Promise<void>) => locks.run('k', work),
+        (work: () => Promise<void>) => locks.once('k', work, REMEMBER),
+      ];
+
+      for (const call of calls) {
+        const [started, ended] = [gate(), gate()];
+        let listening!: Promise<unknown>;
+        const request = begin(async () => {
+          listening = call(() => {
+            started.open();
+            return ended.opened;
+          });
+          await Promise.race([started.opened, listening]);
+          if (end === 'rollback') throw new RangeError('invalid');
+        });
+        await Promise.allSettled([request]);
+        ended.open();
+
+        await expect(listening).rejects.toMatchObject(ENDED);
+      }
+      expect(await locks.once('k', nothing, REMEMBER)).toMatchObject({ ran: true });
+    });
+
+    it('calls that end before their transaction succeed', async () => {
+      const { locks, begin, query, transactions } = await start(name);
+      await begin(async () => {
+        await locks.run('k', () => locks.acquireWithin(transactions.tx, 'k'));
+        await locks.run('k', () => locks.run('other', () => query(insert('nested'))));
+        await Promise.all([locks.run('k', nothing), locks.run('k', nothing)]);
+        await locks.once('k', nothing, REMEMBER);
+      });
+      expect(await on().written()).toEqual(['nested']);
+    });
+
+    if (!isPostgres) {
+      it.each([false, true])('a caught deadlock rejects the call (another holder since: %p)', async (hasRival) => {
+        const { locks, query } = await start(name);
+        const other = await on().service({ strategy: 'transaction' });
+        const running = locks.run('k', async () => {
+          const { ended } = await prepareDeadlock(on(), query);
+          await expect(query(VICTIM)).rejects.toThrow();
+          await ended;
+          if (hasRival) await other.run('k', nothing);
+        });
+        await expect(running).rejects.toMatchObject(ENDED);
+      });
+    }
+  });
+
+  const driver = isPostgres ? 'pg' : 'mysql2/promise';
+
+  it('nested calls reject although the next transaction on their connection has locked the same keys', async () => {
+    const { locks, begin, transactions } = await start(driver);
+    const [started, reused] = [gate(), gate()];
+    const waitForReuse = (): Promise<void> => {
+      started.open();
+      return reused.opened;
+    };
+
+    let listening!: Promise<unknown>;
+    const first = await begin(async () => {
+      listening = locks.run('k', () => expect(locks.run('inner', waitForReuse)).rejects.toThrow('transaction ended'));
+      await started.opened;
+      return connectionId(transactions.tx);
+    });
+
+    await begin(async () => {
+      expect(await connectionId(transactions.tx)).toEqual(first);
+      await locks.acquireWithin(transactions.tx, ['k', 'inner']);
+      reused.open();
+      await expect(listening).rejects.toMatchObject(ENDED);
+    });
+  });
+
+  it('a call rejects if TypeORM has committed, but still runs a subscriber', async () => {
+    const { locks, begin, transactions } = await start('TypeORM');
+    const [started, committed] = [gate(), gate()];
+    let listening!: Promise<unknown>;
+    const afterTransactionCommit = (): Promise<unknown> => {
+      committed.open();
+      return Promise.allSettled([listening]);
+    };
+
+    await begin(async () => {
+      (transactions.tx as EntityManager).dataSource.subscribers.push({ afterTransactionCommit });
+      listening = locks.run('k', () => {
+        started.open();
+        return committed.opened;
+      });
+      await started.opened;
+    });
+    await expect(listening).rejects.toMatchObject(ENDED);
+  });
+
+  it("a reentrant once in a new transaction succeeds with MikroORM's shared entity manager", async () => {
+    const library = await LIBRARIES.MikroORM({ type: isPostgres ? 'postgres' : 'mysql', url: on().server.url });
+    closeLater(() => library.close());
+    const locks = await on().service({ strategy: 'transaction' }, { transactions: library.transactions });
+
+    const inner = () => locks.once('joined', nothing, { ...REMEMBER, reentrant: true });
+    expect(await locks.run('joined', () => library.requiresNew(inner))).toMatchObject({ ran: true });
+  });
+
+  it('a call that catches a failed statement succeeds', async () => {
+    const { locks, begin, query } = await start(driver);
+    const webhook = (): Promise<unknown> => query('SELECT * FROM missing').catch(() => 'caught');
+
+    expect(await locks.run('k', webhook)).toBe('caught');
+    expect(await begin(() => locks.run('k', webhook))).toBe('caught');
+  });
+
+  it('a shutdown waits for the check, which opens no connection afterwards', async () => {
+    const { locks, begin, transactions } = await start(driver);
+    let closing!: Promise<void>;
+    await begin(() =>
+      locks.run('k', async () => {
+        await locks.acquireWithin(transactions.tx, 'k');
+        closing = locks.close();
+      }),
+    );
+    await closing;
+
+    const sessions = async (): Promise<unknown[]> => on().ids(database.sessions);
+    await until("only the application's connection", async () => (await sessions()).length === 1);
+  });
+
+  it.each([
+    ['TypeORM', 'run', false, isPostgres ? 0 : 1],
+    ['TypeORM', 'run', true, isPostgres ? 0 : 1],
+    ['TypeORM', 'once', true, isPostgres ? 1 : 2], // with the record
+    ['Drizzle', 'run', false, isPostgres ? 0 : 1],
+    ['Drizzle', 'run', true, isPostgres ? 1 : 2],
+  ])('with %s, %s (joined: %p) sends %i requests after the work', async (name, method, isJoined, count) => {
+    const requests: string[] = [];
+    const rewrite = (request: Buffer): Buffer => {
+      requests.push(request.toString('latin1'));
+      return request;
+    };
+    const proxy = await on().proxy({ rewrite });
+    const { locks, begin } = await start(name, proxy.url);
+
+    const work = (): void => {
+      requests.length = 0;
+    };
+    const call = (): Promise<unknown> => (method === 'run' ? locks.run('k', work) : locks.once('new', work, REMEMBER));
+    await (isJoined ? begin(call) : call());
+
+    expect(
+      requests.filter((request) => /AS fence|AND fence >=|INSERT INTO .+ expires_at = /.test(request)),
+    ).toHaveLength(count);
+  });
+
+  function connectionId(transaction: unknown): Promise<unknown> {
+    return statementsIn(transaction)(database.connectionIdQuery);
+  }
+});
