@@ -1,5 +1,6 @@
 import type { Holding, Recollection } from '../../core/backend';
 import { LockLostError } from '../../core/errors';
+import { endedEarly } from '../../core/transactions/confirm-transaction';
 import { batched } from '../kit/lease/batcher';
 import type { LeaseGrant } from '../kit/lease/grant';
 import { untilAvailable, withTimeout } from '../kit/requests';
@@ -30,6 +31,11 @@ export interface DoneStatements {
   find(row: string): string;
   /** Upserts the record, keeping the later `began`. If `lease` is given, writes only while that lease is held. */
   set(row: string, began: string, ms: number, lease?: RowClaim): string;
+  /**
+   * Works like `set` in the application's transaction, and selects one row. Writes and selects nothing unless `find`
+   * has run in the same transaction, because the statement may have waited in the driver behind a COMMIT or ROLLBACK.
+   */
+  setWithin?(row: string, began: string, ms: number): string;
   /** Deletes the record, unless its `began` has changed since `find` returned it. */
   remove(row: string, began: string): string;
   /** Selects `now`, `name` and `began` of the existing records. If none exists, one row still has `now`. */
@@ -73,7 +79,14 @@ export class DoneWork {
     const record = { row: rowName('done', key), began: String(Math.round(began * 1_000)), ms: Math.ceil(ms) };
 
     try {
-      const set = (statements: DoneStatements): string => statements.set(record.row, record.began, record.ms, lease);
+      const { statements } = this.context;
+      if ('transaction' in holding && statements.setWithin) {
+        const rows = await statementsIn(holding.transaction)(statements.setWithin(record.row, record.began, record.ms));
+        if (rows.length === 0) throw endedEarly(key);
+        return;
+      }
+
+      const set = (): string => statements.set(record.row, record.began, record.ms, lease);
       const setUnderLease = lease && (() => this.#set({ ...record, lease }));
       const { count } = await this.#run(key, set, holding, setUnderLease);
       if (lease && count === 0) throw new LockLostError(key, { reason: 'stolen' });

@@ -1,7 +1,10 @@
+// With the option `transactions`, nestlock sees neither the statements nor the commit. So after a critical section, it
+// asks the ORM whether the transaction has ended, and then the backend, which may have to ask the database.
 import { LockTransactionError } from '../errors';
 import type { LockEngine } from '../lock-engine';
 import { bindContext } from '../runtime/saved-context';
-import { hasEnded, reportsItsEnd, rootOf } from './transaction-id';
+import { isObject } from './clients';
+import { hasEnded, isActiveInTypeOrm, reportsItsEnd, rootOf } from './transaction-id';
 
 /** The application's transaction in which a critical section runs. */
 export interface SectionTransaction {
@@ -10,39 +13,67 @@ export interface SectionTransaction {
   readonly isForeign: boolean;
 }
 
-const ENDED_EARLY =
-  'The transaction ended while the critical section was still running in it, which released the lock. ' +
-  'Later writes may have been committed without the lock. Await all locked calls before the transaction ends, ' +
-  'and rethrow database errors: in MySQL, a deadlock rolls back the transaction.';
-
-const UNCONFIRMED =
-  'The transaction could not be used after the critical section, so it may have ended and released the lock earlier: ' +
-  'see the cause. Await all locked calls before the transaction ends.';
+/** The latest question to the backend about each transaction. */
+const questions = new WeakMap<object, Promise<unknown>>();
 
 /** Returns the `Grant.confirm` of a lock that the transaction has just acquired. */
 export function confirmerOf(
   engine: LockEngine,
   { tx, isForeign }: SectionTransaction,
   { key, fence }: { readonly key: string; readonly fence: bigint },
-): () => Promise<void> {
+): (result?: unknown) => Promise<void> {
   const root = rootOf(tx);
+  const wasActive = isActiveInTypeOrm(root);
   const mayHaveOutlived = isForeign && !reportsItsEnd(root);
 
-  const askStore = async (): Promise<boolean | undefined> => {
-    try {
-      return await engine.request(
-        key,
-        (backend, storeKey) => backend.hasEndedWithin?.(tx, { key: storeKey, fence, mayHaveOutlived }),
-        true,
-      );
-    } catch (cause) {
-      throw new LockTransactionError(UNCONFIRMED, { key, outcome: 'unknown', cause });
-    }
-  };
+  const askBackend = (): Promise<boolean | undefined> =>
+    engine.request(
+      key,
+      (backend, storeKey) => backend.hasEndedWithin?.(tx, { key: storeKey, fence, mayHaveOutlived }),
+      true,
+    );
 
   // Some clients find their transaction in the async context, and a reentrant call may run in another transaction.
-  return bindContext(async () => {
-    const isLost = hasEnded(root) || (await askStore());
-    if (isLost) throw new LockTransactionError(ENDED_EARLY, { key, outcome: 'unknown' });
+  return bindContext(async (result?: unknown) => {
+    const isInactive = wasActive && !isActiveInTypeOrm(root);
+    if (isInactive || hasEnded(root)) throw endedEarly(key);
+
+    // A statement would wait for the end of the stream, which the caller can read only after this call.
+    if (isForeign && containsStream(result)) return;
+
+    const isLost = await askSerially(root, askBackend);
+    if (isLost) throw endedEarly(key);
   });
+}
+
+export function endedEarly(key: string): LockTransactionError {
+  return new LockTransactionError(
+    'The transaction ended while the critical section was still running in it, which released the lock. ' +
+      'Later writes may have been committed without the lock. Await all locked calls before the transaction ends. ' +
+      'In MySQL, a deadlock or a DDL statement also ends the transaction, even if your code catches the error.',
+    { key, outcome: 'unknown' },
+  );
+}
+
+/** Asks one question at a time about a transaction, because `pg` deprecates overlapping statements. */
+function askSerially<T>(transaction: unknown, ask: () => Promise<T>): Promise<T> {
+  if (!isObject(transaction)) return ask();
+
+  const previous = questions.get(transaction) ?? Promise.resolve();
+  const answer = previous.then(ask, ask);
+  questions.set(transaction, answer);
+  return answer;
+}
+
+/** Checks whether the result or one of its properties is a stream or a cursor of pg. Runs no getter. */
+function containsStream(result: unknown): boolean {
+  const isRecord = isObject(result) && !Array.isArray(result) && !ArrayBuffer.isView(result);
+  if (!isRecord) return false;
+
+  const properties = Object.values(Object.getOwnPropertyDescriptors(result));
+  return isStream(result) || properties.some(({ value }) => isStream(value));
+}
+
+function isStream(value: unknown): boolean {
+  return isObject(value) && (Symbol.asyncIterator in value || ('submit' in value && 'read' in value));
 }

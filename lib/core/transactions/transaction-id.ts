@@ -18,7 +18,7 @@ interface OrmTransaction {
   readonly sequelize?: unknown;
   readonly parent?: OrmTransaction | null;
   readonly finished?: string;
-  /** TypeORM: the connection of the transaction. */
+  /** TypeORM: the connection of the transaction. A released connection means that the transaction has ended. */
   readonly queryRunner?: { readonly isReleased?: boolean; readonly isTransactionActive?: boolean };
   /** Exists on the pooled clients of `pg` and `mysql2`, and on the entity manager of TypeORM. */
   release?(): unknown;
@@ -64,7 +64,12 @@ export function hasEnded(transaction: unknown): boolean {
   if (isCommitted === true || isRolledBack === true) return true;
 
   const isFinished = sequelize !== undefined && finished !== undefined;
-  return isFinished || queryRunner?.isReleased === true || queryRunner?.isTransactionActive === false;
+  return isFinished || queryRunner?.isReleased === true;
+}
+
+/** Checks whether TypeORM has begun the transaction, and has not ended it. It releases the connection only later. */
+export function isActiveInTypeOrm(transaction: unknown): boolean {
+  return rootOf(transaction)?.queryRunner?.isTransactionActive === true;
 }
 
 /**

@@ -5,24 +5,39 @@ import { literal } from '../database/names';
 import { sql } from '../database/sql-template';
 import type { DoneRecord, DoneStatements } from '../done-work';
 
+/** A transaction-local setting. `find` sets it, so that `setWithin` can tell that the transaction is still open. */
+const WAS_READ = 'nestlock.record_read';
+
 export class PostgresDone implements DoneStatements {
   constructor(private readonly names: { readonly table: string }) {}
 
   find(row: string): string {
     return sql`
-      SELECT (${NOW})::text AS now, version::text AS began, expires_at::text AS ends
+      SELECT (${NOW})::text AS now, version::text AS began, expires_at::text AS ends,
+        set_config('${WAS_READ}', 'true', true)
       FROM (VALUES (1)) AS one
       LEFT JOIN ${this.names.table} ON key = ${inHex(row)}
     `;
   }
 
   set(row: string, began: string, ms: number, lease?: RowClaim): string {
+    if (!lease) return this.#upsert(row, began, ms, '');
+
+    // Writes nothing if the lease is lost.
+    return `WITH held AS (${this.#lock(lease)}) ${this.#upsert(row, began, ms, 'FROM held')}`;
+  }
+
+  setWithin(row: string, began: string, ms: number): string {
+    const isInTransaction = `current_setting('${WAS_READ}', true) = 'true'`;
+    return `${this.#upsert(row, began, ms, `WHERE ${isInTransaction}`)} RETURNING key`;
+  }
+
+  /** @param condition - the clauses after the select list, which may prevent the write */
+  #upsert(row: string, began: string, ms: number, condition: string): string {
     const until = `${NOW} + ${ms * 1_000}`;
-    const withHeld = lease ? `WITH held AS (${this.#lock(lease)}) ` : '';
-    const fromHeld = lease ? ' FROM held' : '';
     return sql`
-      ${withHeld}INSERT INTO ${this.names.table} AS done (key, version, expires_at, used_at)
-      SELECT ${inHex(row)}, ${began}, ${until}, ${until}${fromHeld} -- writes nothing if a given lease is lost
+      INSERT INTO ${this.names.table} AS done (key, version, expires_at, used_at)
+      SELECT ${inHex(row)}, ${began}, ${until}, ${until} ${condition}
       ON CONFLICT (key) DO UPDATE SET
         version = greatest(done.version, ${began}),
         expires_at = ${until},

@@ -13,7 +13,7 @@ export function unknownOutcome(cause: unknown): LockTransactionError {
 export function stillRunning(ms: number): LockTransactionError {
   return new LockTransactionError(
     `The critical section's writes were rolled back, because its statements were still running ${ms} ms after ` +
-      'it had returned. Await all statements, and close all cursors and streams.',
+      'it had returned. Await all statements, end all nested transactions, and close all cursors and streams.',
     { outcome: 'rolledBack' },
   );
 }

@@ -13,6 +13,7 @@ type Callback = (this: unknown, ...results: unknown[]) => unknown;
  */
 export class RunningStatements {
   readonly #tasks = new PendingTasks();
+  readonly #transactions = new PendingTasks();
   #hasStreams = false;
 
   constructor(
@@ -20,9 +21,10 @@ export class RunningStatements {
     private readonly clock: Clock,
   ) {}
 
+  /** Whether no statement is running, and no nested transaction is open. */
   get isEmpty(): boolean {
     const mayBeStreaming = this.#hasStreams && this.#isConnectionBusy;
-    return this.#tasks.isEmpty && !mayBeStreaming;
+    return this.#tasks.isEmpty && this.#transactions.isEmpty && !mayBeStreaming;
   }
 
   /** Calls `send` with the arguments of a driver method, and returns its result. */
@@ -44,6 +46,19 @@ export class RunningStatements {
 
     this.#hasStreams = true;
     return result;
+  }
+
+  /** Counts a nested transaction, which a commit must not cut in two. Returns the function that ends it. */
+  beginNested(): () => void {
+    const { promise: ended, resolve: onEnd } = Promise.withResolvers<void>();
+    void this.#transactions.add(ended);
+    return onEnd;
+  }
+
+  /** Works like `untilIdle`, but first waits for the nested transactions. */
+  async untilEmpty(): Promise<void> {
+    await this.#transactions.done();
+    await this.untilIdle();
   }
 
   /** Resolves when the statements have ended, and the driver is ready for the next one. */

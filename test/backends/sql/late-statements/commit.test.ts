@@ -1,4 +1,5 @@
 import { once } from 'node:events';
+import { setTimeout as sleep } from 'node:timers/promises';
 import type { Connection } from 'mysql2';
 import type { PoolConnection } from 'mysql2/promise';
 import { type PoolClient, Query } from 'pg';
@@ -141,6 +142,45 @@ describe.each(DATABASES)('when a critical section returns in $name', (database) 
       await send(insert('first'));
       await send(insert('second'));
     }
+  });
+
+  it('an operation that a reentrant call has started can call current() again', async () => {
+    const locks = await service();
+    const sendTwice = async (): Promise<void> => {
+      await on().write(locks.current()!, 'first');
+      await on().write(locks.current()!, 'second');
+    };
+    const start = (): void => {
+      late = outcomeOf(sendTwice());
+    };
+
+    await locks.run('k', () => locks.run('k', start, { reentrant: true }));
+    expect(await on().written()).toEqual(['first', 'second']);
+  });
+
+  it.each(['BEGIN', 'TypeORM'])('the commit waits for a nested transaction of %s that pauses', async (kind) => {
+    const source = await openDataSource(on());
+    const locks = await service();
+    const transferSlowly = async (send: Send): Promise<void> => {
+      await send(insert('debit'));
+      await sleep(50);
+      await send(insert('credit'));
+    };
+    const nested = async (lock: Lock): Promise<void> => {
+      if (kind === 'TypeORM')
+        return managerOf(lock, source).transaction((tx) => transferSlowly((sql) => tx.query(sql)));
+
+      const send = senders['promises']!(lock);
+      await send('BEGIN');
+      await transferSlowly(send);
+      await send('COMMIT');
+    };
+
+    await locks.run('k', (lock) => {
+      late = outcomeOf(nested(lock));
+    });
+    expect(await on().written()).toEqual(['credit', 'debit']);
+    expect(await late).toBe('ok');
   });
 
   it('current() finds no lock without an unawaited statement, and after the commit', async () => {

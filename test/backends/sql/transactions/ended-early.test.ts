@@ -1,17 +1,24 @@
 // With the option `transactions`, a call reports no success if its transaction has ended before its critical section.
 import { AsyncLocalStorage } from 'node:async_hooks';
+import { Readable } from 'node:stream';
+import type { PoolClient } from 'pg';
 import type { EntityManager } from 'typeorm';
 import { statementsIn } from '../../../../lib/backends/sql/within/application-transaction';
+import type { LockService } from '../../../../lib/core/lock-service';
 import type { Transactions } from '../../../../lib/core/options';
 import { installOrms } from '../../../support/orms/install';
 import { ORMS } from '../../../support/orms/orms';
 import { until } from '../../../support/servers/until';
 import { DATABASES } from '../databases';
 import { prepareDeadlock, VICTIM } from '../deadlock';
-import { closeLater, gate, insert, useDatabase } from '../support';
+import { openDataSource } from '../late-statements/support';
+import { closeLater, gate, insert, transactionOn, useDatabase } from '../support';
 import { LIBRARIES } from './libraries';
 
 const ENDED = { code: 'LOCK_TRANSACTION', outcome: 'unknown', key: 'k' };
+/** The clients that reject all statements after the end of their transaction, and so also nestlock's check. */
+const REJECT_STATEMENTS = /Prisma|Kysely|postgres\.js/;
+const CLIENT_ERROR = { message: expect.stringMatching(/transaction|Failed query/i) };
 const REMEMBER = { remember: '1h' } as const;
 const nothing = (): void => undefined;
 
@@ -43,28 +50,49 @@ describe.each(DATABASES)('$name', (database) => {
 
     it.each(['commit', 'rollback'])('a call that outlives the %s rejects, and once is not recorded', async (end) => {
       const { locks, begin } = await start(name);
-      const calls = [
-        (work: () => Promise<void>) => locks.run('k', work),
-        (work: () => Promise<void>) => locks.once('k', work, REMEMBER),
-      ];
-
-      for (const call of calls) {
+      for (const method of ['run', 'once']) {
         const [started, ended] = [gate(), gate()];
+        const work = (): Promise<void> => {
+          started.open();
+          return ended.opened;
+        };
+
         let listening!: Promise<unknown>;
         const request = begin(async () => {
-          listening = call(() => {
-            started.open();
-            return ended.opened;
-          });
+          listening = method === 'run' ? locks.run('k', work) : locks.once('k', work, REMEMBER);
           await Promise.race([started.opened, listening]);
           if (end === 'rollback') throw new RangeError('invalid');
         });
         await Promise.allSettled([request]);
         ended.open();
 
-        await expect(listening).rejects.toMatchObject(ENDED);
+        await expect(listening).rejects.toMatchObject(REJECT_STATEMENTS.test(name) ? CLIENT_ERROR : ENDED);
       }
       expect(await locks.once('k', nothing, REMEMBER)).toMatchObject({ ran: true });
+    });
+
+    it('once records nothing if the ROLLBACK waits behind its last statement', async () => {
+      const { locks, begin, query } = await start(name);
+      const sent = gate();
+      const work = async (): Promise<void> => {
+        await query(insert('undone'));
+        const sleeping = query(`SELECT 1 AS one FROM (${database.sleep(0.2)}) slept`);
+        sent.open();
+        await sleeping;
+      };
+
+      let listening!: Promise<unknown>;
+      const request = begin(async () => {
+        listening = locks.once('k', work, REMEMBER).catch((error: unknown) => error);
+        await sent.opened;
+        throw new RangeError('invalid');
+      });
+      await expect(request).rejects.toThrow('invalid');
+      const error = await listening;
+      if (name === 'TypeORM') expect(error).toMatchObject(ENDED);
+
+      expect(await locks.once('k', nothing, REMEMBER)).toMatchObject({ ran: true });
+      expect(await on().written()).toEqual([]);
     });
 
     it('calls that end before their transaction succeed', async () => {
@@ -145,6 +173,76 @@ describe.each(DATABASES)('$name', (database) => {
 
     const inner = () => locks.once('joined', nothing, { ...REMEMBER, reentrant: true });
     expect(await locks.run('joined', () => library.requiresNew(inner))).toMatchObject({ ran: true });
+  });
+
+  it('a call succeeds in a transaction that was begun with SQL on a query runner of TypeORM', async () => {
+    const runner = (await openDataSource(on())).createQueryRunner();
+    const current = new AsyncLocalStorage<unknown>();
+    const transactions: Transactions = {
+      get tx() {
+        return current.getStore();
+      },
+      withTransaction: (work) =>
+        transactionOn(runner as never, 'START TRANSACTION', () => current.run(runner.manager, work)),
+    };
+    const locks = await on().service({ strategy: 'transaction' }, { transactions });
+
+    await locks.run('k', () => runner.query(insert('raw')));
+    expect(await on().written()).toEqual(['raw']);
+  });
+
+  it('calls with two lock tables succeed in one transaction, in either order', async () => {
+    const { locks, begin, transactions } = await start(driver);
+    const second = await on().service({ strategy: 'transaction', table: 'second' }, { transactions });
+    const both = async (services: LockService[]): Promise<void> => {
+      for (const service of services) await service.run('k', nothing);
+    };
+
+    await expect(begin(() => both([locks, second]))).resolves.toBeUndefined();
+    await expect(begin(() => both([second, locks]))).resolves.toBeUndefined();
+  });
+
+  it.each(['stream', '{ stream }'])('a joined call that returns %s sends no statement behind it', async (shape) => {
+    const { locks, begin, transactions } = await start(driver);
+    const stream = Readable.from([]);
+    await begin(async () => {
+      let query!: jest.SpyInstance;
+      await locks.run('k', () => {
+        query = jest.spyOn(transactions.tx as PoolClient, 'query');
+        return shape === 'stream' ? stream : { stream };
+      });
+      expect(query).not.toHaveBeenCalled();
+    });
+  });
+
+  it('the checks of parallel calls do not overlap', async () => {
+    const { locks, begin, transactions } = await start(driver);
+    const keys = ['a', 'b', 'c'];
+    const allInside = gate();
+    let inside = 0;
+    let running = 0;
+    let maxRunning = 0;
+
+    const countStatements = (): void => {
+      const client = transactions.tx as { query(...args: unknown[]): Promise<unknown> };
+      const send = client.query.bind(client);
+      client.query = (...args) => {
+        running++;
+        maxRunning = Math.max(maxRunning, running);
+        return send(...args).finally(() => running--);
+      };
+    };
+    const work = (): Promise<void> => {
+      inside++;
+      if (inside === keys.length) {
+        countStatements();
+        allInside.open();
+      }
+      return allInside.opened;
+    };
+
+    await begin(() => Promise.all(keys.map((key) => locks.run(key, work))));
+    expect(maxRunning).toBe(1);
   });
 
   it('a call that catches a failed statement succeeds', async () => {
