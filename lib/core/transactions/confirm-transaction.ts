@@ -1,7 +1,9 @@
 // With the option `transactions`, nestlock sees neither the statements nor the commit. So after a critical section, it
 // asks the ORM whether the transaction has ended, and then the backend, which may have to ask the database.
+import { types } from 'node:util';
 import { LockTransactionError } from '../errors';
 import type { LockEngine } from '../lock-engine';
+import { manualPage } from '../runtime/manual';
 import { bindContext } from '../runtime/saved-context';
 import { isObject } from './clients';
 import { hasEnded, isActiveInTypeOrm, reportsItsEnd, rootOf } from './transaction-id';
@@ -12,6 +14,9 @@ export interface SectionTransaction {
   /** Whether the application has begun the transaction, and so can end it without waiting for the critical section. */
   readonly isForeign: boolean;
 }
+
+/** How many properties of a result are searched for a stream. A larger result is a collection of data. */
+const MAX_PROPERTIES = 100;
 
 /** The latest question to the backend about each transaction. */
 const questions = new WeakMap<object, Promise<unknown>>();
@@ -49,8 +54,9 @@ export function confirmerOf(
 export function endedEarly(key: string): LockTransactionError {
   return new LockTransactionError(
     'The transaction ended while the critical section was still running in it, which released the lock. ' +
-      'Later writes may have been committed without the lock. Await all locked calls before the transaction ends. ' +
-      'In MySQL, a deadlock or a DDL statement also ends the transaction, even if your code catches the error.',
+      'Some or all of its writes may have been committed, so check them before you retry. Await all locked calls ' +
+      'before the transaction ends. For other causes, such as a deadlock in MySQL, ' +
+      `see ${manualPage('guide/transactions.md#when-a-transaction-ends-too-early')}.`,
     { key, outcome: 'unknown' },
   );
 }
@@ -65,15 +71,25 @@ function askSerially<T>(transaction: unknown, ask: () => Promise<T>): Promise<T>
   return answer;
 }
 
-/** Checks whether the result or one of its properties is a stream or a cursor of pg. Runs no getter. */
+/** Checks whether the result or one of its first properties is a stream or a cursor of pg. Runs no getter. */
 function containsStream(result: unknown): boolean {
-  const isRecord = isObject(result) && !Array.isArray(result) && !ArrayBuffer.isView(result);
+  if (isStream(result)) return true;
+
+  const isRecord = isInspectable(result) && !Array.isArray(result) && !ArrayBuffer.isView(result);
   if (!isRecord) return false;
 
-  const properties = Object.values(Object.getOwnPropertyDescriptors(result));
-  return isStream(result) || properties.some(({ value }) => isStream(value));
+  const names = Object.keys(result).slice(0, MAX_PROPERTIES);
+  return names.some((name) => isStream(Object.getOwnPropertyDescriptor(result, name)?.value));
 }
 
 function isStream(value: unknown): boolean {
-  return isObject(value) && (Symbol.asyncIterator in value || ('submit' in value && 'read' in value));
+  if (!isInspectable(value)) return false;
+
+  const isCursor = 'submit' in value && 'read' in value;
+  return isCursor || Symbol.asyncIterator in value;
+}
+
+/** Checks for an object that can be inspected without running the traps of a proxy. */
+function isInspectable(value: unknown): value is object {
+  return isObject(value) && !types.isProxy(value);
 }

@@ -27,13 +27,23 @@ export class RunningStatements {
     return this.#tasks.isEmpty && this.#transactions.isEmpty && !mayBeStreaming;
   }
 
-  /** Calls `send` with the arguments of a driver method, and returns its result. */
-  track(args: readonly unknown[], send: (args: readonly unknown[]) => unknown): unknown {
+  /**
+   * Calls `send` with the arguments of a driver method, and returns its result.
+   *
+   * @param onError - called if the promise or the callback reports an error
+   */
+  track(args: readonly unknown[], send: (args: readonly unknown[]) => unknown, onError?: () => void): unknown {
     const { promise: ended, resolve: onEnd } = Promise.withResolvers<void>();
 
     const callback = args.at(-1);
     if (typeof callback === 'function' && !isSubmittable(args[0])) {
-      const command = send(args.with(-1, precede(callback as Callback, onEnd)));
+      const onResult: Callback = function (...results) {
+        const [error] = results;
+        if (error) onError?.();
+        onEnd();
+        return (callback as Callback).apply(this, results);
+      };
+      const command = send(args.with(-1, onResult));
       void this.#tasks.add(ended);
       return command;
     }
@@ -41,6 +51,7 @@ export class RunningStatements {
     const result = send(args);
     if (isPromise(result)) {
       void this.#tasks.add(ended);
+      if (onError) result.catch(onError);
       return result.finally(onEnd); // a new promise, so that Node.js still reports an unhandled rejection
     }
 
@@ -70,14 +81,6 @@ export class RunningStatements {
   get #isConnectionBusy(): boolean {
     return !this.connection.hasEnded && this.connection.isBusy === true;
   }
-}
-
-/** Returns a callback that calls `first`, and then the given callback. */
-function precede(callback: Callback, first: () => void): Callback {
-  return function (...results) {
-    first();
-    return callback.apply(this, results);
-  };
 }
 
 /** Checks for a cursor, a stream or a `Query` of pg, which may ignore a callback. */

@@ -360,6 +360,18 @@ describe.each(DATABASES)('when a critical section returns in $name', (database) 
       expect(await on().written()).toEqual([]);
     });
 
+    it.each(['promises', 'callbacks'])('the commit does not wait for a failed BEGIN that uses %s', async (name) => {
+      const locks = await service();
+      const running = locks.run('k', async (lock) => {
+        const send = senders[name]!(lock);
+        await outcomeOf(send('SELECT * FROM missing'));
+        await outcomeOf(send('BEGIN'));
+      });
+
+      const message = expect.stringContaining('a statement failed and its error was caught');
+      expect(await settled(outcomeOf(running))).toMatchObject({ outcome: 'rolledBack', message });
+    });
+
     it("a stream that hides its SQL cannot run in the next lock's transaction", async () => {
       const locks = await service();
       const client = await locks.run('k', (lock) => database.clientOf(lock) as PoolClient);

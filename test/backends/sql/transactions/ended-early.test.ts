@@ -28,6 +28,8 @@ describe.each(DATABASES)('$name', (database) => {
   const on = useDatabase(database);
   const isPostgres = database.name === 'PostgreSQL';
 
+  beforeEach(() => on().query('DROP TABLE IF EXISTS nestlock'));
+
   async function start(name: string, url = on().server.url) {
     const orm = await ORMS[database.name]![name]!(url);
     closeLater(() => orm.close());
@@ -46,8 +48,6 @@ describe.each(DATABASES)('$name', (database) => {
   }
 
   describe.each(Object.keys(ORMS[database.name]!))('with %s', (name) => {
-    beforeEach(() => on().query('DROP TABLE IF EXISTS nestlock'));
-
     it.each(['commit', 'rollback'])('a call that outlives the %s rejects, and once is not recorded', async (end) => {
       const { locks, begin } = await start(name);
       for (const method of ['run', 'once']) {
@@ -213,6 +213,26 @@ describe.each(DATABASES)('$name', (database) => {
       });
       expect(query).not.toHaveBeenCalled();
     });
+  });
+
+  it('a joined call can return an object with a getter and a revoked proxy', async () => {
+    const { locks, begin } = await start(driver);
+    const { proxy, revoke } = Proxy.revocable({}, {});
+    revoke();
+    const getter = jest.fn();
+    const result = Object.defineProperty({ proxy }, 'lazy', { get: getter, enumerable: true });
+
+    expect((await begin(() => locks.run('k', () => result))) === result).toBe(true);
+    expect(getter).not.toHaveBeenCalled();
+  });
+
+  it('a statement that clears the evidence rejects the call, and its remedy does not', async () => {
+    const { locks, begin, query } = await start(driver);
+    const [harmful, remedy] = isPostgres ? ['RESET ALL', 'RESET work_mem'] : ['TRUNCATE writes', 'DELETE FROM writes'];
+    const send = (sql: string) => begin(() => locks.once('k', () => query(sql), REMEMBER));
+
+    await expect(send(harmful)).rejects.toMatchObject(ENDED);
+    expect(await send(remedy)).toMatchObject({ ran: true });
   });
 
   it('the checks of parallel calls do not overlap', async () => {

@@ -266,6 +266,14 @@ export const transactions: readonly Mutant[] = [
     suspects: ['backends/sql/transactions/ended-early.test.ts'],
   },
   {
+    name: 'commit-waits-for-failed-begin',
+    breaks: 'A nested transaction that has failed to begin does not delay the commit.',
+    file: 'backends/sql/transaction/section-client.ts',
+    from: '? leaveNested : undefined',
+    to: '? undefined : undefined',
+    suspects: ['backends/sql/late-statements/commit.test.ts'],
+  },
+  {
     name: 'caught-error-fails-confirmation',
     breaks: 'In PostgreSQL, a call may catch a failed statement.',
     file: 'backends/sql/postgres/within.ts',
@@ -317,8 +325,8 @@ export const transactions: readonly Mutant[] = [
     name: 'optimistic-repeats-other-writes',
     breaks: 'A critical section that has not used its transaction is not repeated.',
     file: 'core/lease-sections.ts',
-    from: 'if (wouldRepeatWrites)',
-    to: 'if (false)',
+    from: 'if (!wouldRepeatWrites)',
+    to: 'if (true)',
     suspects: ['backends/sql/optimistic.test.ts'],
   },
   {
