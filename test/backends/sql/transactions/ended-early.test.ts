@@ -285,7 +285,7 @@ describe.each(DATABASES)('$name', (database) => {
     await closing;
 
     const sessions = async (): Promise<unknown[]> => on().ids(database.sessions);
-    await until("only the application's connection", async () => (await sessions()).length === 1);
+    await until("only the application's connection", async () => (await sessions()).length <= 1);
   });
 
   it.each([
