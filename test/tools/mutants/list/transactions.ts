@@ -101,8 +101,8 @@ export const transactions: readonly Mutant[] = [
     name: 'stream-bypasses-lock',
     breaks: "A stream of pg cannot join another lock's transaction.",
     file: 'backends/sql/transaction/section-client.ts',
-    from: 'admit(sqlOf(given));',
-    to: 'if (sqlOf(given)) admit(sqlOf(given));',
+    from: 'admit(sql);',
+    to: 'if (sql) admit(sql);',
     suspects: ['backends/sql/late-statements/commit.test.ts'],
   },
   {
