@@ -1,4 +1,4 @@
-import { setImmediate } from '../../core/runtime/clock';
+import { nextTurn } from '../../core/runtime/next-turn';
 
 /** Counts the background tasks of a connection, which must end before the connection is closed. */
 export class PendingTasks {
@@ -20,7 +20,7 @@ export class PendingTasks {
   async done(): Promise<void> {
     while (!this.isEmpty) {
       await new Promise<void>((resolve) => (this.#onIdle = resolve));
-      await new Promise(setImmediate);
+      await nextTurn();
     }
   }
 

@@ -2,7 +2,7 @@
 import { errorMonitor } from 'node:events';
 import { Readable } from 'node:stream';
 import type { StreamableFile } from '@nestjs/common';
-import { setImmediate } from '../../core/runtime/clock';
+import { nextTurn } from '../../core/runtime/next-turn';
 import { isStored, isWebResponse, type OpenBody } from './open-body';
 
 /** Returns `undefined` unless the value is a stream of unknown length. */
@@ -68,7 +68,7 @@ function relay(source: ReadableStream, toResult: (copy: ReadableStream) => unkno
     // A web stream around a file closes that file only if it has begun to read.
     if (!isRead) {
       reader.read().catch(() => undefined);
-      await new Promise((resolve) => setImmediate(resolve));
+      await nextTurn();
     }
     await reader.cancel(reason);
   };

@@ -5,12 +5,12 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { DataSource } from 'typeorm';
 import type { LockService } from '../../../../lib/core/lock-service';
 import { IS_MYSQL } from '../../../support/servers/mariadb';
 import { DATABASES } from '../databases';
 import { prepareDeadlock, VICTIM } from '../deadlock';
-import { closeLater, gate, insert, useDatabase } from '../support';
+import { openDataSource } from '../late-statements/support';
+import { gate, insert, useDatabase } from '../support';
 import { startApplication } from './application';
 
 type Send = (sql: string) => Promise<unknown>;
@@ -26,12 +26,6 @@ describe.each(DATABASES)("the application's transaction in $name", (database) =>
   beforeEach(async () => {
     other = await on().service({ strategy: 'transaction' });
   });
-
-  async function typeOrm(): Promise<DataSource> {
-    const source = await new DataSource({ type: isPostgres ? 'postgres' : 'mysql', url: on().server.url }).initialize();
-    closeLater(() => source.destroy());
-    return source;
-  }
 
   async function expectFree(key: string): Promise<void> {
     await expect(other.run(key, () => 'acquired')).resolves.toBe('acquired');
@@ -76,7 +70,7 @@ describe.each(DATABASES)("the application's transaction in $name", (database) =>
     });
 
     it('after a caught error, the commit rolls back, and TypeORM reports a success', async () => {
-      const source = await typeOrm();
+      const source = await openDataSource(on());
       await source.transaction(async (tx) => {
         await other.acquireWithin(tx, 'k');
         await tx.query(insert('before'));
