@@ -1,6 +1,6 @@
 import { Client } from 'pg';
 import { LockService } from '../../../../lib/core/lock-service';
-import { postgresBackend, postgresTable } from '../../../../lib/backends/sql/postgres';
+import { postgresBackend, postgresTable, transactionOf } from '../../../../lib/backends/sql/postgres';
 import { type PgBouncerServer, startPgBouncer } from '../../../support/servers/pgbouncer';
 import { type PostgresServer, startPostgres } from '../../../support/servers/postgres';
 import { until } from '../../../support/servers/until';
@@ -93,7 +93,7 @@ describe('PgBouncer in transaction mode', () => {
 
   it.each(['transaction', 'optimistic'] as const)('%s works as well', async (strategy) => {
     const [a, b] = [serviceOn({ strategy }), serviceOn({ strategy })];
-    await Promise.all([a, b, a, b].map((locks) => locks.run('k', () => undefined)));
+    await Promise.all([a, b, a, b].map((locks) => locks.run('k', (lock) => transactionOf(lock).query('SELECT 1'))));
   });
 });
 
