@@ -48,9 +48,9 @@ function countFromFirstAttempt(backend: LockBackend): void {
 
   let first: number | undefined;
   backend.recall = async (...call) => {
-    const { now, began } = await recall(...call);
-    first ??= now;
-    return { now: first, began };
+    const record = await recall(...call);
+    first ??= record.now;
+    return { ...record, now: first };
   };
 }
 

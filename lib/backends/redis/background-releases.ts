@@ -9,8 +9,8 @@ const MAX_DELAY = 2_000;
 
 /**
  * After a failover, up to `MAX_REPEATED` recent releases are repeated, if they were within `MAX_AGE` ms of the latest
- * release. For a lock taken over with `resume`, the release is repeated until the lock's TTL has elapsed. Otherwise,
- * with the `grace` option, the process that detached the lock would restore it.
+ * release, or if the lock's TTL has not elapsed since. A server that starts from a snapshot may still have such a lock.
+ * With the `grace` option, the process that detached a lock would also restore it.
  */
 const MAX_REPEATED = 1_024;
 const MAX_AGE = 5_000;
@@ -76,10 +76,10 @@ export class BackgroundReleases {
   repeat(): void {
     const newest = this.#latest[(this.#count - 1) % MAX_REPEATED]?.at ?? 0;
     const now = this.clock.now();
-    const due = this.#latest.filter(({ at, ttl, last }) => {
+    const due = this.#latest.filter(({ at, ttl }) => {
       const isRecent = newest - at <= MAX_AGE;
-      const mayBeRestored = last !== undefined && now < at + ttl;
-      return isRecent || mayBeRestored;
+      const mayStillExist = now < at + ttl;
+      return isRecent || mayStillExist;
     });
 
     for (const released of due) void this.#tasks.add(this.#release(released));
@@ -104,7 +104,10 @@ export class BackgroundReleases {
     let delay = FIRST_DELAY;
     while (!this.#isClosed && this.clock.now() < until) {
       try {
-        if (last !== undefined) await this.batcher.request(keysOf(key), ['outdate', id, String(last)]);
+        if (last !== undefined) {
+          const { value } = await this.batcher.request(keysOf(key), ['outdate', id, String(last)]);
+          if (Number(value) < 0) return; // a newer holder, which has the same id if it is an owner of `lockStore()`
+        }
         await this.batcher.request(keysOf(key), [isForced ? 'free' : 'release', id]);
         return;
       } catch {

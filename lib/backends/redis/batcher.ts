@@ -3,10 +3,18 @@ import { nextTick, setImmediate, systemClock } from '../../core/runtime/clock';
 import { Timeouts } from '../kit/timeouts';
 import { explainHost, withAddress, messageOf } from '../kit/unavailable';
 import { isCluster, type OwnRedisClient, statusOf } from './connection/client';
-import { backendClosed, describeTimeout, isCrossSlot, isPermanent, unavailable } from './connection/failures';
+import {
+  backendClosed,
+  describeTimeout,
+  isCrossSlot,
+  isFailedSelect,
+  isPermanent,
+  unavailable,
+} from './connection/failures';
 import type { RedisSettings } from './connection/options';
 import { addressOf } from './connection/location';
 import { ConnectionProbe } from './connection/probe';
+import type { EvictionCheck } from './eviction';
 import type { FailoverGate } from './failover-gate';
 import { Operation, type OperationCallbacks, type OperationOwner, PARTS } from './operation';
 import { ReplicaWaits } from './replica-waits';
@@ -58,7 +66,7 @@ export class Batcher implements OperationOwner {
   #isClosed = false;
   /** Checked before the first batch of a connection. All operations wait for that check. */
   #topology: Topology | 'checking' | undefined;
-  /** The last connection error. Cleared when the client connects. */
+  /** The last connection error. Cleared when the connection works again. */
   connectionError: unknown;
   /** Whether locks may be on different shards: on a Cluster, or behind one address (see `#split`). */
   hasSeveralSlots: boolean;
@@ -66,8 +74,9 @@ export class Batcher implements OperationOwner {
   constructor(
     private readonly client: OwnRedisClient,
     readonly settings: Pick<RedisSettings, 'commandTimeout' | 'notifications' | 'replicas' | 'options'>,
+    private readonly eviction: EvictionCheck,
     /** Decides which operations may be sent after a failover. If undefined, no operation is blocked. */
-    readonly membership?: FailoverGate,
+    readonly gate?: FailoverGate,
   ) {
     this.#isCluster = isCluster(client);
     this.hasSeveralSlots = this.#isCluster;
@@ -90,7 +99,8 @@ export class Batcher implements OperationOwner {
       else if (this.#topology) this.#topology = 'unknown';
     });
     client.on('ready', () => {
-      this.connectionError = undefined;
+      // ioredis also calls a connection ready if its database was refused.
+      if (!isFailedSelect(this.connectionError)) this.connectionError = undefined;
       this.resume();
     });
   }
@@ -113,15 +123,19 @@ export class Batcher implements OperationOwner {
 
   /** Describes, for an error message, why an operation got neither a reply nor an error. */
   get timeoutReason(): string {
-    return this.membership?.blockReason ?? describeTimeout(this.client, this.settings.commandTimeout);
+    return this.gate?.blockReason ?? describeTimeout(this.client, this.settings.commandTimeout);
   }
 
   /**
    * If the server is reachable but `Membership` blocks new locks, an error that explains why. Otherwise `undefined`.
    */
   get refusal(): Error | undefined {
-    const blockReason = this.membership?.blockReason;
+    const blockReason = this.gate?.blockReason;
     return blockReason === undefined ? undefined : unavailable(`Redis ${blockReason}`);
+  }
+
+  get #blocksNewLocks(): boolean {
+    return this.gate !== undefined && (this.gate.isDelaying || this.gate.blockReason !== undefined);
   }
 
   send(keys: readonly string[], args: readonly string[], callbacks: OperationCallbacks): Operation {
@@ -184,7 +198,7 @@ export class Batcher implements OperationOwner {
   /** Probes the connection, and restarts the operation's timer. Called repeatedly while the operation has no reply. */
   onDelay(operation: Operation): void {
     this.#timeouts.start(operation, this.settings.commandTimeout / PARTS);
-    this.#probe.check();
+    if (!operation.isDelayed) this.#probe.check();
   }
 
   readonly #flush = (): void => {
@@ -195,6 +209,8 @@ export class Batcher implements OperationOwner {
     if (mustCheckTopology) void this.#checkTopology();
 
     const operations = this.#drainQueue(now);
+    this.eviction.beforeSending(operations, now);
+
     const size = this.#batchSize(operations.length);
     for (let i = 0; i < operations.length; i += size) this.#send(operations.slice(i, i + size), 'evalsha', now);
   };
@@ -205,7 +221,8 @@ export class Batcher implements OperationOwner {
     const others: Operation[] = [];
     for (const operation of this.#queue) {
       if (operation.isDone) continue;
-      operation.isWaiting = this.#topology === 'checking' || this.membership?.admits(operation.args[0]!, now) === false;
+      const isBlocked = this.gate?.admits(operation.args[0]!, now, operation.continuesLock) === false;
+      operation.isWaiting = isBlocked || this.#topology === 'checking';
       if (operation.isWaiting) continue;
 
       if (operation.isRelease) operations.push(operation);
@@ -247,7 +264,7 @@ export class Batcher implements OperationOwner {
       keys.push(...operation.keys);
       // After a failover, a release must not grant the lock to a waiter until all locks are restored: another process
       // may hold the lock.
-      const isDropped = operation.isRelease && this.membership?.blockReason !== undefined;
+      const isDropped = operation.isRelease && this.#blocksNewLocks;
       if (isDropped) {
         args.push('drop', operation.args[1]!);
         dropped.push(operation);
@@ -270,6 +287,7 @@ export class Batcher implements OperationOwner {
 
     const onReply = (values: unknown): void => {
       this.#probe.onReply(sentAt);
+      if (isFailedSelect(this.connectionError)) this.connectionError = undefined;
       const hasDisconnected = disconnects !== this.#disconnects;
       const wasResent = hasDisconnected || (this.#isCluster && systemClock.now() - sentAt >= RESEND_DELAY);
       const replies = Array.isArray(values) ? values : [values]; // the reply to a single operation may not be in a list
@@ -295,7 +313,7 @@ export class Batcher implements OperationOwner {
    * Requeues the operations of a batch that CROSSSLOT has rejected before they ran.
    */
   #split(batch: readonly Operation[]): void {
-    if (!this.hasSeveralSlots) this.membership?.warnOfShards();
+    if (!this.hasSeveralSlots) this.gate?.warnOfShards?.();
     this.hasSeveralSlots = true;
     for (const operation of batch) this.enqueue(operation);
   }
@@ -305,7 +323,7 @@ export class Batcher implements OperationOwner {
    * their waiters.
    */
   #grantDropped(): void {
-    if (this.#dropped.length === 0 || this.membership?.blockReason) return;
+    if (this.#dropped.length === 0 || this.#blocksNewLocks) return;
     for (const { keys, args } of this.#dropped.splice(0)) this.request(keys, args).catch(() => undefined);
   }
 

@@ -7,13 +7,16 @@ import { messageOf, notAvailableYet } from '../kit/unavailable';
 import {
   adviceFor,
   isDriverTimeout,
+  isFailedSelect,
   isUnknownCommand,
   configAdviceFor,
   describeTimeout,
   withoutPassword,
 } from './connection/failures';
 import type { RedisSettings } from './connection/options';
+import { mayEvict } from './eviction';
 import { majorityOf } from './failover/replicas';
+import { fieldOf } from './server-info';
 
 /**
  * Checks the server at boot. Resolves with any warnings.
@@ -22,6 +25,14 @@ import { majorityOf } from './failover/replicas';
  */
 export async function checkServer(client: OwnRedisClient, settings: RedisSettings): Promise<string | undefined> {
   const timeouts = new Timeouts(systemClock); // these timeouts allow for a blocked event loop, which is common at boot
+
+  // ioredis 5 reports a refused database only after it has called the connection ready.
+  let failedSelect: unknown;
+  const onError = (error: unknown): void => {
+    if (isFailedSelect(error)) failedSelect ??= error;
+  };
+  client.on('error', onError);
+
   try {
     const { commandTimeout } = settings;
     await untilReady(client, commandTimeout, timeouts);
@@ -33,11 +44,9 @@ export async function checkServer(client: OwnRedisClient, settings: RedisSetting
       answers,
       () => new Error(describeTimeout(client, commandTimeout)),
     );
+    if (failedSelect) throw failedSelect as Error;
 
     const warnings = infos.flatMap((info) => [...warningsFor(info, client, settings)]);
-    if (settings.grace !== undefined && isCluster(client)) {
-      warnings.push('"grace" has no effect with a Cluster: a failover can give a held lock to another process.');
-    }
     return warnings.length > 0 ? [...new Set(warnings)].join(' ') : undefined;
   } catch (error) {
     if (error instanceof LockConfigError) throw error;
@@ -51,6 +60,8 @@ export async function checkServer(client: OwnRedisClient, settings: RedisSetting
 
     const advice = adviceFor(error);
     return notAvailableYet('Redis', message) + (advice ? ` ${advice}.` : '');
+  } finally {
+    client.removeListener('error', onError);
   }
 }
 
@@ -70,19 +81,12 @@ async function infoOf(node: RedisClient): Promise<string> {
 /** Yields warnings about one server, based on its INFO reply. @throws LockConfigError if the server cannot be used */
 function* warningsFor(info: string, client: RedisClient, { replicas, grace }: RedisSettings): Generator<string> {
   if (info === '') return;
-  const field = (name: string): string | undefined => new RegExp(`^${name}:(.*?)\\r?$`, 'm').exec(info)?.[1];
+  const field = (name: string): string | undefined => fieldOf(info, name);
   assertUsable(field, client);
 
   if (field('role') === 'slave') yield 'The sentinels named a replica as the primary. A failover may be in progress.';
 
-  const policy = field('maxmemory_policy');
-  if (policy !== undefined && policy !== 'noeviction') {
-    yield (
-      `Redis may evict locks when its memory is full: "maxmemory-policy" is ${policy}. If this server holds a cache, ` +
-      'first move the cache to another server, and delete only its keys: FLUSHDB would delete the locks too. ' +
-      'Then set the policy to noeviction. A full server then refuses all writes, including locks.'
-    );
-  }
+  if (mayEvict(info)) yield evictionWarning(field('maxmemory_policy')!);
 
   const connected = Number(field('connected_slaves') ?? 0);
   const warnFromReplicas = grace === undefined ? 2 : 1;
@@ -102,6 +106,18 @@ function* warningsFor(info: string, client: RedisClient, { replicas, grace }: Re
       'Restore or add replicas. With a lower "replicas.atLeast", a failover is more likely to lose a lock.'
     );
   }
+}
+
+function evictionWarning(policy: string): string {
+  const effect = policy.endsWith('-lru')
+    ? 'calls with "once" fail with LockUnavailableError. So do all new locks if it has few other keys to evict. ' +
+      'A cache that turns over within seconds can still give a lock a second holder.'
+    : 'all new locks fail with LockUnavailableError.';
+  return (
+    `Redis may evict locks when its memory is full: "maxmemory-policy" is ${policy}. While it evicts keys, ${effect} ` +
+    'If this server holds a cache, first move the cache to another server, and delete only its keys: FLUSHDB would ' +
+    'delete the locks too. Then set the policy to noeviction. A full server then refuses all writes, including locks.'
+  );
 }
 
 /** Checks the version and role of a server. `field` reads its INFO reply. @throws LockConfigError */

@@ -8,10 +8,13 @@ import type { FailoverGate } from './failover-gate';
 /** While an operation has no reply, the connection is probed every `commandTimeout / PARTS` ms. */
 export const PARTS = 4;
 
+/** How long one restart after another may delay an operation before its timeout applies, in ms. */
+const MAX_DELAY = 10_000;
+
 /** The part of the `Batcher` that an operation needs. */
 export interface OperationOwner {
   readonly settings: { readonly commandTimeout: number };
-  readonly membership?: FailoverGate | undefined;
+  readonly gate?: FailoverGate | undefined;
   readonly connectionError: unknown;
   readonly timeoutReason: string;
   enqueue(operation: Operation): void;
@@ -24,8 +27,10 @@ export interface OperationOwner {
  * Callbacks are measurably faster than promises.
  */
 export interface OperationCallbacks {
+  /** Whether the operation is a lock request for a lock that is already held. Default: `false`. */
+  readonly continuesLock?: boolean;
   onReply(operation: Operation): void;
-  /** Called with a LockUnavailableError, within `commandTimeout`. */
+  /** Called with a LockUnavailableError, within `commandTimeout` plus any delay after a restart. */
   onError(error: Error): void;
 }
 
@@ -52,7 +57,7 @@ export class Operation implements Timeout {
   isDone = false;
   /**
    * Whether the operation is held back because the client is disconnected, the server is being checked, or
-   * `Membership` blocks it.
+   * the `FailoverGate` blocks it.
    */
   isWaiting = false;
   // The fields that `Timeouts` manages: see the `Timeout` interface.
@@ -60,6 +65,7 @@ export class Operation implements Timeout {
   ms = 0;
   due = 0;
   #partsOver = 0;
+  #firstDelayedAt: number | undefined;
   #retries = 0;
   #lastError: unknown;
 
@@ -73,6 +79,15 @@ export class Operation implements Timeout {
     this.isRelease = args[0] === 'release';
   }
 
+  get continuesLock(): boolean {
+    return this.callbacks.continuesLock === true;
+  }
+
+  /** Whether the operation is held back on purpose, which says nothing about the connection. */
+  get isDelayed(): boolean {
+    return this.isWaiting && this.batcher.gate?.isDelaying === true;
+  }
+
   fail(error: Error): void {
     if (this.isDone) return;
     this.batcher.end(this);
@@ -80,18 +95,26 @@ export class Operation implements Timeout {
   }
 
   onTimeout(): void {
-    this.#partsOver++;
+    // The server has answered before a delay, so a later outage gets the full timeout again.
+    this.#partsOver = this.#isTimeoutSuspended() ? 0 : this.#partsOver + 1;
     if (this.#partsOver < PARTS) {
       this.batcher.onDelay(this);
       return;
     }
 
-    const { settings, connectionError, membership } = this.batcher;
-    const error = this.#lastError ?? connectionError ?? membership?.error;
+    const { settings, connectionError, gate } = this.batcher;
+    const error = this.#lastError ?? connectionError ?? gate?.error;
     const cause = isDriverTimeout(error) ? undefined : error;
     const failure = this.#lastError ? 'could not be used' : 'did not answer';
     const why = cause ? `${failure} within ${settings.commandTimeout} ms` : this.batcher.timeoutReason;
     this.fail(unavailable(`Redis ${why}`, cause));
+  }
+
+  #isTimeoutSuspended(): boolean {
+    if (!this.isDelayed) return false;
+    const now = systemClock.now();
+    this.#firstDelayedAt ??= now;
+    return now < this.#firstDelayedAt + MAX_DELAY;
   }
 
   onReply(value: unknown, wasResent: boolean): void {
@@ -118,7 +141,7 @@ export class Operation implements Timeout {
     }
     if (!isAbandoned(error)) {
       this.#lastError = error;
-      if (!isTemporary(error)) this.batcher.membership?.rejoin();
+      if (!isTemporary(error)) this.batcher.gate?.rejoin?.();
     }
 
     const retry = (): void => {

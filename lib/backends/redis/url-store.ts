@@ -6,8 +6,8 @@ import { Timeouts } from '../kit/timeouts';
 import type { OwnRedisClient } from './connection/client';
 import { createClient, createClusterClient } from './connection/connect';
 import { isCrossSlot, isMoved, isPermanent, describeTimeout, unavailable } from './connection/failures';
-import { type RedisSettings, resolveRedisOptions } from './connection/options';
-import { doneKeyOf } from './keys';
+import { graceOnCluster, type RedisSettings, resolveRedisOptions } from './connection/options';
+import { doneKeysOf } from './keys';
 import { RedisStore } from './store';
 
 /**
@@ -111,9 +111,10 @@ class UrlStore implements LockStore {
     const recall = ['recall', '-', '-'];
     let cause: unknown;
     try {
-      // Read two keys in one command, which a Cluster rejects with CROSSSLOT. With a hash tag in `key` or `keyPrefix`,
-      // the keys share a slot: the node then replies MOVED, or owns the slot and can be used like a single server.
-      await single.batcher.request([doneKeyOf(`${key}1`), doneKeyOf(`${key}2`)], [...recall, ...recall]);
+      // Read two records in one command, which a Cluster rejects with CROSSSLOT. With a hash tag in `key` or
+      // `keyPrefix`, they share a slot: the node then replies MOVED, or owns the slot and can be used like a single
+      // server.
+      await single.batcher.request([...doneKeysOf(`${key}1`), ...doneKeysOf(`${key}2`)], [...recall, ...recall]);
     } catch (error) {
       cause = (error as Error).cause;
       if (!isPermanent(cause)) throw error; // the caller's own operation will report a permanent error
@@ -123,6 +124,7 @@ class UrlStore implements LockStore {
     const needsClusterClient = isMoved(cause) || (isCrossSlot(cause) && !(await this.#hidesShards()));
     if (!needsClusterClient) return single;
 
+    if (this.settings.grace !== undefined) throw graceOnCluster();
     this.#store = new RedisStore(createClusterClient(this.#client, this.settings), this.settings);
     void single.close();
     return this.#store;

@@ -83,7 +83,8 @@ export class TickCall extends OnceCall implements TickRecord {
    */
   override async isDone(holding?: Holding, hold?: Hold): Promise<boolean> {
     const { time, tolerance, period, takeover, catchUp = 0 } = this.tick;
-    const { began = -Infinity } = await this.memory.recall(holding);
+    // A full cache evicts only old records, and those of earlier ticks do not prevent a run.
+    const { began = -Infinity } = await this.memory.recall(holding, false);
     const isInFuture = began > scheduleNow() + period + 2 * MAX_SKEW;
     if (isInFuture) throw clockError(began);
     this.before ??= began;

@@ -16,7 +16,8 @@ const RETRY_AFTER = 250;
 export interface OnceRecords {
   /** Whether the work is rolled back if its record cannot be written. */
   readonly isTransactional: boolean;
-  recall(holding?: Holding): Promise<Recollection>;
+  /** @param needsProof - whether to reject if the record is missing, but the store may have dropped it */
+  recall(holding: Holding | undefined, needsProof: boolean): Promise<Recollection>;
   remember(work: { readonly began: number; readonly ms: number }, holding: Holding): Promise<void>;
 }
 
@@ -46,7 +47,7 @@ export class OnceCall {
   async isDone(holding?: Holding, _hold?: Hold): Promise<boolean> {
     const sentAt = this.clock.now();
     this.#calledAt ??= sentAt;
-    const { now, began } = await this.memory.recall(holding);
+    const { now, began } = await this.memory.recall(holding, true);
 
     // Estimate the store's time at the start of `once()`.
     // Keep the earliest estimate, since a delayed request yields too late a time.

@@ -166,12 +166,13 @@ export class RedisClient extends EventEmitter {
   }
 
   /**
-   * Handles a closed connection. Unanswered commands are resent after reconnecting, as in ioredis. With `grace` they are rejected instead,
-   * because the backend then sets `maxRetriesPerRequest` to 0.
+   * Handles a closed connection. Unanswered commands are rejected, because the backend sets `maxRetriesPerRequest` to 0. The previous
+   * release does that only with `grace`, so its commands are otherwise resent after reconnecting.
    */
   #onClosed(reconnects: boolean): void {
     [this.#socket, this.status] = [undefined, reconnects ? 'reconnecting' : 'end'];
-    if (!reconnects || this.store.settings.grace !== undefined) {
+    const resends = this.owner.options.isOld && this.store.settings.grace === undefined;
+    if (!reconnects || !resends) {
       const name = reconnects ? 'MaxRetriesPerRequestError' : 'Error';
       for (const { reject } of this.#unanswered) reject(Object.assign(new Error('Connection is closed.'), { name }));
       this.#unanswered.clear();

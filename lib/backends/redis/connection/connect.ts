@@ -10,7 +10,7 @@ import {
   unsupportedDriver,
   without,
 } from './client';
-import { isReadOnly } from './failures';
+import { isFailedSelect, isReadOnly } from './failures';
 import { isNodeRedis } from './node-redis/clients';
 import { NodeRedisCluster } from './node-redis/cluster';
 import { connectLike } from './node-redis/connect';
@@ -56,7 +56,7 @@ const DEFAULTS = {
   keepAlive: 10_000,
   disconnectTimeout: 200, // in ms; `close` has already waited for replies
   reconnectOnError: isReadOnly,
-  // Server maintenance would swap the socket without the `close` and `ready` events that `grace` needs.
+  // Server maintenance would swap the socket without the `close` and `ready` events that a `FailoverGate` needs.
   maintNotifications: 'disabled',
 };
 
@@ -73,12 +73,10 @@ export function createClient({
   name = 'mymaster',
   options,
   commandTimeout,
-  grace,
 }: RedisSettings): OwnRedisClient {
-  // With `grace`, ioredis must not resend requests after a reconnection, because the process has to restore its
-  // locks first. CLIENT SETINFO is disabled: if that command is lost, ioredis 5 mistakes the closed connection for a
-  // ready connection.
-  const retries = grace === undefined ? {} : { maxRetriesPerRequest: 0, disableClientInfo: true };
+  // ioredis must not resend requests after a reconnection, because the process has to restore its locks first.
+  // CLIENT SETINFO is disabled: if that command is lost, ioredis 5 mistakes the closed connection for a ready one.
+  const retries = { maxRetriesPerRequest: 0, disableClientInfo: true };
   const timeout = Math.max(commandTimeout, 1_000); // connecting takes several round trips
   const timeouts = { connectTimeout: timeout, sentinelCommandTimeout: timeout };
 
@@ -218,6 +216,11 @@ function keepReconnecting(client: OwnRedisClient): OwnRedisClient {
   allowProcessExit(client);
   connectTimeoutAdjuster()(client);
 
+  // ioredis would continue in database 0. The `FailoverGate` waits for a reply that follows the one to SELECT, so no
+  // lock request has been sent yet.
+  client.on('error', (error: unknown) => {
+    if (isFailedSelect(error)) disconnect(true);
+  });
   client.on('ready', () => {
     attempts = 0;
   });

@@ -22,13 +22,15 @@ const ABOUT_COMMAND = /\bWAIT\b|['"`]wait['"`]|^ERR (\w+ command|command (is )?(
  */
 type Reaction = 'refuse' | 'fail' | 'retry';
 
+type KnownError = readonly [text: RegExp, reaction: Reaction, advice: Advice];
+
 /**
  * The errors that nestlock recognises, with advice. The first match wins. The messages come from `src/server.c`,
  * `src/script.c` and `src/cluster.c` of Redis 6.2 to 8, and from ioredis and node-redis. Redis 6.2 and KeyDB put
  * `@user_script: 22: -` before the error of a command in a script, so a pattern must not begin with `^` if the script
  * can cause the error.
  */
-const KNOWN_ERRORS: readonly (readonly [text: RegExp, reaction: Reaction, advice: Advice])[] = [
+const KNOWN_ERRORS: readonly KnownError[] = [
   [
     /\bWRONGTYPE/,
     'fail',
@@ -97,13 +99,26 @@ const KNOWN_ERRORS: readonly (readonly [text: RegExp, reaction: Reaction, advice
   [UNKNOWN_COMMAND, 'fail', 'nestlock needs Redis 6.2 or newer, with Lua scripts'],
 ];
 
+/** Applies to an error of SELECT, for which each provider has its own words. */
+const REFUSED_DATABASE: KnownError = [/(?:)/, 'refuse', 'allow this user to run SELECT, or use database 0'];
+
+/** Matches the temporary errors that need no advice. */
+const TEMPORARY = /\b(LOADING|BUSY|MASTERDOWN)\b/;
+
 const FAKE_TIMERS =
   'A test has faked process.nextTick or setImmediate, which Redis clients need: call ' +
   'jest.useFakeTimers({ doNotFake: ["nextTick", "setImmediate"] })';
 
-function knownErrorOf(error: unknown): (typeof KNOWN_ERRORS)[number] | undefined {
+function knownErrorOf(error: unknown): KnownError | undefined {
   const message = messageOf(error);
-  return KNOWN_ERRORS.find(([text]) => text.test(message));
+  const known = KNOWN_ERRORS.find(([text]) => text.test(message));
+  const isUnexplained = known === undefined ? !TEMPORARY.test(message) : known[1] === 'fail';
+  return isUnexplained && isFailedSelect(error) ? REFUSED_DATABASE : known;
+}
+
+/** Checks whether the server has answered SELECT with an error. */
+export function isFailedSelect(error: unknown): boolean {
+  return (error as Failed | undefined)?.command?.name === 'select';
 }
 
 /** Checks whether an error is known to be permanent, so that a retry would fail too. */
@@ -126,7 +141,7 @@ export function isRefusal(error: unknown): boolean {
 /** Checks whether an error is known to be temporary, such as LOADING or OOM. */
 export function isTemporary(error: unknown): boolean {
   const reaction = knownErrorOf(error)?.[1];
-  return reaction === 'retry' || /\b(LOADING|BUSY|MASTERDOWN)\b/.test(messageOf(error));
+  return reaction === 'retry' || TEMPORARY.test(messageOf(error));
 }
 
 /** Checks whether the primary has become a replica. Reconnecting may reach the new primary. */

@@ -14,10 +14,11 @@ import {
 import { duration } from '../../../core/input/duration';
 import { LockConfigError } from '../../../core/errors';
 import type { Duration, OrUndefined } from '../../../core/options';
+import { manualPage } from '../../../core/runtime/manual';
 import { takeParameters } from '../../kit/connection-url';
 import { checkSources, source } from '../../kit/sources';
-import type { RedisClient } from './client';
-import { isNodeRedis, type NodeRedisClient } from './node-redis/clients';
+import { isCluster, type RedisClient } from './client';
+import { isNodeRedis, isNodeRedisCluster, type NodeRedisClient } from './node-redis/clients';
 import { plainUrl, redisUrl } from './url';
 
 /** The address of a Cluster node or a sentinel. */
@@ -57,12 +58,11 @@ export interface RedisBackendOptions {
    */
   replicas?: { atLeast: number; timeout?: Duration };
   /**
-   * Protects held locks against a restart or failover that loses data. After such an event, new locks wait until all
-   * processes have restored their locks, or for at least this period if a process does not reconnect. Set it in all
-   * processes, to at least the longest `ttl`.
+   * After a restart or failover, new locks wait until all processes have restored their locks, or for at least this
+   * period if a process does not reconnect. Set it in all processes, to at least the longest `ttl`.
    *
-   * Failovers are protected only with Sentinel and `min-replicas-to-write`.
-   * The option has no effect on a Cluster, or with several shards behind one address. Default: disabled.
+   * Failovers are protected only with Sentinel and `min-replicas-to-write`. The option is refused on a Cluster, and has
+   * no effect with several shards behind one address. Default: new locks wait for 2 s, even if a holder needs longer.
    */
   grace?: Duration;
   /** How long to wait for a response before the call rejects with `LockUnavailableError`. Default: `'2s'`. */
@@ -176,6 +176,8 @@ export function resolveRedisOptions(
   checkDatabase(options ?? {});
 
   const { grace = given.url?.grace } = given;
+  if (grace !== undefined && namesCluster(given)) throw graceOnCluster();
+
   const wholeGrace = grace === undefined ? undefined : Math.ceil(grace); // Redis only accepts whole ms
   return {
     ...given,
@@ -185,6 +187,18 @@ export function resolveRedisOptions(
     options: options ?? {},
     replicas: resolveReplicas(given.replicas, commandTimeout),
   };
+}
+
+function namesCluster({ cluster, client }: OrUndefined<Pick<RedisBackendOptions, 'cluster' | 'client'>>): boolean {
+  if (client === undefined) return cluster !== undefined;
+  return isNodeRedis(client) ? isNodeRedisCluster(client) : isCluster(client);
+}
+
+export function graceOnCluster(): LockConfigError {
+  return new LockConfigError(
+    '"grace" cannot protect the locks of a Cluster. Remove the option, and protect your writes with fencing tokens: ' +
+      `see ${manualPage('safety.md#fencing-tokens')}.`,
+  );
 }
 
 /** Rejects a `db` that is not a number, because NaN would crash ioredis. */

@@ -1,6 +1,5 @@
-import type { Loss, ReleaseAnswer } from '../../../core/backend';
+import { holderPrefixOf, type Loss, type ReleaseAnswer } from '../../../core/backend';
 import { systemClock } from '../../../core/runtime/clock';
-import { type Indexed, IndexedSet } from '../../../core/runtime/indexed-set';
 import { type Attempt, RedisGrant } from '../attempt';
 import type { Batcher } from '../batcher';
 import { isPermanent } from '../connection/failures';
@@ -12,11 +11,20 @@ import { limitOf, wholeMs } from '../keys';
  */
 const MAX_INSPECTIONS = 128;
 
+/** How many locks `restore` sends at a time, so that none times out behind the others. */
+const MAX_RESTORES = 1_024;
+
 /** Tracks the locks that this process holds, so that they can be restored on a server that has lost them. */
 export class HeldLocks {
-  readonly #grants = new IndexedSet<HeldGrant>();
+  /** The grants by `holderPrefixOf`, so that a grant replaces the one that it has resumed. */
+  readonly #grants = new Map<string, HeldGrant>();
   #added = 0;
   #nextToInspect = 0;
+
+  /**
+   * @param hasGrace - whether a new server waits for this process, and `forgetResumed` is called regularly
+   */
+  constructor(private readonly hasGrace: boolean) {}
 
   /**
    * Whether all tracked locks have ended. Even at exit, a lock may still be held: it may be detached, or its `minHold`
@@ -27,31 +35,54 @@ export class HeldLocks {
   }
 
   add(attempt: Attempt, fence: number, validUntil: number): RedisGrant {
-    // `detach` sets a new ttl for the same holder.
-    // Keep tracking that holder's grant, which is renewed again if `detach` fails.
-    if (attempt.resumes) {
-      for (const each of this.#grants) {
-        if (each.attempt.id !== attempt.id) continue;
-        each.heldUntil = validUntil;
-        each.hasTicket = true;
-        return new RedisGrant(attempt, fence, validUntil);
-      }
+    const { claim } = attempt;
+    if (claim.from !== undefined) this.#grants.delete(holderPrefixOf(claim.from));
+
+    // `detach` sets a new ttl for the same holder, whose grant is renewed again if `detach` fails.
+    const isDetaching = claim.isRepeated === true && claim.fence !== undefined;
+    const detached = isDetaching ? this.#find(attempt) : undefined;
+    if (detached) {
+      detached.heldUntil = validUntil;
+      detached.hasTicket = true;
+      this.leaveInStore(claim.holder);
+      return new RedisGrant(attempt, fence, validUntil);
     }
 
-    const grant = new HeldGrant(attempt, fence, validUntil, this.#grants);
-    this.#grants.add(grant);
+    const grant = new HeldGrant(attempt, fence, validUntil, this);
+    this.#grants.set(holderPrefixOf(attempt.id), grant);
     this.#added++;
     if (this.#added % 1_000 === 0) this.#valid(); // removes the expired grants
     return grant;
   }
 
   prolong(grant: RedisGrant, validUntil: number): void {
-    (grant as HeldGrant).heldUntil = validUntil;
+    const held = this.#find(grant.attempt);
+    if (held) held.heldUntil = validUntil;
+  }
+
+  /** Stops tracking a lock that has ended, so that it is not restored. */
+  forget({ attempt }: RedisGrant): void {
+    if (this.#find(attempt)) this.#grants.delete(holderPrefixOf(attempt.id));
+  }
+
+  /**
+   * Notes that this process no longer renews a lock, which another process may now resume and release. Only
+   * `forgetResumed` would notice that, so the lock is restored only with `grace`.
+   */
+  leaveInStore(holder: string): void {
+    if (!this.hasGrace) this.#grants.delete(holderPrefixOf(holder));
   }
 
   /** Restores all locks on the server. Reports a lock as lost if it has a newer holder. @throws LockUnavailableError */
   async restore(batcher: Batcher): Promise<void> {
-    await Promise.all(this.#valid().map((grant) => grant.restore(batcher)));
+    const operation = this.hasGrace ? 'reclaim' : 'reclaimStrictly';
+    const all = this.#valid();
+
+    for (let i = 0; i < all.length; i += MAX_RESTORES) {
+      const next = all.slice(i, i + MAX_RESTORES);
+      const stillHeld = next.filter((grant) => this.#find(grant.attempt) === grant);
+      await Promise.all(stillHeld.map((grant) => grant.restore(batcher, operation)));
+    }
   }
 
   /**
@@ -67,23 +98,28 @@ export class HeldLocks {
 
     const forget = async (grant: HeldGrant): Promise<void> => {
       const { isHeld, last } = await inspect(grant.attempt.key);
-      if (!isHeld || last > grant.last) this.#grants.delete(grant);
+      if (!isHeld || last > grant.last) this.forget(grant);
     };
     await Promise.all(all.slice(from, this.#nextToInspect).map(forget));
+  }
+
+  /** Returns the tracked grant of the same holder, unless a newer holder has resumed its lock. */
+  #find({ id }: Attempt): HeldGrant | undefined {
+    const grant = this.#grants.get(holderPrefixOf(id));
+    return grant?.attempt.id === id ? grant : undefined;
   }
 
   /** Removes the expired grants, and returns the remaining grants. */
   #valid(): HeldGrant[] {
     const now = systemClock.now();
-    for (const grant of this.#grants) {
-      if (grant.heldUntil <= now) this.#grants.delete(grant);
+    for (const [prefix, grant] of this.#grants) {
+      if (grant.heldUntil <= now) this.#grants.delete(prefix);
     }
-    return [...this.#grants];
+    return [...this.#grants.values()];
   }
 }
 
-class HeldGrant extends RedisGrant implements Indexed {
-  setIndex = -1;
+class HeldGrant extends RedisGrant {
   heldUntil: number;
   /** Whether the lock went through `detach` or `resume`, so that another process may take it over. */
   hasTicket = this.attempt.resumes;
@@ -93,7 +129,7 @@ class HeldGrant extends RedisGrant implements Indexed {
     attempt: Attempt,
     fence: number,
     validUntil: number,
-    private readonly all: IndexedSet<HeldGrant>,
+    private readonly all: HeldLocks,
   ) {
     super(attempt, fence, validUntil);
     this.heldUntil = validUntil;
@@ -111,27 +147,27 @@ class HeldGrant extends RedisGrant implements Indexed {
   /** Releases the lock. The grant stays tracked until the release settles, since the lock is held until then. */
   override release(): Promise<ReleaseAnswer> {
     const answer = super.release();
-    const forget = (): void => this.all.delete(this);
+    const forget = (): void => this.all.forget(this);
     this.#onLoss = undefined;
     answer.then(forget, forget);
     return answer;
   }
 
-  async restore(batcher: Batcher): Promise<void> {
+  async restore(batcher: Batcher, operation: 'reclaim' | 'reclaimStrictly'): Promise<void> {
     const { id, keys, claim } = this.attempt;
     const left = (this.heldUntil - systemClock.now()) * 1.02 + 5; // the server's clock may be faster
     const permits = claim.mode === 'exclusive' ? '-' : String(limitOf(claim));
 
     let cause: unknown;
     try {
-      const { value } = await batcher.request(keys, ['reclaim', id, wholeMs(left), String(this.last), permits]);
+      const { value } = await batcher.request(keys, [operation, id, wholeMs(left), String(this.last), permits]);
       if (Number(value) === 1) return;
     } catch (error) {
       cause = error;
       if (!isPermanent((error as Error).cause)) throw error;
     }
 
-    this.all.delete(this);
+    this.all.forget(this);
     this.#onLoss?.({ reason: 'stolen', cause });
   }
 }

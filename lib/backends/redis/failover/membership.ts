@@ -8,7 +8,7 @@ import { manualPage } from '../../../core/runtime/manual';
 import { messageOf } from '../../kit/unavailable';
 import { type OwnRedisClient, statusOf } from '../connection/client';
 import { isRefusal, isTemporary } from '../connection/failures';
-import type { FailoverGate } from '../failover-gate';
+import { type FailoverGate, NEEDS_ALL_LOCKS } from '../failover-gate';
 import { JOIN, type JoinReply, KEYS, LEAVE } from './registry';
 import { Confirmations, type Heartbeat } from './replicas';
 
@@ -30,12 +30,6 @@ const CONFIRMATION_TTL = 6_000;
 
 /** How long the old primary may still answer commands, or keep a replica, after a failover, in ms. */
 const OLD_PRIMARY_OVERLAP = 2_000;
-
-/**
- * The operations that acquire a lock or grant it to a waiter.
- * After a failover, they wait until all held locks are restored.
- */
-const NEEDS_ALL_LOCKS = new Set(['acquire', 'acquireShared', 'resume', 'free']);
 
 /** The operations that are safe to send to a primary that was replaced. */
 const HARMLESS = new Set(['release', 'outdate', 'inspect', 'recall', 'forget']);
@@ -78,6 +72,7 @@ interface MembershipSettings {
  * docs/internals/decisions/0019-redis-failovers.md.
  */
 export class Membership implements FailoverGate {
+  readonly isDelaying = false;
   /**
    * Limits the Redis operations. `unjoined` allows only restoring locks, `joined` everything except granting locks, and
    * `open` everything. `contested` is like `joined`, but also blocks renewals: a missing member may still trust the old
@@ -180,7 +175,7 @@ export class Membership implements FailoverGate {
 
   /** Warns that `grace` has no effect: the registry is on one shard, so it cannot detect data loss on another shard. */
   warnOfShards(): void {
-    emitWarning('GRACE', '"grace" has no effect with a Cluster, or with several shards behind one address.');
+    emitWarning('GRACE', '"grace" has no effect with several shards behind one address.');
   }
 
   /**

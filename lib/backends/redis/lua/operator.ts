@@ -20,7 +20,9 @@ export const FREE = `
   -- Force-releases a holder, and prevents it from reclaiming the lock. Returns 1 if it held the lock.
   local function free(id)
     local expiry = tonumber(redis.call('ZSCORE', shared, id) or 0)
+    local left = expiry - now
     if redis.call('GET', lock) == id then
+      left = redis.call('PTTL', lock)
       redis.call('DEL', lock)
     elseif expiry > now then
       removeSharedHolder(id)
@@ -28,9 +30,10 @@ export const FREE = `
       return 0
     end
     local token = reserveTokens(1)
-    if expiry > now then -- the tokens of shared holders need not be the greatest
+    -- The tokens of shared holders need not be the greatest, and a long lease outlasts :fence.
+    if expiry > now or left > redis.call('PTTL', fence) then
       redis.call('HSET', claims, 'freed', int(token))
-      extend(claims, expiry - now)
+      extend(claims, left)
     end
     grantStep(nil)
     return 1

@@ -65,6 +65,10 @@ export function isNodeRedis(value: object): value is NodeRedisClient {
   return [duplicate, destroy, sendCommand].every((method) => typeof method === 'function');
 }
 
+export function isNodeRedisCluster(client: NodeRedisClient): client is ClusterClient {
+  return 'nodeClient' in client;
+}
+
 /** The timeout for discovering the nodes of a Cluster, in ms. */
 const SEARCH_TIMEOUT = 10_000;
 

@@ -1,7 +1,7 @@
 import { type OwnRedisClient, unsupportedDriver } from '../client';
 import { connectTimeoutAfter } from '../connect-timeout';
-import type { ClusterClient, NodeRedisClient, SentinelClient, SingleClient } from './clients';
-import { copyOf } from './clients';
+import type { NodeRedisClient, SentinelClient, SingleClient } from './clients';
+import { copyOf, isNodeRedisCluster } from './clients';
 import { NodeRedisCluster } from './cluster';
 import { NodeRedisConnection } from './connection';
 import { NodeRedisSentinels } from './sentinels';
@@ -12,7 +12,7 @@ import { NodeRedisSentinels } from './sentinels';
  * @param timeout - per connection attempt, in ms
  */
 export function connectLike(client: NodeRedisClient, timeout: number): OwnRedisClient {
-  if (isCluster(client)) {
+  if (isNodeRedisCluster(client)) {
     if (!Array.isArray(client._options?.rootNodes)) throw unsupportedDriver('node-redis', 'the Cluster options');
     return new NodeRedisCluster(client, keyPrefixOf(client, client._options), timeout);
   }
@@ -41,10 +41,6 @@ function keyPrefixOf(client: Pick<SingleClient, '_keyPrefix'>, options?: { reado
   const isFrom62 = 'sUnionCard' in client;
   if (isFrom62 && options?.keyPrefix && !client._keyPrefix) throw unsupportedDriver('node-redis', '"keyPrefix"');
   return String(client._keyPrefix ?? '');
-}
-
-function isCluster(client: NodeRedisClient): client is ClusterClient {
-  return 'nodeClient' in client;
 }
 
 function isSentinel(client: NodeRedisClient): client is SentinelClient {
