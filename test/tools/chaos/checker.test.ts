@@ -135,6 +135,32 @@ describe('exclusion', () => {
     expect(verdictOn([stolen, second], forgetful).violations).toEqual([]);
   });
 
+  describe('where processes restore their locks', () => {
+    const crash = { kind: 'crash', from: 5_000, to: 5_100 };
+    const promises = { losesDataAfter: ['crash'], restoresLocks: true };
+    const running: Story = { member: 'B', asked: 0, held: [0, 1], key: 'other' };
+    const overlap: Story[] = [
+      { asked: 4_000, held: [4_000, 9_000] },
+      { member: 'B', asked: 6_000, held: [8_000, 8_500] },
+    ];
+    const overlapsWith = (...faults: Disturbance[]): number =>
+      verdictOn([running, ...overlap], { ...promises, disturbances: [crash, ...faults] }).overlaps;
+
+    it('is violated after a loss of data', () => {
+      expect(overlapsWith()).toBe(1);
+      expect(overlapsWith({ kind: 'cut', member: 'B', from: 5_000, to: 6_000 })).toBe(1);
+      expect(overlapsWith({ kind: 'cut', member: 'A', from: 0, to: 1_000 })).toBe(1);
+    });
+
+    it('may be violated by a holder that is cut off, a new process, or the last release', () => {
+      expect(overlapsWith({ kind: 'cut', member: 'A', from: 5_000, to: 8_000 })).toBe(0);
+      expect(verdictOn(overlap, { ...promises, disturbances: [crash] }).overlaps).toBe(0);
+
+      const sections = sectionsOf([running, ...overlap].flatMap(entriesOf));
+      expect(check(sections, [crash], { ...PROMISES, ...promises }, new Set(['B'])).overlaps).toBe(0);
+    });
+  });
+
   it('may be violated after a store has lost its data, or where locks end with their connection', () => {
     const failover = { kind: 'failover', from: 5, to: 8 };
     const stories: Story[] = [

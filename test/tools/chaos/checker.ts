@@ -3,6 +3,7 @@ import { type Overlap, overlapsAmong, regressionsAmong } from './exclusion';
 import type { Disturbance, Section } from './history';
 import { type Interval, length, overlaps } from './intervals';
 import { median, pausesOf } from './pauses';
+import { mayMissRestoring } from './restoring';
 import { STALL } from './stalls';
 import {
   affecting,
@@ -26,6 +27,8 @@ export interface Promises {
   readonly isFair?: boolean;
   /** Faults after which the store may have lost its locks. The resulting overlaps are counted, but are not violations. */
   readonly losesDataAfter?: readonly string[];
+  /** Whether processes restore their locks after such a fault, so that only those in `mayMissRestoring` may overlap. */
+  readonly restoresLocks?: boolean;
 }
 
 /** The statistics of a run. `violations` lists the broken guarantees. */
@@ -82,7 +85,13 @@ const STARVATION_CALLS = 20;
 /** How often one process may overtake a waiter. More than once, because a process that takes its turn may already be queued for another. */
 const MAX_PASSES = 2;
 
-export function check(sections: readonly Section[], disturbances: readonly Disturbance[], promises: Promises): Verdict {
+/** @param onRelease - the members that use the last release */
+export function check(
+  sections: readonly Section[],
+  disturbances: readonly Disturbance[],
+  promises: Promises,
+  onRelease: ReadonlySet<string> = new Set(),
+): Verdict {
   const { ttl, frees = 'in time', excludes = true, isFair = true } = promises;
   const claims = claimsOf(sections, disturbances, frees);
   const violations: string[] = [];
@@ -90,7 +99,11 @@ export function check(sections: readonly Section[], disturbances: readonly Distu
   const extended = withAftereffects(disturbances, ttl, GRACE);
 
   const found = excludes ? [...claims.values()].flatMap(overlapsAmong) : [];
-  const known = found.filter((overlap) => mayOverlap(overlap, disturbances, extended, promises));
+  const history = { sections, disturbances, onRelease, dataLosses: dataLossesAmong(disturbances, promises) };
+  const known = found.filter((overlap) => {
+    if (promises.restoresLocks) return mayMissRestoring(overlap, history);
+    return mayOverlap(overlap, disturbances, extended, promises);
+  });
   const broken = found.filter((overlap) => !known.includes(overlap));
   violations.push(...broken.map(textOf));
 
@@ -193,10 +206,13 @@ function mayHaveLostData(
   before: number,
   after: number,
   disturbances: readonly Disturbance[],
-  { losesDataAfter = [] }: Promises,
+  promises: Promises,
 ): boolean {
-  const dataLosses = disturbances.filter(({ kind }) => losesDataAfter.includes(kind));
-  return dataLosses.some(({ from, to }) => from < after && to + GRACE > before);
+  return dataLossesAmong(disturbances, promises).some(({ from, to }) => from < after && to + GRACE > before);
+}
+
+function dataLossesAmong(disturbances: readonly Disturbance[], { losesDataAfter = [] }: Promises): Disturbance[] {
+  return disturbances.filter(({ kind }) => losesDataAfter.includes(kind));
 }
 
 function heldFor({ held }: Section): number {

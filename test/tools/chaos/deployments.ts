@@ -7,6 +7,7 @@ import {
   clusterDeployment,
   partitionedSentinelDeployment,
   redisDeployment,
+  restartsDeployment,
   sentinelDeployment,
 } from './redis-deployments';
 import { mariadbDeployment, partitionedPostgresDeployment, postgresDeployment } from './sql-deployments';
@@ -19,6 +20,7 @@ const withForcedBacklog = (deployment: Deployment) => withForcedWork(deployment,
 /** The deployments that `--backend` can select. */
 export const DEPLOYMENTS: Readonly<Record<string, (ttl?: number) => Promise<Deployment>>> = {
   redis: redisDeployment,
+  'redis-restarts': restartsDeployment,
   'redis-sentinel': (ttl) => sentinelDeployment(ttl),
   'redis-sentinel-plain': (ttl) => sentinelDeployment(ttl, false),
   'redis-sentinel-parted': (ttl) => partitionedSentinelDeployment(ttl),

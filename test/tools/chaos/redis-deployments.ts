@@ -1,3 +1,5 @@
+import { rmSync } from 'node:fs';
+import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { RedisBackendOptions } from '../../../lib/backends/redis';
 import {
@@ -19,6 +21,8 @@ import type { Link, Deployment, ServerFault } from './deployment';
 import { pause, restart } from './server-faults';
 
 const TTL = 2_000;
+/** Longer than a restart and the delay of new locks, which would otherwise end every lease, in ms. */
+const RESTARTS_TTL = 6_000;
 const COMMAND_TIMEOUT = 1_000;
 /** With these settings, a server persists every write before it replies, so a crash loses no acknowledged write. */
 const DURABLE = ['appendonly yes', 'appendfsync always'];
@@ -30,6 +34,30 @@ export async function redisDeployment(): Promise<Deployment> {
   return {
     promises: { ttl: TTL },
     faults: { restart: (ms) => restart(server, ms), pause: (ms) => pause(server, ms) },
+    ...deploymentOn(onOneServer(server)),
+    stop: () => server.stop(),
+  };
+}
+
+/** Starts one server that loses its data in each crash, or returns to an old snapshot. The members have default options. */
+export async function restartsDeployment(ttl = RESTARTS_TTL): Promise<Deployment> {
+  const server = await startRedis();
+  const crash: ServerFault = async (ms) => {
+    await server.kill();
+    rmSync(join(server.folder, 'dump.rdb'), { force: true });
+    await sleep(ms);
+    await server.start();
+  };
+  const crashAfterSnapshot: ServerFault = async (ms) => {
+    await server.command('save');
+    await sleep(ms / 2);
+    await restart(server, ms / 2);
+  };
+  const faults = { crash, 'crash after a snapshot': crashAfterSnapshot };
+  return {
+    promises: { ttl, losesDataAfter: Object.keys(faults), restoresLocks: true },
+    faults,
+    faultDuration: [50, 1_500],
     ...deploymentOn(onOneServer(server)),
     stop: () => server.stop(),
   };

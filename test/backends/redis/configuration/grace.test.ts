@@ -1,5 +1,8 @@
+import { Cluster } from 'ioredis';
 import { LockService } from 'nestlock';
 import { redisBackend, type RedisBackendOptions } from 'nestlock/redis';
+import { createCluster } from 'redis';
+import { redisAt } from '../../../../lib/backends/redis/url-store';
 import { startCluster } from '../../../support/servers/cluster';
 import { freePort } from '../../../support/servers/ports';
 import { TcpProxy } from '../../../support/servers/proxy';
@@ -115,11 +118,22 @@ describe('if WAIT fails on a primary with a replica', () => {
   });
 });
 
-test('with a Cluster, the boot warns that "grace" has no effect, and locks work', async () => {
+test('"grace" is refused on a Cluster', async () => {
   const servers = await startCluster();
   const cluster = servers.nodes.map(({ host, port }) => ({ host, port }));
-  expect(await bootWith({ cluster, grace })).toEqual([expect.stringMatching(/^"grace" has no effect with a Cluster/)]);
-  await expectLocks({ cluster, grace });
+  const { url } = servers.nodes[0]!;
+  const refusal = '"grace" cannot protect the locks of a Cluster';
+
+  const ioredis = new Cluster(cluster, { lazyConnect: true });
+  const nodeRedis = createCluster({ rootNodes: [{ url }] });
+  for (const target of [{ cluster }, { client: ioredis }, { client: nodeRedis }]) {
+    expect(() => redisBackend({ ...target, grace })).toThrow(refusal);
+  }
+
+  const cli = new LockService({ backend: redisAt(`${url}?grace=30s`) });
+  const failure = async (): Promise<boolean> => String(await cli.open().catch(String)).includes(refusal);
+  await until('the refusal of the CLI', failure);
+  await cli.close();
   await servers.stop();
 });
 

@@ -1,0 +1,162 @@
+import { setTimeout as sleep } from 'node:timers/promises';
+import { createClient, createCluster } from 'redis';
+import type { RedisBackendOptions } from '../../../lib/backends/redis';
+import { redisAt } from '../../../lib/backends/redis/url-store';
+import { LockUnavailableError } from '../../../lib/core/errors';
+import type { LockService } from '../../../lib/core/lock-service';
+import { startCluster } from '../../support/servers/cluster';
+import type { RedisServer } from '../../support/servers/redis';
+import { until } from '../../support/servers/until';
+import { serviceOn, untilNotifiable, useRedis } from './support';
+
+const redis = useRedis();
+
+const FULL = /Redis is full, and may have evicted/;
+
+/** Adds 100 kB that never expire, such as jobs. */
+const ADD_JOBS = "for i = 1, 100 do redis.call('RPUSH', KEYS[1], string.rep('x', 1000)) end";
+
+/** Adds 200 kB of cached pages. */
+const ADD_PAGES = `for i = 1, 200 do
+  redis.call('SET', 'page:' .. ARGV[1] .. ':' .. i, string.rep('x', 900), 'EX', 3600)
+end`;
+
+async function limit(policy: string, server = redis.server): Promise<void> {
+  await server.command('config', 'set', 'maxmemory', '8mb');
+  await server.command('config', 'set', 'maxmemory-policy', policy);
+  await server.command('config', 'resetstat');
+}
+
+/** Waits until the last finding of a server with this limit is too old. The memory could not fill up any sooner. */
+const findingAges = (): Promise<void> => sleep(100);
+
+/** Fills the server until it has evicted all keys with an expiry. Then makes room for a few locks. */
+async function fillWithJobs(server = redis.server, list = 'jobs'): Promise<void> {
+  const isRefused = (error: unknown): boolean => String(error).includes('OOM');
+  let isFull = false;
+  while (!isFull) isFull = await server.command('eval', ADD_JOBS, 1, list).then(() => false, isRefused);
+  await server.command('ltrim', list, 400, -1);
+  await findingAges();
+}
+
+async function fillWithPages(): Promise<void> {
+  const { server } = redis;
+  const hasEvicted = async (): Promise<boolean> => !/^evicted_keys:0/m.test(String(await server.command('info')));
+  for (let i = 0; !(await hasEvicted()); i++) await server.command('eval', ADD_PAGES, 0, i);
+  await findingAges();
+}
+
+const deliver = (locks: LockService, key = 'invoice') => locks.once(key, () => undefined, { remember: '1h' });
+
+/** Runs the test, and then empties the server before `useRedis` looks for leftovers. */
+function testOnFullServer(name: string, run: () => Promise<void>): void {
+  test(name, () => run().finally(() => redis.server.command('flushall')));
+}
+
+describe('a server that other data has filled', () => {
+  const targets: Readonly<Record<string, (server: RedisServer) => Promise<LockService>>> = {
+    ioredis: ({ url }) => serviceOn(url),
+    'node-redis': ({ url }) => serviceOn({ client: createClient({ url }) }),
+    'the CLI': ({ url }) => serviceOn(url, { backend: redisAt(url) }),
+  };
+
+  for (const [name, connect] of Object.entries(targets)) {
+    testOnFullServer(`grants no lock that it may have evicted, until it has room again: ${name}`, async () => {
+      const { server } = redis;
+      await limit('volatile-lru');
+      const [holder, other] = [await serviceOn(server.url), await connect(server)];
+      await other.run('other', () => undefined);
+      await holder.acquire('k');
+
+      await fillWithJobs();
+      await expect(other.tryAcquire('k')).rejects.toThrow(FULL);
+      await expect(other.acquire('k', { mode: 'shared' })).rejects.toThrow(LockUnavailableError);
+      await expect(deliver(other)).rejects.toThrow(FULL);
+      await until('the release of the refused locks', async () => (await other.inspect('k')).holders.length === 0);
+
+      await server.command('config', 'set', 'maxmemory', '64mb');
+      await until('a lock', () => other.run('other', () => true));
+      await holder.close();
+    });
+  }
+
+  testOnFullServer('does not grant a lock in a notification either', async () => {
+    const { server } = redis;
+    await limit('volatile-lru');
+    const [holder, waiter] = [await serviceOn(server.url), await serviceOn(server.url, { ttl: '10m' })];
+    await holder.run('evicted', () => undefined);
+    const lock = await holder.acquire('k');
+    const waiting = waiter.run('k', () => undefined, { waitTimeout: Infinity }).catch(String);
+    await untilNotifiable(server, 'k');
+
+    for (const name of ['', ':queue', ':claims']) await server.command('persist', `{nestlock:k}${name}`);
+    await fillWithJobs();
+    await server.command('ping');
+    const id = String(await server.command('hkeys', '{nestlock:k}:claims'));
+    const claim = String(await server.command('hget', '{nestlock:k}:claims', id));
+    // The server notifies a final grant only to a waiter that has asked within the last second.
+    const [seconds] = (await server.command('time')) as [string];
+    await server.command('hset', '{nestlock:k}:claims', id, claim.replace(/\b\d{13}\b/, `${seconds}000`));
+    await lock.release();
+    expect(await waiting).toMatch(FULL);
+  });
+
+  testOnFullServer('lets a held lock be detached, resumed and released', async () => {
+    await limit('volatile-ttl');
+    const locks = await serviceOn(redis.server.url, { ttl: '5h' });
+    const lock = await locks.acquire('k');
+    await fillWithPages();
+    await expect(locks.tryAcquire('other')).rejects.toThrow(FULL);
+
+    const resumed = await locks.resume(await locks.detach(lock));
+    await resumed.release();
+  });
+});
+
+describe.each(['volatile-lru', 'allkeys-lru'])('a full cache with %s', (policy) => {
+  testOnFullServer('grants locks and skips recorded work, but refuses "once" without a record', async () => {
+    await limit(policy);
+    const locks = await serviceOn(redis.server.url);
+    expect(await deliver(locks)).toMatchObject({ ran: true });
+
+    await fillWithPages();
+    await expect(locks.run('k', () => 1)).resolves.toBe(1);
+    await expect(deliver(locks, 'other')).rejects.toMatchObject({ key: 'other', message: expect.stringMatching(FULL) });
+
+    await redis.server.command('set', '{nestlock:recorded}:done', Date.now() * 1_000, 'EX', 3_600);
+    expect(await deliver(locks, 'recorded')).toEqual({ ran: false });
+  });
+});
+
+describe.each(['volatile-ttl', 'allkeys-lfu', 'allkeys-random'])('with %s', (policy) => {
+  testOnFullServer('locks work until the server is full', async () => {
+    await limit(policy);
+    const locks = await serviceOn(redis.server.url);
+    await expect(locks.run('k', () => 1)).resolves.toBe(1);
+    await fillWithPages();
+    await expect(locks.run('k', () => 1)).rejects.toThrow(FULL);
+  });
+});
+
+test('a full node of a Cluster grants no lock that it may have evicted', async () => {
+  const cluster = await startCluster();
+  for (const node of cluster.nodes) await limit('volatile-lru', node);
+  const addresses = cluster.nodes.map(({ host, port }) => ({ host, port }));
+  const targets: RedisBackendOptions[] = [
+    { cluster: addresses },
+    { client: createCluster({ rootNodes: [{ url: cluster.nodes[0]!.url }] }) },
+  ];
+  const services = await Promise.all(targets.map((target) => serviceOn(target)));
+  try {
+    for (const locks of services) await locks.run('k', () => undefined);
+
+    for (const node of cluster.nodes) {
+      const hasLock = (await node.command('dbsize')) === 1;
+      if (hasLock) await fillWithJobs(node, '{nestlock:k}:jobs');
+    }
+    for (const locks of services) await expect(locks.tryAcquire('k')).rejects.toThrow(FULL);
+  } finally {
+    await Promise.all(services.map((locks) => locks.close()));
+    await cluster.stop();
+  }
+});

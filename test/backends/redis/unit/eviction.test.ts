@@ -1,0 +1,80 @@
+import { EventEmitter } from 'node:events';
+import type { OwnRedisClient } from '../../../../lib/backends/redis/connection/client';
+import { EvictionCheck } from '../../../../lib/backends/redis/eviction';
+
+const MB = 1_000_000;
+
+interface Server {
+  readonly policy?: string;
+  readonly limit?: number;
+  readonly used?: number;
+  readonly evicted?: number;
+  readonly keys?: number;
+  readonly expiring?: number;
+}
+
+function infoOf(server: Server): string {
+  const { policy = 'volatile-lru', limit = 100 * MB, used = limit, evicted = 1, keys = 10_100, expiring = keys } = server;
+  const memory = [`used_memory:${used}`, `maxmemory:${limit}`, `maxmemory_policy:${policy}`];
+  return [...memory, `evicted_keys:${evicted}`, `db0:keys=${keys},expires=${expiring},avg_ttl=0`, ''].join('\r\n');
+}
+
+function checkOf(reply: () => Promise<string>) {
+  const client = Object.assign(new EventEmitter(), { eval: jest.fn(reply) });
+  const check = new EvictionCheck(client as unknown as OwnRedisClient);
+
+  /** Resolves with whether the operation is preceded by INFO. */
+  const send = async (now: number, operation = 'acquire'): Promise<boolean> => {
+    client.eval.mockClear();
+    check.beforeSending([{ keys: ['k'], args: [operation] }], now);
+    await Promise.resolve();
+    return client.eval.mock.calls.length > 0;
+  };
+  return { client, check, send };
+}
+
+test.each<[string, Server, refused: string[], trustedFor: number]>([
+  ['without eviction', { policy: 'noeviction' }, [], 60_000],
+  ['without a limit', { limit: 0, used: MB }, [], 60_000],
+  ['with much room', { limit: 100_000 * MB, used: MB }, [], 60_000],
+  ['with room again', { used: 50 * MB }, [], 500],
+  ['that is about to evict', { evicted: 0 }, [], 10],
+  ['with a full cache', {}, ['once'], 100],
+  ['with a huge full cache', { keys: 10_000_000 }, ['once'], 1_000],
+  ['with a full cache without expiries', { policy: 'allkeys-lru', expiring: 0 }, ['once'], 100],
+  ['with few keys that expire', { expiring: 99 }, ['locks', 'once'], 1_000],
+  ['with a few huge keys', { policy: 'allkeys-lru', keys: 99 }, ['locks', 'once'], 1_000],
+  ['with a policy that spares no lock', { policy: 'volatile-ttl' }, ['locks', 'once'], 1_000],
+])('a server %s', async (_, server, refused, trustedFor) => {
+  const { check, send } = checkOf(() => Promise.resolve(infoOf(server)));
+  expect(await send(0)).toBe(true);
+  expect([check.doubtOfGrant && 'locks', check.doubtOfRecord && 'once'].filter(Boolean)).toEqual(refused);
+
+  expect(await send(trustedFor - 1)).toBe(false);
+  expect(await send(trustedFor)).toBe(true);
+});
+
+test('renewals and releases need no finding', async () => {
+  const { send } = checkOf(() => Promise.resolve(infoOf({})));
+  expect([await send(0, 'renew'), await send(0, 'release'), await send(0, 'recall')]).toEqual([false, false, true]);
+});
+
+test('a new connection is checked again', async () => {
+  const { client, send } = checkOf(() => Promise.resolve(infoOf({ policy: 'noeviction' })));
+  await send(0);
+  client.emit('close');
+  expect(await send(1)).toBe(true);
+});
+
+test('a failed check keeps the last finding, and is repeated soon, unless INFO is refused', async () => {
+  let reply = Promise.resolve(infoOf({ expiring: 0 }));
+  const { check, send } = checkOf(() => reply);
+  await send(0);
+
+  reply = Promise.reject(new Error('upstream failure'));
+  await send(1_000);
+  expect(check.doubtOfGrant).toBeDefined();
+
+  reply = Promise.reject(new Error('NOPERM this user has no permissions'));
+  expect([await send(2_000), await send(61_999), await send(62_000)]).toEqual([true, false, true]);
+});

@@ -1,0 +1,37 @@
+import type { Overlap } from './exclusion';
+import type { Disturbance, Section } from './history';
+import { overlaps } from './intervals';
+import { STALL } from './stalls';
+
+/** How long a member may need to reconnect after its own fault, in ms. */
+const RECONNECTION = 2_000;
+
+export interface RunHistory {
+  readonly sections: readonly Section[];
+  readonly disturbances: readonly Disturbance[];
+  /** The server faults that have lost the locks. */
+  readonly dataLosses: readonly Disturbance[];
+  /** The members that use the last release, which neither restores its locks nor delays new ones. */
+  readonly onRelease: ReadonlySet<string>;
+}
+
+/**
+ * Returns whether the overlap follows a loss of data that the default options of Redis do not cover: the first holder could not restore
+ * its lock in time, or the second holder's process had not known the old server.
+ */
+export function mayMissRestoring({ first, second }: Overlap, history: RunHistory): boolean {
+  const { sections, disturbances, dataLosses, onRelease } = history;
+  const holder = first.section.asked.member;
+  const successor = second.section.asked.member;
+  const successorStartedAt = sections.find(({ asked }) => asked.member === successor)!.asked.at;
+  const holderFaults = disturbances.filter(({ kind, member }) => (member ? member === holder : kind === STALL));
+
+  const losses = dataLosses.filter(({ from, to }) => from < second.from && to > first.section.asked.at);
+  return losses.some((loss) => {
+    if (onRelease.has(holder) || onRelease.has(successor)) return true;
+    if (successorStartedAt > loss.from) return true;
+
+    const restoring = { from: loss.from - RECONNECTION, to: second.from };
+    return holderFaults.some((fault) => overlaps(fault, restoring));
+  });
+}
