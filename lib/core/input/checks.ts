@@ -146,17 +146,16 @@ export const IF_ALREADY_DEPLOYED =
   'If instances have already run with this call, only remove the further arguments, which had no effect: ' +
   'applying them can move the locks.';
 
-/** Whitespace, including zero-width characters. */
-const SPACE = '[\\s\\u200B-\\u200D\\u2060]*';
-const WRAPPED = new RegExp(
-  `^${SPACE}(?:(["'\`])(?<quoted>.*)\\1|[“‘<](?<bracketed>.*)[”’>]|(?<plain>.*?))${SPACE}$`,
-  'su',
-);
+/** Matches from the first to the last character that is neither whitespace nor a zero-width character. */
+const CONTENT = /[^\s\u200B-\u200D\u2060](?:.*[^\s\u200B-\u200D\u2060])?/s;
+
+const WRAPPED = /^(?:(["'`])(?<quoted>.*)\1|[“‘<](?<bracketed>.*)[”’>])$/s;
 
 /** Strips the whitespace, quotes and angle brackets that files, shells and copy-and-paste leave around a value. */
 export function unwrapped(text: string): string {
-  const { quoted, bracketed, plain } = WRAPPED.exec(text)?.groups ?? {};
-  return (quoted ?? bracketed ?? plain ?? text).trim();
+  const content = CONTENT.exec(text)?.[0] ?? '';
+  const { quoted, bracketed } = WRAPPED.exec(content)?.groups ?? {};
+  return (quoted ?? bracketed ?? content).trim();
 }
 
 /**
@@ -177,7 +176,7 @@ export function warnIfWrapped(
 /**
  * Matches the typical values of an unset environment variable, and unexpanded references such as `$URL` and `${URL}`.
  */
-const UNSET = /^"?\s*(undefined|null|NaN|\$\w+|\$\{\w+\})?\s*"?$/;
+const UNSET = /^"?\s*(?:(?:undefined|null|NaN|\$\w+|\$\{\w+\})\s*)?"?$/;
 
 /**
  * Formats the end of a message about an invalid value, as in `got "5".` Adds a hint if the value suggests an
@@ -261,30 +260,43 @@ function isObject(value: unknown): value is object {
 
 /** Describes a value for an error message: short, on one line. Never throws. */
 export function show(value: unknown): string {
-  if (typeof value === 'string') return JSON.stringify(shorten(withoutSecrets(value)));
-  if (typeof value === 'bigint') return `${value}n`;
-  if (typeof value === 'symbol') return value.toString();
-  if (typeof value === 'function') return value.name ? `function ${value.name}` : 'a function';
+  if (typeof value === 'string') return JSON.stringify(excerptOf(value));
+  if (typeof value === 'bigint') return excerptOf(`${value}n`);
+  if (typeof value === 'symbol') return excerptOf(value.toString());
+  if (typeof value === 'function') return value.name ? `function ${excerptOf(String(value.name))}` : 'a function';
   if (typeof value !== 'object' || value === null) return String(value);
   if (Array.isArray(value)) return value.length === 0 ? '[]' : `an array of ${value.length}`;
 
   const name = (value as { constructor?: { name?: unknown } }).constructor?.name;
   const hasClass = typeof name === 'string' && name !== '' && name !== 'Object';
-  return hasClass ? `an instance of ${name}` : 'an object';
+  return hasClass ? `an instance of ${excerptOf(name)}` : 'an object'; // parsed JSON can have any name here
 }
 
-function shorten(text: string): string {
-  return text.length > 60 ? `${text.slice(0, 60)}…` : text;
+/** Redacts the whole text before it shortens it, because the sign of a password may follow the password. */
+function excerptOf(text: string): string {
+  const redacted = withoutSecrets(text);
+  return redacted.length > 60 ? `${redacted.slice(0, 60)}…` : redacted;
 }
+
+/**
+ * The signs of a password. The first two begin only at the start of a word: a search from each ":" or "passw" would
+ * take quadratic time.
+ */
+const PASSWORD_SIGNS = [
+  /(?<!\S)[^\s:]*:\S+@[\w[]/, // user:password@host
+  /\b(?=\w*passw)\w+\s*=/i,
+  /(?:pwd|[?&]auth)\s*=/i,
+  /\s-\w/, // an option in a command line
+];
 
 /**
  * Redacts a string that may contain a password.
  * Keeps only the first word of a URL, or of a command line that contains a URL.
  */
 export function withoutSecrets(text: string): string {
-  const [, word, rest] = /^["'\s]*([a-z][\w+.-]*)([^@]*?):\/\//is.exec(text) ?? [];
+  const [, word, rest] = /^["'\s]*([a-z][\w+.-]*)(?![\w+.-])([^@]*?):\/\//is.exec(text) ?? [];
   if (word !== undefined) return rest === '' ? `${word}://…` : `${word}…`;
 
-  const mayHavePassword = /:\S+@[\w[]|(passw\w*|pwd|[?&]auth)\s*=|\s-\w/i.test(text);
+  const mayHavePassword = PASSWORD_SIGNS.some((sign) => sign.test(text));
   return mayHavePassword ? '…' : text;
 }
