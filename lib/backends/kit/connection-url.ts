@@ -26,8 +26,11 @@ const PARTS = /^(?<scheme>[a-z][\w+.-]*):\/\/(?<authority>[^/?#]*)(?<rest>.*)$/i
  */
 const UNSET = /(?<=^|[/:@])(?:undefined|null|NaN)(?=[/:@]|$)|\[object \w+\]|\$\{\w*\}/;
 
-/** Matches an unexpanded placeholder in a host: `$HOST`, `{{host}}`, `<host>`. */
-const PLACEHOLDER = /\$\{?\w+\}?|\{.*\}|<.*>/s;
+/**
+ * Matches an unexpanded placeholder in a host: `$HOST`, `{{host}}`, `<host>`.
+ * Tries only the first "{" and the first "<", because a search from each would take quadratic time.
+ */
+const PLACEHOLDER = /\$\{?\w+\}?|\{(?<=^[^{]*\{).*\}|<(?<=^[^<]*<).*>/s;
 
 /**
  * Matches the placeholders that an error may quote. Any other may be the start of a password, in a URL that an env file
@@ -60,7 +63,7 @@ export function connectionUrl(format: UrlFormat): Check<string> {
     const url = `${known}://${authority}${rest}`.replace(/%(?![\da-f]{2})/gi, '%25');
     // Encode "@" in a password. Otherwise the MongoDB driver treats the rest of the password as the host, and
     // shows it in errors.
-    if (format.allowsSeveralHosts) return url.replace(/(?<=^[^/]*\/\/[^/?]*)@(?=[^/?]*@)/g, '%40');
+    if (format.allowsSeveralHosts) return url.replace(/^[^/]*\/\/[^/?]*(?=@)/, (start) => start.replaceAll('@', '%40'));
 
     if (host.includes(',')) {
       const advice = severalHosts ?? 'Use the host of the primary, or of a proxy.';
@@ -110,7 +113,9 @@ function partsOf(text: string): { readonly scheme: string; readonly authority: s
  */
 function hasUnencodedDelimiter(rest: string): boolean {
   const [path = '', query = ''] = rest.split(/\?(.*)/s, 2);
-  return path.includes('@') || /#.*@/s.test(query) || query.split('&').some((parameter) => /^[^=]*@/.test(parameter));
+  const isInFragment = /^[^#]*#.*@/s.test(query);
+  const isInName = query.split('&').some((parameter) => /^[^=]*@/.test(parameter));
+  return path.includes('@') || isInFragment || isInName;
 }
 
 /**
@@ -125,7 +130,7 @@ export function takeParameters(
   const taken = all.filter(([name]) => isOurs(name));
   if (taken.length === 0) return { url, taken: {} };
 
-  const others = all.filter((each) => !taken.includes(each));
+  const others = all.filter(([name]) => !isOurs(name));
   const rest = String(new URLSearchParams(others));
   return { url: rest === '' ? address : `${address}?${rest}`, taken: Object.fromEntries(taken) };
 }

@@ -7,7 +7,7 @@ import { LockConfigError } from '../../core/errors';
 export const MUST_BE_ENCODED = 'must be encoded: # as %23, / as %2F, ? as %3F, @ as %40, & as %26 and % as %25.';
 
 /** Matches the scheme of a URL, including any quotes or whitespace before it. */
-const SCHEME = /^\W*[\w+.-]+:\/\//;
+const SCHEME = /^\W*\w[\w+.-]*:\/\//;
 
 /** Matches the parameters whose values often contain "@", such as `user=app@server`. */
 const PARAMETERS_WITH_AT = /[?&](?:\w*(?:user|name|password|host|path|file|cert|prefix)|auth|sslkey)=[^&]*/gi;
@@ -29,8 +29,8 @@ export function mayHaveSplitPassword(url: string): boolean {
 
 /** Returns the names of the parameters after a password parameter. Each may be a part of that password. */
 export function namesAfterPassword(url: string): readonly string[] {
-  const [, following = ''] = /[?&](?:\w*password|auth)=[^&]*&(.*)/is.exec(url) ?? [];
-  return [...new URLSearchParams(`&${following}`).keys()];
+  const [, following = ''] = /[?&](?:\w*password|auth)=[^&]*(.*)/is.exec(url) ?? [];
+  return [...new URLSearchParams(following).keys()];
 }
 
 /** Creates the error for a URL with reserved characters. @param name - the option that contains the URL */

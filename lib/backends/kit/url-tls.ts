@@ -30,10 +30,11 @@ export function takeTls(
   isDriverParameter: (name: string, value: string) => boolean = () => false,
 ): { readonly url: string; readonly mode: TlsMode | undefined } {
   const [address = '', query] = url.split(/\?(.*)/s, 2);
-  const parameters = new URLSearchParams(query);
+  const parameters = [...new URLSearchParams(query)];
 
+  const taken = new Set<string>();
   let mode: TlsMode | undefined;
-  for (const [name, value] of [...parameters]) {
+  for (const [name, value] of parameters) {
     if (!NAME.test(name) || isDriverParameter(name, value)) continue;
 
     const plain = value.toLowerCase().replace(/[-_]/g, '');
@@ -41,10 +42,11 @@ export function takeTls(
     if (found === undefined) continue;
 
     mode = found;
-    parameters.delete(name);
+    taken.add(name);
   }
   if (mode === undefined) return { url, mode };
 
-  const rest = String(parameters);
+  const others = parameters.filter(([name]) => !taken.has(name));
+  const rest = String(new URLSearchParams(others));
   return { url: rest === '' ? address : `${address}?${rest}`, mode };
 }
