@@ -55,8 +55,10 @@ const MISSING_WORD = /(?<=^|[\s:/|#,=])(?:undefined|null|NaN|Invalid Date)(?=$|[
 
 /**
  * Matches other traces of a failed interpolation: `order-undefined`, `[object Object]`, or `{id}` outside a decorator.
+ * The lookahead comes first, because a lookbehind at every position would take quadratic time.
  */
-const FAILED_INTERPOLATION = /(?<=^\w+[-_.])(?:undefined|NaN)$|\[object \w+\]|\{(?:\w+\.)*(?:id|\w+(?:Id|_id))\}/;
+const FAILED_INTERPOLATION =
+  /(?=(?:undefined|NaN)$)(?<=^\w+[-_.])\w+|\[object \w+\]|\{(?:\w+\.)*(?:id|\w+(?:Id|_id))\}/;
 
 /** A pre-filter for the patterns above. It is five times as fast, which matters because every call checks its key. */
 const SUSPICIOUS = /undefined|null|NaN|Invalid Date|\[object |\{/;

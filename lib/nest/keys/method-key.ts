@@ -104,7 +104,7 @@ function compileTemplate(template: string, where: string, parameters: readonly P
     fail(`contains "${foreign.text}", which is not replaced. For the value of a parameter, write {${foreign.name}}.`);
   }
 
-  const unset = failedInterpolationIn(template.replace(/\{[^}]*\}/g, ''));
+  const unset = failedInterpolationIn(template.replace(/\{[^{}]*\}/g, ''));
   if (unset !== undefined) {
     warnOfMistake('KEY', `The lock key ${show(template)} of ${where} contains "${unset}". Is a value missing?`);
   }

@@ -129,7 +129,7 @@ function matches(found: FoundMysqlColumn, { kinds, length, isNotNull, defaultVal
 }
 
 function kindOf({ type }: FoundColumn): string {
-  return type.replace(/\(.*\)/, '');
+  return type.replace(/\([^()]*\)/, '');
 }
 
 function isBinary({ collation }: FoundMysqlColumn): boolean {

@@ -49,7 +49,7 @@ const FAULTS: Readonly<Record<string, Fault>> = {
 
 /** Poolers use the same code for a rejected login and an unavailable server: PgBouncer 08P01, Supavisor XX000. */
 const POOLER_CODES = ['08P01', 'XX000'] as readonly unknown[];
-const REFUSED = /authentication failed|no such (user|database)|database ".*" does not exist|user not found/i;
+const REFUSED = /authentication failed|no such (user|database)|database ".{0,100}" does not exist|user not found/i;
 
 export function diagnosePostgres(error: unknown): Fault | undefined {
   const code = codeOf(error);
