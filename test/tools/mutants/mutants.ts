@@ -5,6 +5,7 @@ import { fleets } from './list/fleets';
 import { jobs } from './list/jobs';
 import { kit } from './list/kit';
 import { latency } from './list/latency';
+import { longInput } from './list/long-input';
 import { mongodb } from './list/mongodb';
 import { nest } from './list/nest';
 import { sqliteAndCli } from './list/sqlite-and-cli';
@@ -36,6 +37,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...sqliteAndCli,
   ...simulated,
   ...kit,
+  ...longInput,
   ...advice,
   ...openTransactions,
   ...responses,

@@ -1,0 +1,95 @@
+import type { Mutant } from '../mutant';
+
+const suspects = ['parsers/long-input.test.ts'];
+
+/** Mutants that let a long string block the process, or reach a message. */
+export const longInput: readonly Mutant[] = [
+  {
+    name: 'long-ticket-blocks',
+    breaks: 'A long ticket is rejected in linear time.',
+    file: 'core/input/checks.ts',
+    from: '(?![\\w+.-])([^@]*?)',
+    to: '([^@]*?)',
+    suspects,
+  },
+  {
+    name: 'colons-block-redaction',
+    breaks: 'A value with many colons is redacted in linear time.',
+    file: 'core/input/checks.ts',
+    from: '(?<!\\S)[^\\s:]*:',
+    to: ':',
+    suspects,
+  },
+  {
+    name: 'passw-blocks-redaction',
+    breaks: 'A value that repeats "passw" is redacted in linear time.',
+    file: 'core/input/checks.ts',
+    from: '\\b(?=\\w*passw)\\w+',
+    to: 'passw\\w*',
+    suspects,
+  },
+  {
+    name: 'spaces-block-unwrapping',
+    breaks: 'A value with many spaces is unwrapped in linear time.',
+    file: 'core/input/checks.ts',
+    from: "CONTENT.exec(text)?.[0] ?? ''",
+    to: "text.replace(/^\\s+|\\s+$/g, '')",
+    suspects,
+  },
+  {
+    name: 'shortened-before-redaction',
+    breaks: 'A long password stays out of messages.',
+    file: 'core/input/checks.ts',
+    from: 'redacted = withoutSecrets(text)',
+    to: 'redacted = withoutSecrets(text.slice(0, 2_000))',
+    suspects,
+  },
+  {
+    name: 'long-class-name-shown',
+    breaks: 'Parsed JSON cannot make a message long.',
+    file: 'core/input/checks.ts',
+    from: '${excerptOf(name)}',
+    to: '${name}',
+    suspects,
+  },
+  {
+    name: 'braces-block-url-check',
+    breaks: 'A host with many braces is checked in linear time.',
+    file: 'backends/kit/connection-url.ts',
+    from: '(?<=^[^{]*\\{)',
+    to: '',
+    suspects,
+  },
+  {
+    name: 'fragments-block-url-check',
+    breaks: 'A query with many "#" is checked in linear time.',
+    file: 'backends/kit/connection-url.ts',
+    from: '/^[^#]*#.*@/s',
+    to: '/#.*@/s',
+    suspects,
+  },
+  {
+    name: 'passwords-block-url-check',
+    breaks: 'A URL with many password parameters is checked in linear time.',
+    file: 'backends/kit/url-passwords.ts',
+    from: '=[^&]*(.*)',
+    to: '=[^&]*&(.*)',
+    suspects,
+  },
+  {
+    name: 'parameters-block-url-check',
+    breaks: 'A URL with many parameters is split in linear time.',
+    file: 'backends/kit/connection-url.ts',
+    from: '([name]) => !isOurs(name)',
+    to: '(each) => !taken.includes(each)',
+    suspects,
+  },
+  {
+    name: 'pooler-message-blocks',
+    breaks: 'A long error message of a pooler is diagnosed in linear time.',
+    file: 'backends/sql/postgres/errors.ts',
+    from: '.{0,100}',
+    to: '.*',
+    suspects,
+  },
+];
