@@ -45,12 +45,23 @@ describe.each(STORE_NAMES.filter((name) => /^(redis|postgres|mysql|mongodb)$/.te
     faults: kinds.map((kind) => ({ kind, at: 100, by: 0, ms: kind === 'wipe' ? 10 : 12_000 })),
   });
 
-  it.each(['wipe', 'clock-forward', 'freeze'] as const)('%s: two holders, until the next renewal', async (kind) => {
+  const overlapping: Fault['kind'][] = ['clock-forward', 'freeze'];
+  if (store !== 'redis') overlapping.push('wipe');
+
+  it.each(overlapping)('%s: two holders, until the next renewal', async (kind) => {
     const { violations, overlap } = await play(programWith(kind));
     expect([...violations]).toEqual([]);
     expect(overlap).toBeGreaterThan(100);
     expect(overlap).toBeLessThan(3_100);
   });
+
+  if (store === 'redis') {
+    it('wipe: the holder restores its lock', async () => {
+      const { violations, overlap } = await play(programWith('wipe'));
+      expect([...violations]).toEqual([]);
+      expect(overlap).toBe(0);
+    });
+  }
 
   it('clock-back: the lease of a killed holder lasts longer by the size of the jump', async () => {
     const trace: string[] = [];

@@ -142,7 +142,7 @@ describe('a pause or delay of Redis', () => {
   });
 });
 
-it('when Redis restarts without data, holders learn their loss, waiters get their locks, and tokens increase', async () => {
+it('after FLUSHALL, holders learn their loss, waiters get their locks, and tokens increase', async () => {
   const { server } = redis;
   const backend = { url: server.url, commandTimeout: '20s' };
   const [one, other] = [await serviceOn(backend, { ttl: SHORT }), await serviceOn(backend)];
@@ -151,7 +151,7 @@ it('when Redis restarts without data, holders learn their loss, waiters get thei
   const elsewhere = await worker.ask('acquire', 'c', {});
   const waiting = ['a', 'b', 'c'].map((key) => other.acquire(key));
   await queued(server, 'c');
-  await server.restartEmpty();
+  await server.command('flushall');
   const next = await Promise.all(waiting);
   for (const lock of locks) {
     await until('the news', () => lock.signal.aborted);

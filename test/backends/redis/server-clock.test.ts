@@ -7,6 +7,14 @@ const HOUR = 3_600_000;
 const redis = useRedis({ movableClock: true });
 afterEach(() => redis.server.setClock(0));
 
+it.each(['exclusive', 'shared'] as const)('a token that is ahead of the clock is kept until then: %s', async (mode) => {
+  const { server } = redis;
+  const locks = await serviceOn(server.url);
+  await server.command('set', '{nestlock:ahead}:fence', (Date.now() + 5 * HOUR) * 1_000, 'EX', 3_600);
+  await locks.run('ahead', () => undefined, { mode });
+  expect(await server.command('pttl', '{nestlock:ahead}:fence')).toBeGreaterThan(5 * HOUR);
+});
+
 describe.each([
   ['forward', HOUR],
   ['back', -HOUR],

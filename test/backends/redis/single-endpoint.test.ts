@@ -34,7 +34,7 @@ beforeAll(async () => {
   await node.command('acl', 'setuser', 'default', '-cluster');
   proxy = await proxyOf(node, {
     rewrite: (request) => ((sent += request.toString()), request),
-    rewriteReply: replacing('cluster_enabled:1', 'cluster_enabled:0'),
+    rewriteReply: replacing(/cluster_enabled:1/g, 'cluster_enabled:0'),
   });
 });
 afterEach(() => node.command('flushall'));

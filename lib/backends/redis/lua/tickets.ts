@@ -8,7 +8,6 @@
  * ARGV: `resume id ttl fences rest`, where `rest` is the string `token from`. A negative token requests the next
  * fencing token, and `from` is the holder to take the lock from.
  */
-import { FENCE_SECONDS } from '../keys';
 
 /** Defines `isFamily` and `resume`. */
 export const RESUME = `
@@ -29,7 +28,7 @@ export const RESUME = `
     if holder == id and last > 0 then
       token = last
     elseif token > last then
-      redis.call('SET', fence, int(token + fences - 1), 'EX', ${FENCE_SECONDS})
+      setLastToken(token + fences - 1)
     elseif token > 0 then
       return 0
     elseif from == '' and token ~= -1 - last then

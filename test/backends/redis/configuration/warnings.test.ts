@@ -26,10 +26,21 @@ afterEach(() => primary.command('config', 'set', 'maxmemory-policy', 'noeviction
 afterAll(() => Promise.all([primary, ...replicas].map((each) => each?.stop())));
 
 describe('maxmemory-policy', () => {
-  test.each(['allkeys-lru', 'allkeys-random', 'volatile-lru', 'volatile-ttl'])('%s: the boot warns', async (policy) => {
+  const LRU =
+    'calls with "once" fail with LockUnavailableError. So do all new locks if it has few other keys to evict. ' +
+    'A cache that turns over within seconds can still give a lock a second holder.';
+  const OTHERS = 'all new locks fail with LockUnavailableError.';
+
+  test.each([
+    ['allkeys-lru', LRU],
+    ['volatile-lru', LRU],
+    ['allkeys-random', OTHERS],
+    ['volatile-ttl', OTHERS],
+  ])('%s: the boot warns', async (policy, effect) => {
     await primary.command('config', 'set', 'maxmemory-policy', policy);
     expect(await bootWith(primary.url)).toEqual([
-      `Redis may evict locks when its memory is full: "maxmemory-policy" is ${policy}. If this server holds a cache, ` +
+      `Redis may evict locks when its memory is full: "maxmemory-policy" is ${policy}. ` +
+        `While it evicts keys, ${effect} If this server holds a cache, ` +
         'first move the cache to another server, and delete only its keys: FLUSHDB would delete the locks too. ' +
         'Then set the policy to noeviction. A full server then refuses all writes, including locks.',
     ]);
