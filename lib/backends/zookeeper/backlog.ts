@@ -6,7 +6,7 @@
 // 2. A claim is overdue after `commandTimeout`. It then gets extra time, for as long as replies move the backlog.
 // 3. It must be admitted within its `waitTimeout`, or twice `commandTimeout` if that is longer. The replies to its own
 //    requests can take another `commandTimeout`.
-// 4. All extra time ends while the latest heartbeat is slow, or the session has `MAX_NODES` holders and waiters.
+// 4. All extra time ends while the latest heartbeat is slow.
 
 import type { Clock } from '../../core/runtime/clock';
 import { type Linked, LinkedList } from '../../core/runtime/linked-list';
@@ -15,8 +15,6 @@ import { overloaded } from './failures';
 
 /** By default, a follower in an ensemble of three servers stops reading requests at the same number. */
 const MAX_UNANSWERED = 500;
-/** The end of a session with about 19,000 nodes can break the servers (ZOOKEEPER-4306). */
-const MAX_NODES = 5_000;
 /** How long a claim with a short `waitTimeout` may wait in the backlog, as a multiple of `commandTimeout`. */
 const MIN_WAIT = 2;
 /** How often the overdue claims are checked, in ms. */
@@ -25,8 +23,6 @@ const CHECK_INTERVAL = 100;
 /** The parts of `Session` that its backlog reads. */
 export interface BacklogSession {
   readonly requests: { readonly unanswered: number; readonly isOver: boolean };
-  readonly grants: { readonly size: number };
-  readonly waiters: number;
   readonly isHeartbeatSlow: boolean;
 }
 
@@ -83,16 +79,20 @@ export class Backlog {
     return () => this.#entries.delete(entry);
   }
 
-  /** Admits the oldest claim, if the reply has made room. */
+  /** Admits the oldest claims, until the room that the reply has made is used. */
   onReply(): void {
-    const { first } = this.#entries;
     // The last claims of a burst have left the backlog, but still wait behind its requests.
-    const isInBurst = first !== undefined || this.#overdue.size > 0;
+    const isInBurst = this.#entries.first !== undefined || this.#overdue.size > 0;
     if (isInBurst) this.#movedAt = this.clock.now();
-    if (!first || this.isFull) return;
 
-    this.#entries.delete(first);
-    first.send();
+    // A claim that the session's budget refuses sends nothing, so no reply to it would admit the next claim.
+    while (!this.isFull) {
+      const { first } = this.#entries;
+      if (!first) return;
+
+      this.#entries.delete(first);
+      first.send();
+    }
   }
 
   /** Expires the claim now, or when its extra time ends. Returns a function that cancels the expiry. */
@@ -129,21 +129,13 @@ export class Backlog {
   /** Expires the claim, unless it has extra time left. */
   #check(claim: OverdueClaim, now: number): void {
     const isMoving = now - this.#movedAt < this.commandTimeout;
-    const strain = this.#strain();
-    const hasExtraTime = isMoving && strain === undefined && now < this.#deadlineOf(claim);
+    const { isHeartbeatSlow } = this.session;
+    const hasExtraTime = isMoving && !isHeartbeatSlow && now < this.#deadlineOf(claim);
     if (hasExtraTime) return;
 
     this.#overdue.delete(claim);
-    if (isMoving) claim.expire(overloaded(now - claim.since, strain));
+    if (isMoving) claim.expire(overloaded(now - claim.since, { isHeartbeatSlow }));
     else claim.expire();
-  }
-
-  /** Returns why a longer burst would endanger the session, or `undefined`. */
-  #strain(): string | undefined {
-    const { grants, waiters, isHeartbeatSlow } = this.session;
-    if (isHeartbeatSlow) return "the session's heartbeats are slow";
-    if (grants.size + waiters >= MAX_NODES) return `the process holds or waits for ${MAX_NODES} locks or more`;
-    return undefined;
   }
 
   #deadlineOf({ since, admittedAt, waitTimeout }: OverdueClaim): number {

@@ -1,7 +1,9 @@
+import { nextTurn } from '../../core/runtime/next-turn';
 import { Code, Flags } from './client';
 import { namesOf, prefixOf } from './contenders';
-import { hasCode, type ZooKeeperError } from './failures';
+import { hasCode, sessionFull, type ZooKeeperError } from './failures';
 import type { Listing } from './listings';
+import { type BudgetedNode, sizeOf } from './node-budget';
 import type { ZooKeeperSettings } from './options';
 import { join } from './paths';
 import type { Session } from './session';
@@ -15,39 +17,55 @@ export interface NodeContext {
   cancel(node: ClaimNode): void;
 }
 
+/** The parts of a node's path, except for its sequence number. */
+interface NodeAddress {
+  /** The parent of all claims' nodes for the lock. */
+  readonly lockPath: string;
+  /** Included in the node's name, so that the node can be found if the create response is lost. */
+  readonly id: string;
+  /** See `tagOf`. */
+  readonly tag: string;
+}
+
 /** The ephemeral sequential node of a lock request (`Claim`). The server deletes it when its session ends. */
-export class ClaimNode {
+export class ClaimNode implements BudgetedNode {
   /** Whether a create request was sent but not confirmed, so the node may exist. */
   isUnconfirmed = false;
+  readonly size: number;
+  /** The path to which the server appends the sequence number. */
+  readonly #requestedPath: string;
 
-  /**
-   * @param lockPath - the parent of all claims' nodes for the lock
-   * @param id - included in the node's name, so that the node can be found if the create response is lost
-   * @param name - the node's name, or `undefined` until it is known
-   */
+  /** @param name - the node's name, or `undefined` until it is known */
   constructor(
     private readonly store: NodeContext,
     readonly session: Session,
-    private readonly lockPath: string,
-    private readonly id: string,
+    private readonly address: NodeAddress,
     public name?: string,
-  ) {}
+  ) {
+    this.#requestedPath = join(address.lockPath, prefixOf(address.id) + address.tag);
+    this.size = sizeOf(store.settings.chroot + this.#requestedPath);
+  }
 
   get path(): string {
-    return join(this.lockPath, this.name!);
+    return join(this.address.lockPath, this.name!);
   }
 
   /**
    * Creates the node, unless an unconfirmed request already did, and lists the lock's children in the same round trip.
    *
+   * @throws LockUnavailableError if the node does not fit the session's budget
    * @throws ZooKeeperError
    */
-  async create(tag: string, label: string | undefined, throwIfSettled: () => void): Promise<Listing> {
-    const { lockPath, store } = this;
-    const { requests } = this.session;
+  async create(label: string | undefined, throwIfSettled: () => void): Promise<Listing> {
+    const { store } = this;
+    const { lockPath } = this.address;
+    const { budget, requests } = this.session;
 
     const found = this.isUnconfirmed ? await this.find() : undefined;
     if (found) return this.#cancelOthers(found);
+
+    if (!budget.hasRoomFor(this)) return this.#refuse();
+    budget.add(this);
 
     for (;;) {
       throwIfSettled();
@@ -60,8 +78,7 @@ export class ClaimNode {
       }
 
       this.isUnconfirmed = true;
-      const path = join(lockPath, prefixOf(this.id) + tag);
-      const creating = requests.create(path, label ?? '', Flags.ephemeralSequential);
+      const creating = requests.create(this.#requestedPath, label ?? '', Flags.ephemeralSequential);
       const listing = requests.sharedChildren(lockPath);
       listing.catch(() => undefined); // awaited below, unless the creation fails too
 
@@ -87,9 +104,10 @@ export class ClaimNode {
    */
   async find(): Promise<Listing | undefined> {
     const { requests } = this.session;
+    const { lockPath } = this.address;
     try {
-      await requests.sync(this.lockPath);
-      const listing = await requests.sharedChildren(this.lockPath);
+      await requests.sync(lockPath);
+      const listing = await requests.sharedChildren(lockPath);
       await this.#useFirst(this.#namesIn(listing));
       if (this.name !== undefined) return listing;
     } catch (error) {
@@ -98,6 +116,31 @@ export class ClaimNode {
 
     this.isUnconfirmed = false;
     return undefined;
+  }
+
+  /**
+   * Deletes the node, whose name must be known.
+   *
+   * @throws ZooKeeperError
+   */
+  async remove(): Promise<void> {
+    const { budget, requests } = this.session;
+    budget.retire(this);
+
+    try {
+      await requests.remove(this.path);
+      budget.delete(this);
+    } catch (error) {
+      if (hasCode(error, Code.noNode)) budget.delete(this);
+      throw error;
+    }
+  }
+
+  /** Rejects in the next turn of the event loop, or a caller's retry loop would block the replies that make room. */
+  async #refuse(): Promise<never> {
+    const error = sessionFull(this.session.budget.count);
+    await nextTurn();
+    throw error;
   }
 
   /**
@@ -110,7 +153,8 @@ export class ClaimNode {
 
     for (const name of names) {
       if (name === this.name) continue;
-      const duplicate = new ClaimNode(this.store, this.session, this.lockPath, this.id, name);
+      const duplicate = new ClaimNode(this.store, this.session, this.address, name);
+      this.session.budget.add(duplicate);
       this.store.cancel(duplicate);
     }
     return listing;
@@ -122,22 +166,24 @@ export class ClaimNode {
    */
   async #useFirst(names: readonly string[]): Promise<void> {
     const { requests } = this.session;
-    this.name = undefined;
+    // If a request fails, the claim keeps its name. Otherwise, it would create a further node that no budget counts.
+    let first: string | undefined;
 
     for (const name of names) {
-      const owner = await requests.ownerOf(join(this.lockPath, name)).catch((error: unknown) => {
+      const owner = await requests.ownerOf(join(this.address.lockPath, name)).catch((error: unknown) => {
         if (!hasCode(error, Code.noNode)) throw error;
       });
       if (owner === this.session.id) {
-        this.name = name;
+        first = name;
         break;
       }
     }
 
+    this.name = first;
     this.isUnconfirmed = false;
   }
 
   #namesIn({ names }: Listing): readonly string[] {
-    return namesOf(this.id, names, this.store.settings.recipe);
+    return namesOf(this.address.id, names, this.store.settings.recipe);
   }
 }

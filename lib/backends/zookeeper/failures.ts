@@ -1,4 +1,5 @@
 import type { LockUnavailableError } from '../../core/errors';
+import { manualPage } from '../../core/runtime/manual';
 import { type Advice, adviceText } from '../kit/advice';
 import { unavailable as describe } from '../kit/unavailable';
 import { Code } from './client';
@@ -87,15 +88,20 @@ export function notConnected(connect: string, ms: number, problem: unknown): Loc
   return describe(`There was no connection to ZooKeeper within ${ms} ms (${connect})`, problem, advice);
 }
 
-/**
- * Creates the error for a claim that has waited for `ms` while the backlog was moving.
- *
- * @param strain - why the claim got no more time, unless its own time was over
- */
-export function overloaded(ms: number, strain: string | undefined): LockUnavailableError {
+/** Creates the error for a claim that has waited for `ms` while the backlog was moving. */
+export function overloaded(ms: number, { isHeartbeatSlow }: { isHeartbeatSlow: boolean }): LockUnavailableError {
   const what = `The request waited for ${Math.round(ms)} ms in this process's backlog of ZooKeeper requests`;
   const advice = 'If ZooKeeper is healthy, start fewer locked calls at a time, for example 50';
-  return describe(strain === undefined ? what : `${what}, and ${strain}`, undefined, advice);
+  return describe(isHeartbeatSlow ? `${what}, and the session's heartbeats are slow` : what, undefined, advice);
+}
+
+/** Creates the error for a claim whose node does not fit the budget of a session with `count` nodes. */
+export function sessionFull(count: number): LockUnavailableError {
+  const what =
+    `The ZooKeeper session of this process is full: it has the nodes of ${count} holders and waiters, ` +
+    'and a larger session could prevent the servers from restarting';
+  const advice = `Hold or wait for fewer locks at a time: see ${manualPage('backends/zookeeper.md#locks-per-process')}`;
+  return describe(what, undefined, advice);
 }
 
 /** Creates the error for a lock whose node has used up its sequence numbers. */

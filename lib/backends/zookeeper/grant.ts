@@ -26,10 +26,11 @@ export class ZooKeeperGrant implements Grant, SessionGrant {
   /** @param listing - shows that the node holds the lock. Its `zxid` increases with each holder */
   constructor(
     private readonly store: { release(grant: ZooKeeperGrant): Promise<ReleaseAnswer> },
-    { session, path }: ClaimNode,
+    readonly node: ClaimNode,
     claim: Claim,
     listing: Listing,
   ) {
+    const { session, path } = node;
     this.session = session;
     this.path = path;
 
@@ -65,6 +66,7 @@ export class ZooKeeperGrant implements Grant, SessionGrant {
     this.#unwatch ??= this.session.watches.watch(this.path, (error) => {
       this.#unwatch = undefined;
       if (hasCode(error, Code.noNode)) {
+        this.session.budget.delete(this.node);
         this.lose({ reason: 'stolen', cause: new Error(`Another client has deleted the node "${this.path}"`) });
       } else if (error === undefined && !this.isOver) {
         this.#watch(); // fails with `noNode` if the event was a deletion, not a change

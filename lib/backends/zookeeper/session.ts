@@ -7,6 +7,7 @@ import { Code } from './client';
 import { Connection, type Credentials } from './connection';
 import type { Driver } from './driver';
 import { isConnectionLoss, ZooKeeperError } from './failures';
+import { NodeBudget } from './node-budget';
 import type { ZooKeeperSettings } from './options';
 import { heartbeatPath } from './paths';
 import type { Requests } from './requests';
@@ -46,8 +47,7 @@ export interface SessionGrant {
 export class Session {
   readonly watches = new Watches((path) => this.requests.watch(path));
   readonly grants = new Set<SessionGrant>();
-  /** How many claims have a node, and wait for another holder. The attempts count themselves. */
-  waiters = 0;
+  readonly budget = new NodeBudget();
   readonly backlog: Backlog;
   /** Why the session cannot be used, if that is known. */
   problem: Error | undefined;

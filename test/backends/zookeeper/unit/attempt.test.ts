@@ -1,5 +1,6 @@
 import { Attempt, type AttemptContext } from '../../../../lib/backends/zookeeper/attempt';
 import { Backlog } from '../../../../lib/backends/zookeeper/backlog';
+import { NodeBudget } from '../../../../lib/backends/zookeeper/node-budget';
 import { resolveZooKeeperOptions } from '../../../../lib/backends/zookeeper/options';
 import { Timeouts } from '../../../../lib/backends/kit/timeouts';
 import type { Claim } from '../../../../lib/core/backend';
@@ -27,7 +28,7 @@ function scene(heartbeats: number, { zxid = 7, fences = 1, grants = 0 } = {}) {
     isOver: false,
     timeout: SESSION,
     grants: new Set(),
-    waiters: 0,
+    budget: new NodeBudget(),
     isHeartbeatSlow: false,
     requests,
     validUntil: -1,

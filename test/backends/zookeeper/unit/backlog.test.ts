@@ -4,6 +4,7 @@ import { setMaxListeners } from 'node:events';
 import { Timeouts } from '../../../../lib/backends/kit/timeouts';
 import { Addresses } from '../../../../lib/backends/zookeeper/addresses';
 import { Attempt, type AttemptContext } from '../../../../lib/backends/zookeeper/attempt';
+import type { ClaimNode } from '../../../../lib/backends/zookeeper/claim-node';
 import { Code } from '../../../../lib/backends/zookeeper/client';
 import { OperatorCalls } from '../../../../lib/backends/zookeeper/operator-calls';
 import { resolveZooKeeperOptions } from '../../../../lib/backends/zookeeper/options';
@@ -11,6 +12,7 @@ import { Sessions } from '../../../../lib/backends/zookeeper/sessions';
 import type { Claim, LockBackend } from '../../../../lib/core/backend';
 import { LockService } from '../../../../lib/core/lock-service';
 import type { RunOptions } from '../../../../lib/core/options';
+import { nextTurn } from '../../../../lib/core/runtime/next-turn';
 import { FakeClock } from '../../../../lib/testing';
 import { SlowServer } from './slow-server';
 
@@ -28,22 +30,22 @@ interface Outcome {
 }
 
 /** Opens a service on a server that needs 1 ms for a request, and thus 4 ms for a lock. */
-async function open({ wrap = (claim: Claim): Claim => claim, sessionTimeout = 10_000 } = {}) {
+async function open({ wrap = (claim: Claim): Claim => claim, sessionTimeout = 10_000, keyLength = 0 } = {}) {
   const clock = new FakeClock();
   const server = new SlowServer(clock);
   const settings = resolveZooKeeperOptions({ connect: 'zk1', sessionTimeout });
   const sessions = new Sessions(server.Driver, settings, clock);
   const timeouts = new Timeouts(clock);
-  const remove = (path: string) => sessions.current.requests.remove(path).catch(() => undefined);
+  const remove = (node: ClaimNode) => node.remove().catch(() => undefined);
   const store: AttemptContext = {
     ...{ clock, timeouts, sessions, settings },
     isNew: () => true,
     cancel(node) {
-      if (node.name) void remove(node.path);
+      if (node.name) void remove(node);
     },
     async release(grant) {
       grant.end();
-      await remove(grant.path);
+      await remove(grant.node);
       return 'released';
     },
   };
@@ -66,7 +68,7 @@ async function open({ wrap = (claim: Claim): Claim => claim, sessionTimeout = 10
   function start(count: number, options: RunOptions = {}, work = (): unknown => undefined): void {
     const since = clock.now();
     for (let i = 0; i < count; i++) {
-      const key = String(keyCount++);
+      const key = String(keyCount++).padStart(keyLength, '0');
       const section = () => {
         outcomes.push({ key, took: clock.now() - since });
         return work();
@@ -290,34 +292,40 @@ describe('extra time', () => {
     await clock.advance(10_000);
     expect(failed()).toHaveLength(failedBefore);
   });
+});
 
-  it('ends at 5,000 held locks', async () => {
-    const { clock, server, start, served, failed } = await open();
-    server.requestTime = 0.2;
-    start(8_000, { waitTimeout: '1m' }, forever);
+describe('with keys of which the session has room for 1,304', () => {
+  const keyLength = 1_000;
+
+  it('a burst of short calls is served, because claims in the backlog take no room', async () => {
+    const { clock, start, served } = await open({ keyLength });
+    start(2_000);
     await clock.advance(10_000);
 
-    expect(served().length).toBeGreaterThanOrEqual(5_000);
-    expect(served().length).toBeLessThan(5_300);
-    expect(messagesOf(failed())).toEqual([expect.stringContaining('holds or waits for 5000 locks or more')]);
+    expect(served()).toHaveLength(2_000);
   });
 
-  it('ends at 5,000 waiters, and returns when they have left', async () => {
-    const { clock, server, start, served, failed } = await open();
-    server.requestTime = 0.2;
-    for (let key = 0; key < 8_000; key++) server.createSequential(`/nestlock/${key}/${OTHER_HOLDER}`);
-    start(8_000, { waitTimeout: '10s' });
-    await clock.advance(9_000);
-
-    expect(messagesOf(failed())).toEqual([expect.stringContaining('holds or waits for 5000 locks or more')]);
-    expect(failed().length).toBeGreaterThan(2_700);
-    expect(failed().length).toBeLessThanOrEqual(3_000);
-
+  it('all claims in the backlog are refused as soon as the session is full', async () => {
+    const { clock, start, served, failed } = await open({ keyLength });
+    start(4_000, { waitTimeout: '1m' }, forever);
     await clock.advance(6_000);
-    server.requestTime = 1;
-    start(1_000);
-    await clock.advance(5_000);
-    expect(served()).toHaveLength(1_000);
+    await nextTurn();
+
+    expect([served().length, failed().length]).toEqual([1_304, 2_696]);
+    expect(messagesOf(failed())).toEqual([expect.stringContaining('session of this process is full')]);
+  });
+
+  it('a new claim is refused without a wait in the backlog if the session is full', async () => {
+    const { clock, sessions, start, failed } = await open({ keyLength });
+    start(1_304, {}, forever);
+    await clock.advance(6_000);
+
+    jest.spyOn(sessions.current.backlog, 'isFull', 'get').mockReturnValue(true);
+    start(1);
+    await clock.advance(0);
+    await nextTurn();
+
+    expect(messagesOf(failed())).toEqual([expect.stringContaining('session of this process is full')]);
   });
 });
 
