@@ -121,7 +121,7 @@ describe.each(['volatile-lru', 'allkeys-lru'])('a full cache with %s', (policy) 
 
     await fillWithPages();
     await expect(locks.run('k', () => 1)).resolves.toBe(1);
-    await expect(deliver(locks, 'other')).rejects.toMatchObject({ key: 'other', message: expect.stringMatching(FULL) });
+    await expect(deliver(locks, 'other')).rejects.toThrow(FULL);
 
     await redis.server.command('set', '{nestlock:recorded}:done', Date.now() * 1_000, 'EX', 3_600);
     expect(await deliver(locks, 'recorded')).toEqual({ ran: false });

@@ -322,6 +322,7 @@ describe('a lock that has ended does not come back:', () => {
 
     await expectNotRestored(locks);
     expect(await store.release('held', 'ada')).toBe(true);
+    await store.onApplicationShutdown();
   });
 
   test('a force-released lock whose holder has noticed the loss', async () => {
@@ -375,6 +376,7 @@ test('a repeated release does not end a newer lock of the same owner of lockStor
   await untilRestored(locks);
   await locks.run('other', () => sleep(100));
   expect(await store.release('k', 'ada')).toBe(true);
+  await store.onApplicationShutdown();
 });
 
 describe('during the delay', () => {

@@ -1,9 +1,11 @@
-import { holderPrefixOf, type Loss, type ReleaseAnswer } from '../../../core/backend';
+import type { Loss, ReleaseAnswer } from '../../../core/backend';
 import { systemClock } from '../../../core/runtime/clock';
+import type { Indexed } from '../../../core/runtime/indexed-set';
 import { type Attempt, RedisGrant } from '../attempt';
 import type { Batcher } from '../batcher';
 import { isPermanent } from '../connection/failures';
 import { limitOf, wholeMs } from '../keys';
+import { GrantSet } from './grant-set';
 
 /**
  * How many locks `forgetResumed` inspects per call.
@@ -16,14 +18,11 @@ const MAX_RESTORES = 1_024;
 
 /** Tracks the locks that this process holds, so that they can be restored on a server that has lost them. */
 export class HeldLocks {
-  /** The grants by `holderPrefixOf`, so that a grant replaces the one that it has resumed. */
-  readonly #grants = new Map<string, HeldGrant>();
+  readonly #grants = new GrantSet<HeldGrant>();
   #added = 0;
   #nextToInspect = 0;
 
-  /**
-   * @param hasGrace - whether a new server waits for this process, and `forgetResumed` is called regularly
-   */
+  /** @param hasGrace - whether a new server waits for this process, and `forgetResumed` is called regularly */
   constructor(private readonly hasGrace: boolean) {}
 
   /**
@@ -36,33 +35,30 @@ export class HeldLocks {
 
   add(attempt: Attempt, fence: number, validUntil: number): RedisGrant {
     const { claim } = attempt;
-    if (claim.from !== undefined) this.#grants.delete(holderPrefixOf(claim.from));
+    const previous = attempt.continuesLock ? this.#grants.find(claim.from ?? claim.holder) : undefined;
 
     // `detach` sets a new ttl for the same holder, whose grant is renewed again if `detach` fails.
     const isDetaching = claim.isRepeated === true && claim.fence !== undefined;
-    const detached = isDetaching ? this.#find(attempt) : undefined;
-    if (detached) {
-      detached.heldUntil = validUntil;
-      detached.hasTicket = true;
-      this.leaveInStore(claim.holder);
+    if (isDetaching) {
+      if (previous) this.#onDetached(previous, validUntil);
       return new RedisGrant(attempt, fence, validUntil);
     }
 
-    const grant = new HeldGrant(attempt, fence, validUntil, this);
-    this.#grants.set(holderPrefixOf(attempt.id), grant);
+    if (previous) this.#grants.delete(previous);
+    const grant = new HeldGrant(attempt, fence, validUntil, this.#grants);
+    this.#grants.add(grant);
     this.#added++;
     if (this.#added % 1_000 === 0) this.#valid(); // removes the expired grants
     return grant;
   }
 
   prolong(grant: RedisGrant, validUntil: number): void {
-    const held = this.#find(grant.attempt);
-    if (held) held.heldUntil = validUntil;
+    (grant as HeldGrant).heldUntil = validUntil;
   }
 
   /** Stops tracking a lock that has ended, so that it is not restored. */
-  forget({ attempt }: RedisGrant): void {
-    if (this.#find(attempt)) this.#grants.delete(holderPrefixOf(attempt.id));
+  forget(grant: RedisGrant): void {
+    this.#grants.delete(grant as HeldGrant);
   }
 
   /**
@@ -70,7 +66,14 @@ export class HeldLocks {
    * `forgetResumed` would notice that, so the lock is restored only with `grace`.
    */
   leaveInStore(holder: string): void {
-    if (!this.hasGrace) this.#grants.delete(holderPrefixOf(holder));
+    const grant = this.#grants.find(holder);
+    if (grant && !this.hasGrace) this.#grants.delete(grant);
+  }
+
+  #onDetached(grant: HeldGrant, validUntil: number): void {
+    grant.heldUntil = validUntil;
+    grant.hasTicket = true;
+    this.leaveInStore(grant.attempt.id);
   }
 
   /** Restores all locks on the server. Reports a lock as lost if it has a newer holder. @throws LockUnavailableError */
@@ -80,7 +83,7 @@ export class HeldLocks {
 
     for (let i = 0; i < all.length; i += MAX_RESTORES) {
       const next = all.slice(i, i + MAX_RESTORES);
-      const stillHeld = next.filter((grant) => this.#find(grant.attempt) === grant);
+      const stillHeld = next.filter((grant) => this.#grants.has(grant));
       await Promise.all(stillHeld.map((grant) => grant.restore(batcher, operation)));
     }
   }
@@ -98,28 +101,23 @@ export class HeldLocks {
 
     const forget = async (grant: HeldGrant): Promise<void> => {
       const { isHeld, last } = await inspect(grant.attempt.key);
-      if (!isHeld || last > grant.last) this.forget(grant);
+      if (!isHeld || last > grant.last) this.#grants.delete(grant);
     };
     await Promise.all(all.slice(from, this.#nextToInspect).map(forget));
-  }
-
-  /** Returns the tracked grant of the same holder, unless a newer holder has resumed its lock. */
-  #find({ id }: Attempt): HeldGrant | undefined {
-    const grant = this.#grants.get(holderPrefixOf(id));
-    return grant?.attempt.id === id ? grant : undefined;
   }
 
   /** Removes the expired grants, and returns the remaining grants. */
   #valid(): HeldGrant[] {
     const now = systemClock.now();
-    for (const [prefix, grant] of this.#grants) {
-      if (grant.heldUntil <= now) this.#grants.delete(prefix);
+    for (const grant of this.#grants.toArray()) {
+      if (grant.heldUntil <= now) this.#grants.delete(grant);
     }
-    return [...this.#grants.values()];
+    return this.#grants.toArray();
   }
 }
 
-class HeldGrant extends RedisGrant {
+class HeldGrant extends RedisGrant implements Indexed {
+  setIndex = -1;
   heldUntil: number;
   /** Whether the lock went through `detach` or `resume`, so that another process may take it over. */
   hasTicket = this.attempt.resumes;
@@ -129,7 +127,7 @@ class HeldGrant extends RedisGrant {
     attempt: Attempt,
     fence: number,
     validUntil: number,
-    private readonly all: HeldLocks,
+    private readonly all: GrantSet<HeldGrant>,
   ) {
     super(attempt, fence, validUntil);
     this.heldUntil = validUntil;
@@ -144,13 +142,14 @@ class HeldGrant extends RedisGrant {
     this.#onLoss = listener;
   }
 
-  /** Releases the lock. The grant stays tracked until the release settles, since the lock is held until then. */
   override release(): Promise<ReleaseAnswer> {
-    const answer = super.release();
-    const forget = (): void => this.all.forget(this);
     this.#onLoss = undefined;
-    answer.then(forget, forget);
-    return answer;
+    return super.release();
+  }
+
+  /** Stops tracking the grant only now, since the lock is held until the release has settled. */
+  protected override onReleaseSettled(): void {
+    this.all.delete(this);
   }
 
   async restore(batcher: Batcher, operation: 'reclaim' | 'reclaimStrictly'): Promise<void> {
@@ -167,7 +166,7 @@ class HeldGrant extends RedisGrant {
       if (!isPermanent((error as Error).cause)) throw error;
     }
 
-    this.all.forget(this);
+    this.all.delete(this);
     this.#onLoss?.({ reason: 'stolen', cause });
   }
 }
