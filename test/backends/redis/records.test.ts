@@ -33,6 +33,12 @@ test('a record of "once" survives the clearing of a cache, and can still be forg
   await locks.forget('k');
 });
 
+test.each(['{nestlock:k}:done', '{nestlock:k}::done'])('the stored record %s counts on its own', async (name) => {
+  const locks = await serviceOn(redis.server.url);
+  await redis.server.command('set', name, Date.now() * 1_000, 'EX', 3_600);
+  expect(await locks.once('k', () => undefined, { remember: '7d' })).toEqual({ ran: false });
+});
+
 test('released locks leave nothing that outlasts an hour', async () => {
   const locks = await serviceOn(redis.server.url);
   await locks.run('exclusive', () => undefined);

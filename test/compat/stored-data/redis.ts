@@ -8,7 +8,6 @@ const LABELLED = `${HOLDER}:50%25%20off`;
 const COMMANDS: readonly [command: string, key: string, ...args: (string | number)[]][] = [
   ['SET', '{nestlock:order}:fence', TOKEN],
 
-  // Since 0.5.0, `::done` repeats each of these records: see test/backends/redis/records.test.ts.
   ['SET', '{nestlock:invoice}:done', PAST],
   ['SET', `{nestlock:${LONG_KEY}}:done`, PAST],
   ['SET', '{nestlock:report}:done', 1_699_930_800_000_000],

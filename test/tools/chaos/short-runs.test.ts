@@ -36,7 +36,13 @@ async function keepsItsPromises(backend: string): Promise<void> {
 }
 
 // These lists cover each store and each pessimistic SQL strategy. The `PARTITIONED` deployments get partitions on top of other faults.
-const UNPARTITIONED = ['sqlite', 'redis-restarts', 'mysql-transaction', 'postgres-lease-batches', 'mysql-lease-batches'];
+const UNPARTITIONED = [
+  'sqlite',
+  'redis-restarts',
+  'mysql-transaction',
+  'postgres-lease-batches',
+  'mysql-lease-batches',
+];
 const PARTITIONED = ['redis-sentinel-parted', 'zookeeper-backlog-parted', 'postgres-lease-parted'];
 const NAME = '%s keeps its promises under random faults';
 test.concurrent.each(UNPARTITIONED)(NAME, keepsItsPromises);

@@ -14,7 +14,14 @@ interface Server {
 }
 
 function infoOf(server: Server): string {
-  const { policy = 'volatile-lru', limit = 100 * MB, used = limit, evicted = 1, keys = 10_100, expiring = keys } = server;
+  const {
+    policy = 'volatile-lru',
+    limit = 100 * MB,
+    used = limit,
+    evicted = 1,
+    keys = 10_100,
+    expiring = keys,
+  } = server;
   const memory = [`used_memory:${used}`, `maxmemory:${limit}`, `maxmemory_policy:${policy}`];
   return [...memory, `evicted_keys:${evicted}`, `db0:keys=${keys},expires=${expiring},avg_ttl=0`, ''].join('\r\n');
 }
