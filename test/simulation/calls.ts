@@ -135,7 +135,8 @@ export class Calls {
     for (const key of keys) this.#awaitedAt.set(key, world.now);
     // Each store request may take `commandTimeout`. With a database or `grace`, allow twice that, because a retry may start just before the
     // timeout.
-    const timeout = store.commandTimeout * (/^redis(-polling)?$/.test(system.program.store) ? 1 : 2);
+    const isDefaultRedis = /^redis(-polling)?$/.test(system.program.store);
+    const timeout = store.commandTimeout * (isDefaultRedis ? 1 : 2);
     // Count the store requests that the call may wait for. `detach` also awaits a pending renewal, and an interceptor may await a release.
     const requests =
       keys.length + ({ once: 2, tick: 3, free: 1 }[op as string] ?? (call.ticket || call.parent ? 1 : 0));
@@ -145,7 +146,10 @@ export class Calls {
     // A tick may wait for its record, and is retried until the next tick.
     const { period = 0, catchUp } = op === 'tick' ? system.program.job! : {};
     const wait = Math.max(options.waitTimeout ?? 0, isCalm && !catchUp ? Math.min(period, 4_500) : period);
-    const limit = (wait + delay) * 1.01 + slack + 200;
+    // By default, each new Redis server delays a lock request by 2 s, after which its timeout starts again.
+    const newServers = system.program.faults.filter(({ kind }) => kind === 'failover' || kind === 'wipe');
+    const restoring = isDefaultRedis ? newServers.length * (2_000 + timeout) : 0;
+    const limit = (wait + delay + restoring) * 1.01 + slack + 200;
     if (world.now - call.since > limit) this.fail(call, 'late result', `has exceeded ${limit.toFixed(0)} ms`);
   }
 

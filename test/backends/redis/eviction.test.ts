@@ -1,9 +1,13 @@
 import { setTimeout as sleep } from 'node:timers/promises';
+import { Injectable } from '@nestjs/common';
+import { LockModule, OncePerTick } from 'nestlock';
 import { createClient, createCluster } from 'redis';
-import type { RedisBackendOptions } from '../../../lib/backends/redis';
+import { redisBackend, type RedisBackendOptions } from '../../../lib/backends/redis';
 import { redisAt } from '../../../lib/backends/redis/url-store';
 import { LockUnavailableError } from '../../../lib/core/errors';
 import type { LockService } from '../../../lib/core/lock-service';
+import { Command } from '../../cli/command';
+import { boot } from '../../nest/support';
 import { startCluster } from '../../support/servers/cluster';
 import type { RedisServer } from '../../support/servers/redis';
 import { until } from '../../support/servers/until';
@@ -125,6 +129,38 @@ describe.each(['volatile-lru', 'allkeys-lru'])('a full cache with %s', (policy) 
 
     await redis.server.command('set', '{nestlock:recorded}:done', Date.now() * 1_000, 'EX', 3_600);
     expect(await deliver(locks, 'recorded')).toEqual({ ran: false });
+  });
+});
+
+describe('on a full LRU cache', () => {
+  beforeEach(async () => {
+    await limit('volatile-lru');
+    await fillWithPages();
+  });
+
+  testOnFullServer('a job runs, although no earlier tick is recorded', async () => {
+    @Injectable()
+    class Jobs {
+      runs = 0;
+
+      @OncePerTick('sync', { period: '1h' })
+      async sync(): Promise<void> {
+        this.runs++;
+      }
+    }
+    const backend = redisBackend({ url: redis.server.url, commandTimeout: '20s' });
+    const app = await boot({ imports: [LockModule.forRoot({ backend })], providers: [Jobs] });
+    const jobs = app.get(Jobs);
+    await jobs.sync();
+    await app.close();
+    expect(jobs.runs).toBe(1);
+  });
+
+  testOnFullServer('the CLI does not run a command with --once', async () => {
+    const args = ['run', 'seed', '--once', '1h', '--wait', '0', '-c', 'echo ran'];
+    const { code, stdout, stderr } = await new Command(args, { NESTLOCK_URL: redis.server.url }).ended;
+    expect({ stdout, stderr }).toEqual({ stdout: '', stderr: expect.stringMatching(FULL) });
+    expect(code).not.toBe(0);
   });
 });
 

@@ -11,6 +11,7 @@ import { nest } from './list/nest';
 import { sqliteAndCli } from './list/sqlite-and-cli';
 import { openTransactions } from './list/open-transactions';
 import { redis } from './list/redis';
+import { redisRestarts } from './list/redis-restarts';
 import { responses } from './list/responses';
 import { simulated } from './list/simulated';
 import { sql } from './list/sql';
@@ -25,6 +26,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...nest,
   ...jobs,
   ...redis,
+  ...redisRestarts,
   ...sql,
   ...sqlIntegration,
   ...transactions,

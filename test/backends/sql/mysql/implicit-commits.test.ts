@@ -56,6 +56,12 @@ describe(MYSQL_PRODUCT, () => {
     expect(await on().written()).toEqual([]);
   });
 
+  it('does not quote a password in that error', async () => {
+    const locks = await on().service({ strategy: 'transaction' });
+    const running = locks.run('k', (lock) => database.through(lock, "SET PASSWORD = 'secret'"));
+    await expect(running).rejects.toThrow('"SET PASSWORD = …" would end the transaction');
+  });
+
   it('each of these statements commits without nestlock', async () => {
     await on().query('CREATE USER guest');
     const connection = await on().pool(1).connect();

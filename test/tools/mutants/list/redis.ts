@@ -68,7 +68,7 @@ export const redis: readonly Mutant[] = [
   {
     name: 'redis-shared-lock-during-grace',
     breaks: 'After a failover, new shared locks wait until all processes have restored their locks.',
-    file: 'backends/redis/failover/membership.ts',
+    file: 'backends/redis/failover-gate.ts',
     from: "'acquireShared', ",
     to: '',
     suspects: ['backends/redis/grace.test.ts'],
@@ -77,7 +77,7 @@ export const redis: readonly Mutant[] = [
     name: 'redis-release-grants-during-grace',
     breaks: 'After a failover, a release grants nothing until all processes have restored their locks.',
     file: 'backends/redis/batcher.ts',
-    from: 'operation.isRelease && this.membership?.blockReason !== undefined',
+    from: 'operation.isRelease && this.#blocksNewLocks',
     to: 'false',
     suspects: ['backends/redis/grace.test.ts'],
   },

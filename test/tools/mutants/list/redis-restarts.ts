@@ -1,0 +1,74 @@
+import type { Mutant } from '../mutant';
+
+const DELAY = 'backends/redis/failover/restart-delay.ts';
+const HELD_LOCKS = 'backends/redis/failover/held-locks.ts';
+const RECOVERY = 'backends/redis/lua/recovery.ts';
+const EVICTION = 'backends/redis/eviction.ts';
+
+type Row = readonly [name: string, breaks: string, file: string, from: string, to: string];
+
+function suspecting(test: string, rows: readonly Row[]): Mutant[] {
+  const suspects = [`backends/redis/${test}.test.ts`];
+  return rows.map(([name, breaks, file, from, to]) => ({ name, breaks, file, from, to, suspects }));
+}
+
+/** The guards for a Redis that restarts or fills up, with the default options. */
+// prettier-ignore
+export const redisRestarts: readonly Mutant[] = [
+  ...suspecting('restarts', [
+    ['restart-restores-nothing', 'A held lock survives a restart.', DELAY, 'await this.settings.restoreLocks();', ''],
+    ['restart-delays-nothing', 'New locks wait after a restart.', DELAY, 'RESTORE_TIME = 2_000', 'RESTORE_TIME = 0'],
+    ['restart-ignores-promotion', 'A promoted server counts as another server.', DELAY, '`${start} ${promotion}`', 'start'],
+    ['restart-delays-same-server', 'A reconnection to the same server delays nothing.', DELAY, 'isFirstAttempt || isSameServer', 'isFirstAttempt'],
+    ['restart-delays-new-process', 'A first connection delays nothing.', DELAY, 'isFirstAttempt || isSameServer', 'isSameServer'],
+    ['restart-delay-begins-early', 'The delay begins when the server accepts writes.', DELAY, 'await this.#probe();', ''],
+    ['restart-sends-plain-info', 'Locks work behind a proxy that disconnects on INFO.', 'backends/redis/server-info.ts', `client.eval("return redis.call('INFO')", 1, key)`, 'client.info()'],
+    ['restart-resends-commands', 'A release whose reply is lost in a restart does not fail its call.', 'backends/redis/connection/connect.ts', 'maxRetriesPerRequest: 0, ', ''],
+    ['restart-release-grants', 'A release during the delay grants nothing.', 'backends/redis/batcher.ts', 'this.gate.isDelaying || ', ''],
+    ['restart-trusts-notification', 'A notified grant counts only after the delay.', 'backends/redis/attempt.ts', '!gate?.isDelaying && ', ''],
+    ['restart-restores-late-reader', 'A reader is not restored after a writer has run.', RECOVERY, 'elseif permits and isStrict and', 'elseif false and'],
+    ['restart-loses-older-reader', 'Readers are restored in any order.', RECOVERY, "redis.call('HSET', claims, 'restored', int(last))", ''],
+    ['restart-revives-ticket', 'A ticket that was resumed and released does not come back.', HELD_LOCKS, 'this.leaveInStore(grant.attempt.id);', ''],
+    ['restart-revives-tick', 'The lock of a finished tick does not come back.', HELD_LOCKS, 'claim.from ?? claim.holder', 'claim.holder'],
+    ['restart-revives-unconfirmed-tick', 'The lock of a tick that ends in an outage does not come back.', 'backends/redis/store.ts', 'this.heldLocks?.leaveInStore(from)', 'undefined'],
+    ['restart-revives-lock-store', 'A released lock of lockStore() does not come back.', HELD_LOCKS, 'attempt.continuesLock ?', 'claim.from ?'],
+    ['restart-revives-lost-lock', 'A lock whose loss is known does not come back.', 'backends/redis/store.ts', 'this.heldLocks?.forget(grant);', ''],
+    ['restart-revives-freed-min-hold', 'A force-released minHold does not come back.', 'backends/redis/lua/operator.ts', " or left > redis.call('PTTL', fence)", ''],
+    ['restart-keeps-released-lock', 'A released lock does not come back from a snapshot.', 'backends/redis/background-releases.ts', 'isRecent || mayStillExist', 'isRecent'],
+    ['repeated-release-ends-newer-lock', 'A repeated release leaves a newer lock of the same owner alone.', 'backends/redis/background-releases.ts', 'Number(value) < 0', 'false'],
+    ['restart-delays-shutdown', 'Closing during the delay shortens a lock to its minHold.', DELAY, 'continuesLock || !NEEDS', '!NEEDS'],
+    ['restart-strands-waiter', 'Closing during the delay passes a released lock on.', 'backends/redis/store.ts', 'this.gate?.onClosing?.();', ''],
+  ]),
+  ...suspecting('unit/operation', [
+    ['restart-delay-times-out', 'The delay does not count towards commandTimeout.', 'backends/redis/operation.ts', 'if (!this.isDelayed) return false;', 'if (this.args) return false;'],
+    ['restart-delays-forever', 'A crash loop does not delay a call forever.', 'backends/redis/operation.ts', 'MAX_DELAY = 10_000', 'MAX_DELAY = Infinity'],
+  ]),
+  ...suspecting('eviction', [
+    ['eviction-grants-lock', 'A server that may evict locks grants none.', 'backends/redis/attempt.ts', 'this.continuesLock ? undefined : eviction.doubtOfGrant', 'undefined'],
+    ['eviction-refuses-ticket', 'A held lock can be detached and resumed on a full server.', 'backends/redis/attempt.ts', 'this.continuesLock ? undefined : eviction.doubtOfGrant', 'eviction.doubtOfGrant'],
+    ['eviction-trusts-notification', 'A notified grant needs a current finding.', 'backends/redis/attempt.ts', ' && eviction.isCurrent', ''],
+    ['eviction-repeats-once', '"once" fails if its record may have been evicted.', 'core/once/once-call.ts', 'recall(holding, true)', 'recall(holding, false)'],
+    ['eviction-repeats-command', '--once fails if its record may have been evicted.', 'cli/run.ts', '{ ...record, now: first }', '{ began: record.began, now: first }'],
+    ['eviction-stops-jobs', 'A job runs on a full LRU cache.', 'core/jobs/tick-record.ts', 'recall(holding, false)', 'recall(holding, true)'],
+    ['eviction-refuses-cache', 'Locks work on a full LRU cache.', EVICTION, 'spareKeys < 0', 'true'],
+    ['eviction-refuses-with-room', 'Locks work again when the server has room.', EVICTION, ' && used >= FULL * limit', ''],
+    ['eviction-asks-one-node', 'Each primary of a Cluster is checked.', EVICTION, "client.nodes('master')", "client.nodes('master').slice(0, 1)"],
+  ]),
+  ...suspecting('records', [
+    ['record-has-one-key', 'A record survives the clearing of a cache.', 'backends/redis/lua/dispatch.ts', "redis.call('SET', KEYS[key + 1], int(began), 'PX', int(ttl))", ''],
+    ['forget-leaves-second-key', 'forget() deletes both keys of a record.', 'backends/redis/lua/dispatch.ts', "'DEL', KEYS[key], KEYS[key + 1]", "'DEL', KEYS[key]"],
+    ['fence-lasts-a-day', 'A released lock leaves nothing that outlasts an hour.', 'backends/redis/keys.ts', 'FENCE_SECONDS = 3_600', 'FENCE_SECONDS = 86_400'],
+  ]),
+  ...suspecting('server-clock', [
+    ['fence-expires-before-token', 'A fence key stays until the clock has passed its token.', 'backends/redis/lua/holders.ts', ' + ahead)', ')'],
+    ['fence-of-free-lock-expires-before-token', 'The same applies in the fast path.', 'backends/redis/lua/fast-path.ts', ' + math.floor((last - us) / 1e6)', ''],
+  ]),
+  ...suspecting('configuration/servers-ioredis5', [
+    ['refused-database-stays-connected', 'Nothing is locked in database 0 after a refused SELECT.', 'backends/redis/connection/connect.ts', 'if (isFailedSelect(error)) disconnect(true);', ''],
+    ['refused-database-gets-first-request', 'The first lock request waits for the reply to SELECT.', DELAY, "| 'open' = 'restoring';", "| 'open' = 'open';"],
+    ['refused-database-boots', 'A refused database fails the startup.', 'backends/redis/check-server.ts', 'if (failedSelect) throw failedSelect as Error;', ''],
+  ]),
+  ...suspecting('configuration/grace', [
+    ['grace-accepted-on-cluster', '"grace" is refused on a Cluster.', 'backends/redis/connection/options.ts', 'grace !== undefined && namesCluster(given)', 'false'],
+  ]),
+];
