@@ -275,9 +275,10 @@ export class Batcher implements OperationOwner {
 
     const script = command === 'eval' ? SCRIPT : SHA;
     // Skip the wait for replicas if the batch is one two-argument operation, such as `release`: a lost release only
-    // prolongs the lock.
+    // prolongs the lock. A new primary may have no replica yet, and that must not hold up restoring the locks.
+    const needsReplicas = args.length > 2 && args[0] !== 'reclaimStrictly';
     const request =
-      this.#waits && args.length > 2
+      this.#waits && needsReplicas
         ? this.#replicate([command, script, keys.length, ...keys, ...args], batch)
         : this.client[command](script, keys.length, ...keys, ...args);
     for (const operation of batch) {

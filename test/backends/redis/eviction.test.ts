@@ -11,7 +11,7 @@ import { boot } from '../../nest/support';
 import { startCluster } from '../../support/servers/cluster';
 import type { RedisServer } from '../../support/servers/redis';
 import { until } from '../../support/servers/until';
-import { serviceOn, untilNotifiable, useRedis } from './support';
+import { markWaiterAlive, serviceOn, untilNotifiable, useRedis } from './support';
 
 const redis = useRedis();
 
@@ -95,12 +95,7 @@ describe('a server that other data has filled', () => {
 
     for (const name of ['', ':queue', ':claims']) await server.command('persist', `{nestlock:k}${name}`);
     await fillWithJobs();
-    await server.command('ping');
-    const id = String(await server.command('hkeys', '{nestlock:k}:claims'));
-    const claim = String(await server.command('hget', '{nestlock:k}:claims', id));
-    // The server notifies a final grant only to a waiter that has asked within the last second.
-    const [seconds] = (await server.command('time')) as [string];
-    await server.command('hset', '{nestlock:k}:claims', id, claim.replace(/\b\d{13}\b/, `${seconds}000`));
+    await markWaiterAlive(server, 'k');
     await lock.release();
     expect(await waiting).toMatch(FULL);
   });

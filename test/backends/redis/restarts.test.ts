@@ -4,13 +4,26 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import Redis5 from 'ioredis5';
 import { createClient } from 'redis';
 import { redisBackend, type RedisBackendOptions } from '../../../lib/backends/redis';
+import { keysOf } from '../../../lib/backends/redis/keys';
+import { SCRIPT } from '../../../lib/backends/redis/script';
 import type { LockService } from '../../../lib/core/lock-service';
 import { lockStore } from '../../../lib/lock-store';
 import { freePort } from '../../support/servers/ports';
 import { TcpProxy } from '../../support/servers/proxy';
 import { type RedisServer, startRedis } from '../../support/servers/redis';
 import { until } from '../../support/servers/until';
-import { claimOf, follow, others, proxyOf, queued, serviceOn, timed, untilNotifiable, useRedis } from './support';
+import {
+  claimOf,
+  follow,
+  markWaiterAlive,
+  others,
+  proxyOf,
+  queued,
+  serviceOn,
+  timed,
+  untilNotifiable,
+  useRedis,
+} from './support';
 
 const redis = useRedis();
 
@@ -123,6 +136,44 @@ test('the delay begins only when the server accepts writes', async () => {
   expect((await call) - promotedAt).toBeGreaterThan(DELAY);
 });
 
+test('a server that accepts no writes still answers reads', async () => {
+  const { server } = redis;
+  const proxy = await proxyOf(server);
+  const locks = await serviceOn({ url: proxy.url, commandTimeout: '2s' });
+  proxy.cut();
+  await server.restartEmpty();
+  await server.command('config', 'set', 'min-replicas-to-write', 1);
+  await proxy.restore();
+
+  expect(await until('an inspection', () => locks.inspect('k'), 30_000)).toEqual({ holders: [], waiters: 0 });
+  await server.command('config', 'set', 'min-replicas-to-write', 0);
+});
+
+test('with "replicas", a server without replicas gets its locks back, and releases them', async () => {
+  const { server } = redis;
+  const replica = await startRedis();
+  await follow(replica, server);
+  const locks = await serviceOn({ url: server.url, commandTimeout: '30s', replicas: { atLeast: 1 } });
+  const lock = await until('the lock', () => locks.acquire('k'));
+  await replica.stop();
+
+  await server.restartEmpty();
+  await until('the restored lock', () => exists('k'));
+  await lock.release();
+  expect(await exists('k')).toBe(false);
+});
+
+test('a lost connection does not begin the delay again', async () => {
+  const { server } = redis;
+  const proxy = await proxyOf(server);
+  const locks = await serviceOn(proxy.url);
+  await server.restartEmpty();
+  await untilRestored(locks);
+
+  const cutting = setInterval(() => proxy.cut(others), 1_500); // as the server's `timeout` does
+  await until('a lock', () => locks.run('k', () => true), 40_000).finally(() => clearInterval(cutting));
+});
+
 test('a first connection, and a reconnection to the same server, restore and delay nothing', async () => {
   const { server } = redis;
   let sent = '';
@@ -222,6 +273,9 @@ test('a grant that is notified during the delay counts only after it', async () 
   const reconnectedAt = performance.now();
   await proxy.restore();
   await until('the subscription', async () => ((await server.command('pubsub', 'channels')) as []).length > 0);
+  await waiter.forget('other'); // checks for eviction, without which no notification is trusted
+  await sleep(200); // for the test notification
+  await markWaiterAlive(server, 'k');
   await lock.release();
   expect((await waiting) - reconnectedAt).toBeGreaterThan(DELAY);
 });
@@ -334,6 +388,31 @@ describe('a lock that has ended does not come back:', () => {
     await expectNotRestored(locks);
   });
 
+  test('a force-released lock of lockStore() whose renewal has failed', async () => {
+    const backend = redisBackend({ url: redis.server.url, commandTimeout: '10s' });
+    const locks = await serviceOn(redis.server.url, { backend });
+    const store = lockStore(backend);
+    await store.acquire('k', 'ada', 600_000);
+    await locks.free('k');
+    expect(await store.renew('k', 'ada', 600_000)).toBe(false);
+
+    await expectNotRestored(locks);
+    await store.onApplicationShutdown();
+  });
+
+  test('a ticket whose worker hangs after maxHold, and that another worker has finished', async () => {
+    const [hanging, next] = [await serviceOn(redis.server.url), await serviceOn(redis.server.url)];
+    const ticket = await next.detach(await next.acquire('k'), { ttl: '1h' });
+    const lock = await hanging.resume(ticket, { maxHold: 50 });
+    await until('maxHold', () => lock.signal.aborted);
+    const retried = await next.resume(ticket);
+    await retried.release();
+    await next.close();
+
+    await expectNotRestored(hanging);
+    await lock.release().catch(() => undefined);
+  });
+
   test('a force-released minHold that outlasts its fence key', async () => {
     const { server } = redis;
     const [app, operator] = [await serviceOn(server.url), await serviceOn(server.url)];
@@ -360,6 +439,18 @@ describe('a lock that has ended does not come back:', () => {
     await locks.run('other', () => undefined);
     expect(await exists('k')).toBe(false);
   });
+});
+
+test('a holder from hours ago does not displace another whose fence key has expired', async () => {
+  const { server } = redis;
+  const twoHoursAgo = String((Date.now() - 7_200_000) * 1_000);
+  const reclaim = (last: string) =>
+    server.command('eval', SCRIPT, 5, ...keysOf('k'), 'reclaimStrictly', 'me', 60_000, last, '-');
+  await server.command('set', '{k}', 'rival', 'PX', 60_000);
+
+  expect(await reclaim(twoHoursAgo)).toEqual([0]);
+  expect(await reclaim(String(Date.now() * 1_000))).toEqual([1]);
+  await server.command('del', '{k}');
 });
 
 test('a repeated release does not end a newer lock of the same owner of lockStore()', async () => {

@@ -140,6 +140,13 @@ export async function untilNotifiable(server: RedisServer, key: string, count = 
   });
 }
 
+/** Makes the only waiter look as if it had just sent its claim. Only such a waiter is notified of a final grant, not of a trial. */
+export async function markWaiterAlive(server: RedisServer, key: string): Promise<void> {
+  const claims = `{nestlock:${key}}:claims`;
+  const [id, claim] = (await server.command('eval', "return redis.call('HGETALL', KEYS[1])", 1, claims)) as string[];
+  await server.command('hset', claims, id!, claim!.replace(/\b\d{13}\b/, String(Date.now())));
+}
+
 /** Returns how long the action takes, in ms. */
 export async function timed(action: () => Promise<unknown>): Promise<number> {
   const start = performance.now();

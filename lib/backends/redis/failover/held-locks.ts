@@ -45,7 +45,7 @@ export class HeldLocks {
     }
 
     if (previous) this.#grants.delete(previous);
-    const grant = new HeldGrant(attempt, fence, validUntil, this.#grants);
+    const grant = new HeldGrant(attempt, fence, validUntil, this);
     this.#grants.add(grant);
     this.#added++;
     if (this.#added % 1_000 === 0) this.#valid(); // removes the expired grants
@@ -65,15 +65,19 @@ export class HeldLocks {
    * Notes that this process no longer renews a lock, which another process may now resume and release. Only
    * `forgetResumed` would notice that, so the lock is restored only with `grace`.
    */
-  leaveInStore(holder: string): void {
+  abandon(grant: RedisGrant): void {
+    if (!this.hasGrace) this.forget(grant);
+  }
+
+  abandonHolder(holder: string): void {
     const grant = this.#grants.find(holder);
-    if (grant && !this.hasGrace) this.#grants.delete(grant);
+    if (grant) this.abandon(grant);
   }
 
   #onDetached(grant: HeldGrant, validUntil: number): void {
     grant.heldUntil = validUntil;
     grant.hasTicket = true;
-    this.leaveInStore(grant.attempt.id);
+    this.abandon(grant);
   }
 
   /** Restores all locks on the server. Reports a lock as lost if it has a newer holder. @throws LockUnavailableError */
@@ -127,7 +131,7 @@ class HeldGrant extends RedisGrant implements Indexed {
     attempt: Attempt,
     fence: number,
     validUntil: number,
-    private readonly all: GrantSet<HeldGrant>,
+    private readonly all: HeldLocks,
   ) {
     super(attempt, fence, validUntil);
     this.heldUntil = validUntil;
@@ -149,7 +153,11 @@ class HeldGrant extends RedisGrant implements Indexed {
 
   /** Stops tracking the grant only now, since the lock is held until the release has settled. */
   protected override onReleaseSettled(): void {
-    this.all.delete(this);
+    this.all.forget(this);
+  }
+
+  onAbandoned(): void {
+    this.all.abandon(this);
   }
 
   async restore(batcher: Batcher, operation: 'reclaim' | 'reclaimStrictly'): Promise<void> {
@@ -166,7 +174,7 @@ class HeldGrant extends RedisGrant implements Indexed {
       if (!isPermanent((error as Error).cause)) throw error;
     }
 
-    this.all.delete(this);
+    this.all.forget(this);
     this.#onLoss?.({ reason: 'stolen', cause });
   }
 }

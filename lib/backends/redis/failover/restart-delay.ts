@@ -7,6 +7,7 @@
  *
  * This reduces the risk, but proves nothing: nobody waits for a process that stays away. `Membership` does.
  */
+import { Alarm } from '../../../core/runtime/alarm';
 import { sleepUnref, systemClock } from '../../../core/runtime/clock';
 import type { Batcher } from '../batcher';
 import { type OwnRedisClient, statusOf } from '../connection/client';
@@ -23,6 +24,18 @@ const RETRY_DELAY = 50;
 /** A key that never exists, and that the documented ACL rule allows. */
 const PROBE_KEY = '{nestlock:}:probe';
 
+/**
+ * - `unknown`: the server has not answered on this connection. Nothing is sent.
+ * - `restoring`: only the locks are restored.
+ * - `failing`: the server has refused that, for example because it accepts no writes. Reads are sent too.
+ * - `delaying`: everything is sent, except requests that grant a lock.
+ * - `open`: everything is sent.
+ */
+type Stage = 'unknown' | 'restoring' | 'failing' | 'delaying' | 'open';
+
+const RESTORES = new Set(['probe', 'reclaimStrictly']);
+const READS = new Set(['inspect', 'recall']);
+
 interface RestartDelaySettings {
   readonly request: Batcher['request'];
   /** Restores all locks of this process on the server. */
@@ -34,10 +47,13 @@ interface RestartDelaySettings {
 export class RestartDelay implements FailoverGate {
   readonly blockReason = undefined;
   error: unknown;
-  /** `restoring` allows only restoring locks, `delaying` everything except granting locks, and `open` everything. */
-  #stage: 'restoring' | 'delaying' | 'open' = 'restoring';
-  /** The server that has the locks of all running processes, if INFO has named it. */
+  #stage: Stage = 'unknown';
+  /** The server that has the locks of this process, if INFO has named it. */
   #server: string | undefined;
+  /** When the delay on that server ends, on the local clock. */
+  #delayedUntil = -Infinity;
+  /** Keeps the process alive, because a lock that is released during the delay passes to its waiter only afterwards. */
+  readonly #alarm = new Alarm(systemClock);
   /** The number of connections and connection attempts that have ended. */
   #disconnects = 0;
   #isClosing = false;
@@ -55,60 +71,72 @@ export class RestartDelay implements FailoverGate {
   }
 
   get isPrimary(): boolean {
-    return this.#stage !== 'restoring';
+    return this.#stage === 'delaying' || this.#stage === 'open';
   }
 
   get isDelaying(): boolean {
-    return this.#stage === 'delaying';
+    return this.#stage === 'restoring' || this.#stage === 'delaying';
   }
 
   admits(operation: string, _now: number, continuesLock: boolean): boolean {
-    if (this.#stage === 'open') return true;
-    if (this.#stage === 'delaying') return continuesLock || !NEEDS_ALL_LOCKS.has(operation);
-    return operation === 'probe' || operation === 'reclaimStrictly';
+    switch (this.#stage) {
+      case 'open':
+        return true;
+      case 'delaying':
+        return continuesLock || !NEEDS_ALL_LOCKS.has(operation);
+      case 'failing':
+        return RESTORES.has(operation) || READS.has(operation);
+      case 'restoring':
+        return RESTORES.has(operation);
+      case 'unknown':
+        return false;
+    }
   }
 
-  /** Ends the delay, because the locks that were released during it have not passed to their waiters yet. */
+  /** Ends the delay, so that the locks that were released during it pass to their waiters. */
   onClosing(): void {
     this.#isClosing = true;
-    if (this.isDelaying) this.#enter('open');
+    if (this.#stage === 'delaying') this.#openAfterDelay();
   }
 
   leave(): void {
     this.#disconnects++;
-    this.#stage = 'restoring';
+    this.#stage = 'unknown';
+    this.#alarm.stop();
   }
 
   async #onConnected(): Promise<void> {
     const disconnects = this.#disconnects;
     const isConnected = (): boolean => disconnects === this.#disconnects;
 
-    const server = await this.#identify();
+    let server = await this.#identify();
     if (!isConnected()) return;
 
     const isFirstAttempt = disconnects === 0;
     const isSameServer = server !== undefined && server === this.#server;
-    if (isFirstAttempt || isSameServer) {
-      this.#server = server;
-      this.#enter('open');
-      return;
+    if (!isFirstAttempt && !isSameServer) {
+      this.#server = undefined;
+      await this.#restore(isConnected);
+      // A server that is loading its data runs no scripts, so it may not have named itself yet.
+      if (isConnected()) server ??= await this.#identify();
+      if (!isConnected()) return;
+
+      this.#delayedUntil = systemClock.now() + RESTORE_TIME;
     }
 
-    this.#server = undefined;
-    while (isConnected() && !(await this.#restore())) await sleepUnref(systemClock, RETRY_DELAY);
-    if (!isConnected()) return;
+    this.#server = server;
+    this.#openAfterDelay();
+  }
 
-    // A server that is loading its data runs no scripts, so it may not have named itself yet.
-    const identified = server ?? this.#identify();
-    if (!this.#isClosing) {
+  #openAfterDelay(): void {
+    const left = this.#isClosing ? 0 : this.#delayedUntil - systemClock.now();
+    if (left > 0) {
+      this.#alarm.set(left, () => this.#enter('open'));
       this.#enter('delaying');
-      await sleepUnref(systemClock, RESTORE_TIME);
+    } else {
+      this.#alarm.stop();
+      this.#enter('open');
     }
-    if (!isConnected()) return;
-
-    this.#enter('open');
-    const restoredOn = await identified;
-    if (isConnected()) this.#server = restoredOn;
   }
 
   /** Names the server's history of writes: `run_id` changes with each start, and `master_replid2` with a promotion. */
@@ -119,16 +147,24 @@ export class RestartDelay implements FailoverGate {
     return start && `${start} ${promotion}`;
   }
 
-  /** Resolves with whether the locks are restored. */
-  async #restore(): Promise<boolean> {
-    try {
-      await this.#probe();
-      await this.settings.restoreLocks();
-      this.error = undefined;
-      return true;
-    } catch (error) {
-      this.error = (error as Error).cause;
-      return false;
+  /** Restores the locks. Retries until that has succeeded, or the connection has ended. */
+  async #restore(isConnected: () => boolean): Promise<void> {
+    this.#enter('restoring');
+    while (isConnected()) {
+      try {
+        await this.#probe();
+        if (!isConnected()) return;
+
+        this.#enter('restoring');
+        await this.settings.restoreLocks();
+        this.error = undefined;
+        return;
+      } catch (error) {
+        if (!isConnected()) return;
+        this.error = (error as Error).cause;
+        this.#enter('failing');
+      }
+      await sleepUnref(systemClock, RETRY_DELAY);
     }
   }
 
@@ -144,7 +180,7 @@ export class RestartDelay implements FailoverGate {
     }
   }
 
-  #enter(stage: 'delaying' | 'open'): void {
+  #enter(stage: Stage): void {
     if (stage === this.#stage) return;
     this.#stage = stage;
     this.settings.onChange();

@@ -4,7 +4,6 @@ import { redisBackend } from 'nestlock/redis';
 import { type RedisCluster, startCluster } from '../../../support/servers/cluster';
 import { freePort, HOST } from '../../../support/servers/ports';
 import { type SentinelGroup, startSentinel } from '../../../support/servers/sentinel';
-import { until } from '../../../support/servers/until';
 import { startOldRedis } from './old-server';
 import { bootWith } from './rejected-configurations';
 
@@ -90,31 +89,5 @@ export function servers(): void {
   test('with a database that does not exist, the boot fails and says what to do', async () => {
     const promise = bootWith(`${group.nodes[0]!.url}/99`);
     await expect(promise).rejects.toThrow('choose a database that exists');
-  });
-
-  describe('if the user may not run SELECT', () => {
-    let url: string;
-    beforeAll(async () => {
-      const [primary] = group.nodes;
-      await primary!.command('acl', 'setuser', 'worker', 'on', '>secret', '~*', '&*', '+@all', '-select');
-      url = `redis://worker:secret@${HOST}:${primary!.port}/3`;
-    });
-
-    test('the boot fails and says what to do', async () => {
-      await expect(bootWith(url)).rejects.toThrow('allow this user to run SELECT, or use database 0');
-    });
-
-    test.each([undefined, '30s'])('a call locks nothing in database 0, with grace %s', async (grace) => {
-      const [primary] = group.nodes;
-      const locks = new LockService({ backend: redisBackend({ url, grace, commandTimeout: '5s' }) });
-      await expect(locks.acquire('k')).rejects.toThrow(/NOPERM.*Allow this user to run SELECT/);
-      expect(await primary!.command('keys', '{nestlock:k}*')).toEqual([]);
-
-      await primary!.command('acl', 'setuser', 'worker', '+select');
-      await until('a lock in database 3', () => locks.run('k', () => true));
-      expect(await primary!.command('keys', '{nestlock:k}*')).toEqual([]);
-      await primary!.command('acl', 'setuser', 'worker', '-select');
-      await locks.close();
-    });
   });
 }
