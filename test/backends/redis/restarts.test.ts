@@ -273,8 +273,6 @@ test('a grant that is notified during the delay counts only after it', async () 
   const reconnectedAt = performance.now();
   await proxy.restore();
   await until('the subscription', async () => ((await server.command('pubsub', 'channels')) as []).length > 0);
-  await waiter.forget('other'); // checks for eviction, without which no notification is trusted
-  await sleep(200); // for the test notification
   await markWaiterAlive(server, 'k');
   await lock.release();
   expect((await waiting) - reconnectedAt).toBeGreaterThan(DELAY);

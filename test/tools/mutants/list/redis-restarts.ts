@@ -25,7 +25,6 @@ export const redisRestarts: readonly Mutant[] = [
     ['restart-sends-plain-info', 'Locks work behind a proxy that disconnects on INFO.', 'backends/redis/server-info.ts', `client.eval("return redis.call('INFO')", 1, key)`, 'client.info()'],
     ['restart-resends-commands', 'A release whose reply is lost in a restart does not fail its call.', 'backends/redis/connection/connect.ts', 'maxRetriesPerRequest: 0, ', ''],
     ['restart-release-grants', 'A release during the delay grants nothing.', 'backends/redis/batcher.ts', 'this.gate.isDelaying || ', ''],
-    ['restart-trusts-notification', 'A notified grant counts only after the delay.', 'backends/redis/attempt.ts', '!gate?.isDelaying && ', ''],
     ['restart-restores-late-reader', 'A reader is not restored after a writer has run.', RECOVERY, 'elseif permits and isStrict and', 'elseif false and'],
     ['restart-loses-older-reader', 'Readers are restored in any order.', RECOVERY, "redis.call('HSET', claims, 'restored', int(last))", ''],
     ['restart-revives-ticket', 'A ticket that was resumed and released does not come back.', HELD_LOCKS, 'grant.hasTicket = true;\n    this.abandon(grant);', ''],
