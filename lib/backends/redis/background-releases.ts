@@ -10,7 +10,8 @@ const MAX_DELAY = 2_000;
 /**
  * After a failover, up to `MAX_REPEATED` recent releases are repeated, if they were within `MAX_AGE` ms of the latest
  * release, or if the lock's TTL has not elapsed since. A server that starts from a snapshot may still have such a lock.
- * With the `grace` option, the process that detached a lock would also restore it.
+ * With the `grace` option, the process that detached a lock would also restore it. On a Cluster, each failed connection
+ * to a node repeats them, one command at a time, so the TTL counts only for a lock that was taken over with `resume`.
  */
 const MAX_REPEATED = 1_024;
 const MAX_AGE = 5_000;
@@ -76,9 +77,9 @@ export class BackgroundReleases {
   repeat(): void {
     const newest = this.#latest[(this.#count - 1) % MAX_REPEATED]?.at ?? 0;
     const now = this.clock.now();
-    const due = this.#latest.filter(({ at, ttl }) => {
+    const due = this.#latest.filter(({ at, ttl, last }) => {
       const isRecent = newest - at <= MAX_AGE;
-      const mayStillExist = now < at + ttl;
+      const mayStillExist = now < at + ttl && (last !== undefined || !this.batcher.hasSeveralSlots);
       return isRecent || mayStillExist;
     });
 

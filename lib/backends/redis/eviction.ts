@@ -121,6 +121,7 @@ export class EvictionCheck {
         this.#trustUntil(now + Math.max(lasts, MIN_TRUST));
       };
       const onError = (error: unknown): void => {
+        if (replies.length > 1) this.#victims[node] = 'nothing'; // a dead node must not stop the locks of the others
         this.#trustUntil(now + (isRefusal(error) ? MAX_TRUST : MAX_TRUST_IF_FULL));
       };
       reply.then(onReply, onError); // a longer chain would end after the reply to the lock request is handled

@@ -17,8 +17,6 @@ export interface FailoverGate {
    * @param continuesLock - whether the operation is a lock request for a lock that is already held
    */
   admits(operation: string, now: number, continuesLock: boolean): boolean;
-  /** Called when the backend starts to close. The process acquires no more locks, but may still release some. */
-  onClosing?(): void;
   /** Called just before the backend disconnects. */
   leave(): Promise<void> | void;
   /** Called after an error that may come from a proxy. */

@@ -215,6 +215,29 @@ test('locks work behind a proxy that disconnects when it receives INFO', async (
   await proxy.close();
 });
 
+test('behind a proxy, a shard that is down does not stop the locks of the others', async () => {
+  const { server } = redis;
+  let isDown = false;
+  // The server answers these commands with an unknown error, as a proxy does for a dead shard.
+  const failShard = (request: Buffer): Buffer => {
+    const isForShard = /\{nestlock:(dead)?\}/.test(request.toString());
+    return isDown && isForShard ? Buffer.from('EVAL "return redis.error_reply(\'upstream failure\')" 0\r\n') : request;
+  };
+  const proxy = new TcpProxy(server, await freePort(), { rewrite: failShard });
+  await proxy.restore();
+  const locks = await serviceOn({ url: proxy.url, notifications: false, commandTimeout: '2s' }, { ttl: '10m' });
+  const lock = await until('a lock', () => locks.acquire('dead'));
+
+  isDown = true;
+  proxy.cut(others);
+  await until('a lock on another shard', () => locks.run('k', () => true), 60_000);
+
+  isDown = false;
+  await lock.release();
+  await locks.close();
+  await proxy.close();
+});
+
 test('thousands of locks are restored', async () => {
   const locks = await serviceOn({ url: redis.server.url, commandTimeout: '1m' }, { ttl: '5m' });
   const keys = Array.from({ length: 2_500 }, (_, i) => `k${i}`);
@@ -481,7 +504,7 @@ describe('during the delay', () => {
     await server.command('flushall');
   });
 
-  test('a closing process passes its released lock to a waiter', async () => {
+  test.each(['closes', 'exits'])('a released lock passes to its waiter, even if its process %s', async (ending) => {
     const { server } = redis;
     const proxy = await proxyOf(server);
     const app = await serviceOn(proxy.url, { ttl: '10m' });
@@ -496,7 +519,8 @@ describe('during the delay', () => {
     await proxy.restore();
     await untilRestored(app);
     await lock.release();
-    await app.close();
+    if (ending === 'closes') await app.close();
+    else proxy.cut();
     expect(await waiting).toBe('ran');
   });
 });

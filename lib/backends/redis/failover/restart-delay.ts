@@ -9,35 +9,33 @@
  */
 import { Alarm } from '../../../core/runtime/alarm';
 import { sleepUnref, systemClock } from '../../../core/runtime/clock';
-import type { Batcher } from '../batcher';
 import { type OwnRedisClient, statusOf } from '../connection/client';
-import { isPermanent } from '../connection/failures';
+import { isTemporary } from '../connection/failures';
 import { type FailoverGate, NEEDS_ALL_LOCKS } from '../failover-gate';
+import { SCRIPT } from '../script';
 import { fieldOf, infoInScript } from '../server-info';
 
 /** How long a running process may need to reconnect and restore its locks, in ms: twice the longest `retryStrategy`. */
 const RESTORE_TIME = 2_000;
 
 /** The delay after a failed attempt to restore the locks, in ms. */
-const RETRY_DELAY = 50;
+const RETRY_DELAY = 100;
 
 /** A key that never exists, and that the documented ACL rule allows. */
 const PROBE_KEY = '{nestlock:}:probe';
 
 /**
- * - `unknown`: the server has not answered on this connection. Nothing is sent.
+ * - `unknown`: the server has not shown yet that it is the same, or accepts writes. Nothing is sent.
  * - `restoring`: only the locks are restored.
- * - `failing`: the server has refused that, for example because it accepts no writes. Reads are sent too.
+ * - `failing`: the server accepts no writes yet. Reads are sent too.
  * - `delaying`: everything is sent, except requests that grant a lock.
  * - `open`: everything is sent.
  */
 type Stage = 'unknown' | 'restoring' | 'failing' | 'delaying' | 'open';
 
-const RESTORES = new Set(['probe', 'reclaimStrictly']);
 const READS = new Set(['inspect', 'recall']);
 
 interface RestartDelaySettings {
-  readonly request: Batcher['request'];
   /** Restores all locks of this process on the server. */
   readonly restoreLocks: () => Promise<unknown>;
   /** Called when the set of operations that may be sent changes. */
@@ -52,11 +50,9 @@ export class RestartDelay implements FailoverGate {
   #server: string | undefined;
   /** When the delay on that server ends, on the local clock. */
   #delayedUntil = -Infinity;
-  /** Keeps the process alive, because a lock that is released during the delay passes to its waiter only afterwards. */
-  readonly #alarm = new Alarm(systemClock);
+  readonly #alarm = new Alarm(systemClock).unref();
   /** The number of connections and connection attempts that have ended. */
   #disconnects = 0;
-  #isClosing = false;
 
   constructor(
     private readonly client: OwnRedisClient,
@@ -85,18 +81,12 @@ export class RestartDelay implements FailoverGate {
       case 'delaying':
         return continuesLock || !NEEDS_ALL_LOCKS.has(operation);
       case 'failing':
-        return RESTORES.has(operation) || READS.has(operation);
+        return operation === 'reclaimStrictly' || READS.has(operation);
       case 'restoring':
-        return RESTORES.has(operation);
+        return operation === 'reclaimStrictly';
       case 'unknown':
         return false;
     }
-  }
-
-  /** Ends the delay, so that the locks that were released during it pass to their waiters. */
-  onClosing(): void {
-    this.#isClosing = true;
-    if (this.#stage === 'delaying') this.#openAfterDelay();
   }
 
   leave(): void {
@@ -112,7 +102,8 @@ export class RestartDelay implements FailoverGate {
     let server = await this.#identify();
     if (!isConnected()) return;
 
-    const isFirstAttempt = disconnects === 0;
+    // A process that has found the server down or loading its data knows of the restart.
+    const isFirstAttempt = disconnects === 0 && this.error === undefined;
     const isSameServer = server !== undefined && server === this.#server;
     if (!isFirstAttempt && !isSameServer) {
       this.#server = undefined;
@@ -121,6 +112,7 @@ export class RestartDelay implements FailoverGate {
       if (isConnected()) server ??= await this.#identify();
       if (!isConnected()) return;
 
+      this.error = undefined;
       this.#delayedUntil = systemClock.now() + RESTORE_TIME;
     }
 
@@ -129,55 +121,56 @@ export class RestartDelay implements FailoverGate {
   }
 
   #openAfterDelay(): void {
-    const left = this.#isClosing ? 0 : this.#delayedUntil - systemClock.now();
+    const left = this.#delayedUntil - systemClock.now();
     if (left > 0) {
       this.#alarm.set(left, () => this.#enter('open'));
       this.#enter('delaying');
     } else {
-      this.#alarm.stop();
       this.#enter('open');
     }
   }
 
   /** Names the server's history of writes: `run_id` changes with each start, and `master_replid2` with a promotion. */
   async #identify(): Promise<string | undefined> {
-    const info = await infoInScript(this.client, PROBE_KEY).then(String, () => '');
+    let info = '';
+    try {
+      info = String(await infoInScript(this.client, PROBE_KEY));
+      this.error = undefined;
+    } catch (error) {
+      this.error = isTemporary(error) ? error : undefined;
+    }
+
     const start = fieldOf(info, 'run_id');
     const promotion = fieldOf(info, 'master_replid2');
     return start && `${start} ${promotion}`;
   }
 
-  /** Restores the locks. Retries until that has succeeded, or the connection has ended. */
+  /** Restores the locks. Retries while the server is known to accept no writes yet, or does not answer in time. */
   async #restore(isConnected: () => boolean): Promise<void> {
-    this.#enter('restoring');
     while (isConnected()) {
-      try {
-        await this.#probe();
-        if (!isConnected()) return;
+      const refusal = await this.#probe();
+      if (!isConnected()) return;
 
+      if (!refusal) {
         this.#enter('restoring');
-        await this.settings.restoreLocks();
-        this.error = undefined;
-        return;
-      } catch (error) {
-        if (!isConnected()) return;
-        this.error = (error as Error).cause;
-        this.#enter('failing');
+        const isDone = await this.settings.restoreLocks().then(() => true, isPartialFailure);
+        if (isDone || !isConnected()) return;
       }
+
+      this.error = refusal;
+      this.#enter('failing');
       await sleepUnref(systemClock, RETRY_DELAY);
     }
   }
 
   /**
-   * Resolves once the server accepts writes. Until then, no process can restore its locks, so the delay must not begin.
-   * Also loads the script, which each of the following commands would otherwise send in full.
+   * Resolves with an error if the server accepts no writes yet. Until then, no process can restore its locks, so the
+   * delay must not begin. Also loads the script, which each of the following commands would otherwise send in full.
    */
-  async #probe(): Promise<void> {
-    try {
-      await this.settings.request([PROBE_KEY], ['probe', '-']);
-    } catch (error) {
-      if (!isPermanent((error as Error).cause)) throw error;
-    }
+  async #probe(): Promise<unknown> {
+    const reply = await this.client.eval(SCRIPT, 1, PROBE_KEY, 'probe', '-').catch((error: unknown) => error);
+    const [answer] = [reply].flat();
+    return isTemporary(answer) ? answer : undefined;
   }
 
   #enter(stage: Stage): void {
@@ -185,4 +178,12 @@ export class RestartDelay implements FailoverGate {
     this.#stage = stage;
     this.settings.onChange();
   }
+}
+
+/**
+ * Checks for an unknown error, with which a proxy may report that one of its shards is down.
+ * Waiting for that shard would stop the locks on all others.
+ */
+function isPartialFailure({ cause }: Error): boolean {
+  return cause !== undefined && !isTemporary(cause);
 }

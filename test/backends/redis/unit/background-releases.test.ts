@@ -68,6 +68,21 @@ test('a release is no longer retried when its claim must have expired', async ()
   expect(releases.isEmpty).toBe(true);
 });
 
+test.each([
+  ['a single server', false, ['old', 'new']],
+  ['a Cluster', true, ['new']],
+])('a reconnection to %s repeats these releases', async (_, hasSeveralSlots, repeated) => {
+  const clock = new FakeClock();
+  const request = jest.fn().mockResolvedValue({});
+  const releases = new BackgroundReleases({ request, hasSeveralSlots } as Partial<Batcher> as Batcher, clock);
+  releases.remember({ key: 'k', id: 'old', ttl: TTL }, clock.now());
+  await clock.advance(10_000);
+  releases.remember({ key: 'k', id: 'new', ttl: TTL }, clock.now());
+
+  releases.repeat();
+  expect(request.mock.calls.map(([, args]) => args)).toEqual(repeated.map((id) => ['release', id]));
+});
+
 test('an error about several addresses is described by the first of them', () => {
   const cause = new AggregateError([new Error('connect ECONNREFUSED ::1:6379'), new Error('another')]);
   expect(unavailable('Redis did not answer', cause).message).toBe(

@@ -73,6 +73,19 @@ test('a new connection is checked again', async () => {
   expect(await send(1)).toBe(true);
 });
 
+test('a full node of a Cluster stops all locks, but only until it fails', async () => {
+  const full = { info: jest.fn().mockResolvedValue(infoOf({ expiring: 0 })) };
+  const empty = { info: jest.fn().mockResolvedValue(infoOf({ used: MB })) };
+  const { client, check, send } = checkOf(jest.fn());
+  Object.assign(client, { isCluster: true, nodes: () => [empty, full] });
+  await send(0);
+  expect(check.doubtOfGrant).toBeDefined();
+
+  full.info.mockRejectedValue(new Error('connect ECONNREFUSED'));
+  await send(1_000);
+  expect(check.doubtOfGrant).toBeUndefined();
+});
+
 test('a failed check keeps the last finding, and is repeated soon, unless INFO is refused', async () => {
   let reply = Promise.resolve(infoOf({ expiring: 0 }));
   const { check, send } = checkOf(() => reply);

@@ -3,41 +3,35 @@ import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { OwnRedisClient } from '../../../../lib/backends/redis/connection/client';
 import { RestartDelay } from '../../../../lib/backends/redis/failover/restart-delay';
 
-/** Returns a gate whose client has reconnected to another server, and the function that ends the restoring of its locks. */
-async function afterRestart(): Promise<{ gate: RestartDelay; finish: () => void }> {
-  let starts = 0;
-  const client = Object.assign(new EventEmitter(), { status: 'ready', eval: async () => `run_id:${starts++}` });
-  const { promise, resolve } = Promise.withResolvers<void>();
-  const settings = { request: jest.fn(), restoreLocks: () => promise, onChange: jest.fn() };
+/** Returns a gate that never finishes restoring its locks. @param reply - answers each script */
+async function gateWith(reply: () => Promise<string>): Promise<{ gate: RestartDelay; client: EventEmitter }> {
+  const client = Object.assign(new EventEmitter(), { status: 'ready', eval: reply });
+  const settings = { restoreLocks: () => new Promise(() => undefined), onChange: jest.fn() };
   const gate = new RestartDelay(client as unknown as OwnRedisClient, settings);
   await nextTurn();
-
-  client.emit('close');
-  client.emit('ready');
-  await nextTurn();
-  return { gate, finish: resolve };
-}
-
-function countTimers(): number {
-  return process.getActiveResourcesInfo().filter((type) => type === 'Timeout').length;
+  return { gate, client };
 }
 
 test('restoring many locks on a distant server does not count towards commandTimeout', async () => {
-  const { gate } = await afterRestart();
+  let starts = 0;
+  const { gate, client } = await gateWith(async () => `run_id:${starts++}`);
+  client.emit('close');
+  expect(gate.isDelaying).toBe(false);
+
+  client.emit('ready');
+  await nextTurn();
   expect(gate.isDelaying).toBe(true);
   expect(gate.admits('release', 0, false)).toBe(false);
-  gate.leave();
-  expect(gate.isDelaying).toBe(false);
 });
 
-test('the delay keeps the process alive, until the backend closes', async () => {
-  const { gate, finish } = await afterRestart();
-  finish();
-  await nextTurn();
+test('a first connection to a server that is loading its data counts as a restart, and calls time out as usual', async () => {
+  const { gate } = await gateWith(() => Promise.reject(new Error('LOADING Redis is loading the dataset in memory')));
+  expect(gate.admits('acquire', 0, false)).toBe(false);
+  expect(gate.isDelaying).toBe(false);
+  gate.leave();
+});
 
-  const timers = countTimers();
-  const wasDelaying = gate.isDelaying;
-  gate.onClosing();
-  expect(countTimers()).toBe(wasDelaying ? timers - 1 : timers);
+test('a first connection to a server without INFO delays nothing', async () => {
+  const { gate } = await gateWith(() => Promise.reject(new Error('ERR Unknown Redis command called from script')));
   expect(gate.admits('acquire', 0, false)).toBe(true);
 });

@@ -16,12 +16,12 @@ function suspecting(test: string, rows: readonly Row[]): Mutant[] {
 // prettier-ignore
 export const redisRestarts: readonly Mutant[] = [
   ...suspecting('restarts', [
-    ['restart-restores-nothing', 'A held lock survives a restart.', DELAY, 'await this.settings.restoreLocks();', ''],
+    ['restart-restores-nothing', 'A held lock survives a restart.', DELAY, 'this.settings.restoreLocks()', 'Promise.resolve()'],
     ['restart-delays-nothing', 'New locks wait after a restart.', DELAY, 'RESTORE_TIME = 2_000', 'RESTORE_TIME = 0'],
     ['restart-ignores-promotion', 'A promoted server counts as another server.', DELAY, '`${start} ${promotion}`', 'start'],
     ['restart-delays-same-server', 'A reconnection to the same server delays nothing.', DELAY, '!isFirstAttempt && !isSameServer', '!isFirstAttempt'],
     ['restart-delays-new-process', 'A first connection delays nothing.', DELAY, '!isFirstAttempt && !isSameServer', '!isSameServer'],
-    ['restart-delay-begins-early', 'The delay begins when the server accepts writes.', DELAY, 'await this.#probe();', ''],
+    ['restart-delay-begins-early', 'The delay begins when the server accepts writes.', DELAY, 'isTemporary(answer) ? answer : undefined', 'undefined'],
     ['restart-sends-plain-info', 'Locks work behind a proxy that disconnects on INFO.', 'backends/redis/server-info.ts', `client.eval("return redis.call('INFO')", 1, key)`, 'client.info()'],
     ['restart-resends-commands', 'A release whose reply is lost in a restart does not fail its call.', 'backends/redis/connection/connect.ts', 'maxRetriesPerRequest: 0, ', ''],
     ['restart-release-grants', 'A release during the delay grants nothing.', 'backends/redis/batcher.ts', 'this.gate.isDelaying || ', ''],
@@ -41,11 +41,12 @@ export const redisRestarts: readonly Mutant[] = [
     ['restart-keeps-released-lock', 'A released lock does not come back from a snapshot.', 'backends/redis/background-releases.ts', 'isRecent || mayStillExist', 'isRecent'],
     ['repeated-release-ends-newer-lock', 'A repeated release leaves a newer lock of the same owner alone.', 'backends/redis/background-releases.ts', 'Number(value) < 0', 'false'],
     ['restart-delays-shutdown', 'Closing during the delay shortens a lock to its minHold.', DELAY, 'continuesLock || !NEEDS', '!NEEDS'],
-    ['restart-strands-waiter', 'Closing during the delay passes a released lock on.', 'backends/redis/store.ts', 'this.gate?.onClosing?.();', ''],
+    ['restart-strands-waiter', 'Closing during the delay passes a released lock on.', 'backends/redis/lua/locking.ts', "notify(waiter, claim, 'retry', 0, now)", ''],
+    ['restart-waits-for-dead-shard', 'A dead shard does not stop the others.', DELAY, 'cause !== undefined && !isTemporary(cause)', 'false'],
   ]),
   ...suspecting('unit/restart-delay', [
     ['restart-restoring-times-out', 'Restoring does not count towards commandTimeout.', DELAY, "this.#stage === 'restoring' || ", ''],
-    ['restart-lets-process-exit', 'A process passes its released locks on before it exits.', DELAY, 'new Alarm(systemClock)', 'new Alarm(systemClock).unref()'],
+    ['restart-ignores-loading', 'A process that finds the server loading delays its locks.', DELAY, ' && this.error === undefined', ''],
   ]),
   ...suspecting('unit/operation', [
     ['restart-delay-times-out', 'The delay does not count towards commandTimeout.', 'backends/redis/operation.ts', 'if (!this.isDelayed) return false;', 'if (this.args) return false;'],
@@ -61,6 +62,12 @@ export const redisRestarts: readonly Mutant[] = [
     ['eviction-refuses-cache', 'Locks work on a full LRU cache.', EVICTION, 'spareKeys < 0', 'true'],
     ['eviction-refuses-with-room', 'Locks work again when the server has room.', EVICTION, ' && used >= FULL * limit', ''],
     ['eviction-asks-one-node', 'Each primary of a Cluster is checked.', EVICTION, "client.nodes('master')", "client.nodes('master').slice(0, 1)"],
+  ]),
+  ...suspecting('unit/eviction', [
+    ['eviction-remembers-dead-node', 'A full node that dies no longer stops the locks.', EVICTION, 'replies.length > 1', 'false'],
+  ]),
+  ...suspecting('unit/background-releases', [
+    ['cluster-repeats-old-releases', 'A dead Cluster node causes no flood of releases.', 'backends/redis/background-releases.ts', '!this.batcher.hasSeveralSlots', 'true'],
   ]),
   ...suspecting('records', [
     ['record-has-one-key', 'A record survives the clearing of a cache.', 'backends/redis/lua/dispatch.ts', "redis.call('SET', KEYS[key + 1], int(began), 'PX', int(ttl))", ''],
