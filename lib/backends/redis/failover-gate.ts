@@ -7,7 +7,7 @@ export interface FailoverGate {
   readonly isPrimary: boolean;
   /** Why the server grants no new locks although it is reachable, if callers should be told. */
   readonly blockReason: string | undefined;
-  /** Whether a working server is being given time to get its locks back, which does not count towards `commandTimeout`. */
+  /** Whether new locks wait while a working server gets its locks back. That suspends `commandTimeout`. */
   readonly isDelaying: boolean;
   /** The error of the last attempt to restore the locks, if that attempt failed. */
   readonly error: unknown;

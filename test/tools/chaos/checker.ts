@@ -99,7 +99,7 @@ export function check(
   const extended = withAftereffects(disturbances, ttl, GRACE);
 
   const found = excludes ? [...claims.values()].flatMap(overlapsAmong) : [];
-  const history = { sections, disturbances, onRelease, dataLosses: dataLossesAmong(disturbances, promises) };
+  const history = { sections, disturbances, onRelease, ttl, dataLosses: dataLossesAmong(disturbances, promises) };
   const known = found.filter((overlap) => {
     if (promises.restoresLocks) return mayMissRestoring(overlap, history);
     return mayOverlap(overlap, disturbances, extended, promises);

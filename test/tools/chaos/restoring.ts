@@ -13,6 +13,8 @@ export interface RunHistory {
   readonly dataLosses: readonly Disturbance[];
   /** The members that use the last release, which neither restores its locks nor delays new ones. */
   readonly onRelease: ReadonlySet<string>;
+  /** How long a lease from before a loss can still be handed to the callers of its process, in ms. */
+  readonly ttl: number;
 }
 
 /**
@@ -20,13 +22,13 @@ export interface RunHistory {
  * its lock in time, or the second holder's process had not known the old server.
  */
 export function mayMissRestoring({ first, second }: Overlap, history: RunHistory): boolean {
-  const { sections, disturbances, dataLosses, onRelease } = history;
+  const { sections, disturbances, dataLosses, onRelease, ttl } = history;
   const holder = first.section.asked.member;
   const successor = second.section.asked.member;
   const successorStartedAt = sections.find(({ asked }) => asked.member === successor)!.asked.at;
   const holderFaults = disturbances.filter(({ kind, member }) => (member ? member === holder : kind === STALL));
 
-  const losses = dataLosses.filter(({ from, to }) => from < second.from && to > first.section.asked.at);
+  const losses = dataLosses.filter(({ from, to }) => from < second.from && to + ttl > first.from);
   return losses.some((loss) => {
     if (onRelease.has(holder) || onRelease.has(successor)) return true;
     if (successorStartedAt > loss.from) return true;
