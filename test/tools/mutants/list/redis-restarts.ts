@@ -21,7 +21,6 @@ export const redisRestarts: readonly Mutant[] = [
     ['restart-ignores-promotion', 'A promoted server counts as another server.', DELAY, '`${start} ${promotion}`', 'start'],
     ['restart-delays-same-server', 'A reconnection to the same server delays nothing.', DELAY, '!isFirstAttempt && !isSameServer', '!isFirstAttempt'],
     ['restart-delays-new-process', 'A first connection delays nothing.', DELAY, '!isFirstAttempt && !isSameServer', '!isSameServer'],
-    ['restart-delay-begins-early', 'The delay begins when the server accepts writes.', DELAY, 'isTemporary(answer) ? answer : undefined', 'undefined'],
     ['restart-sends-plain-info', 'Locks work behind a proxy that disconnects on INFO.', 'backends/redis/server-info.ts', `client.eval("return redis.call('INFO')", 1, key)`, 'client.info()'],
     ['restart-resends-commands', 'A release whose reply is lost in a restart does not fail its call.', 'backends/redis/connection/connect.ts', 'maxRetriesPerRequest: 0, ', ''],
     ['restart-release-grants', 'A release during the delay grants nothing.', 'backends/redis/batcher.ts', 'this.gate.isDelaying || ', ''],
@@ -46,6 +45,7 @@ export const redisRestarts: readonly Mutant[] = [
   ]),
   ...suspecting('unit/restart-delay', [
     ['restart-restoring-times-out', 'Restoring does not count towards commandTimeout.', DELAY, "this.#stage === 'restoring' || ", ''],
+    ['restart-delay-begins-early', 'The delay begins when the server accepts writes.', DELAY, 'isTemporary(answer) ? answer : undefined', 'undefined'],
     ['restart-ignores-loading', 'A process that finds the server loading delays its locks.', DELAY, ' && this.error === undefined', ''],
   ]),
   ...suspecting('unit/operation', [
