@@ -1,5 +1,6 @@
 import { expected } from '../core/input/checks';
-import { jobsOf, testBackends } from '../core/jobs/jobs';
+import { testBackends } from '../core/jobs/jobs';
+import { coreOf } from '../core/service-core';
 import { checkInstance } from '../nest/container/lock.tokens';
 import { attachRef, type Locks, LockServiceRef } from '../nest/container/lock-service-ref';
 
@@ -25,7 +26,7 @@ export function attachLocks<T extends object>(object: T, locks: Locks, instance?
   checkInstance(instance);
 
   attachRef(object, new LockServiceRef(instance, locks));
-  const backend = jobsOf.get(locks)?.backend;
+  const backend = coreOf(locks)?.backend;
   if (backend?.name === 'memory') testBackends.add(backend); // any other store may be shared with other processes
   return object;
 }

@@ -1,10 +1,13 @@
 // Makes the calls of `once` and of `@OncePerTick`, and checks that work is neither repeated nor skipped.
-import type { JobBody } from '../../lib/core/jobs/tick';
 import type { Lock } from '../../lib/core/lock';
+import type { LockCall } from '../../lib/core/lock-call';
 import type { Call, Calls } from './calls';
 import { type Holders, holdsOf } from './holders';
 import type { System } from './system';
 import type { Ticks } from './ticks';
+
+/** What a decorator adds to the arguments of `once`. */
+type CallDetails = Partial<Omit<LockCall, 'key' | 'fn' | 'options'>>;
 
 export class Once {
   /** The times of the ticks whose work has started (`#started`) or was reported as done (`#done`). A plain `once` call uses the time 0. */
@@ -61,8 +64,8 @@ export class Once {
           () => false,
         );
     };
-    const once = (body: JobBody) =>
-      call.owner.locks.once(key, Object.assign(work, body), { ...options, remember: '1d' });
+    const once = async (details: CallDetails) =>
+      call.owner.runner.once({ key, fn: work, options, method: { where: 'work' }, ...details }, '1d');
     const method = { where: '', template: call.name };
     const result = await calls.track(call, () =>
       call.spec.keeps ? this.#inRequest(call, once) : once(tick ? { tick, method } : {}),
@@ -82,7 +85,7 @@ export class Once {
   }
 
   /** Calls `once` as a request handler does: the success is recorded after the interceptors, outside the critical section. */
-  async #inRequest<T>({ owner, spec }: Call, once: (body: JobBody) => Promise<T>): Promise<T> {
+  async #inRequest<T>({ owner, spec }: Call, once: (details: CallDetails) => Promise<T>): Promise<T> {
     let record: (() => Promise<void>) | undefined;
     const deferRecord = (each: typeof record) => (record = each);
     const [retained, result] = owner.handleRequest(() => once({ retains: true, isHandler: true, deferRecord }));

@@ -1,6 +1,9 @@
 import type { Hold } from '../../lib/core/holding/hold';
+import type { Jobs } from '../../lib/core/jobs/jobs';
+import type { LockCall } from '../../lib/core/lock-call';
 import type { LockService } from '../../lib/core/lock-service';
 import type { RetainedLocks } from '../../lib/core/sections/retained-locks';
+import type { CallRunner, coreOf, runnerOf } from '../../lib/core/service-core';
 import { Process } from './process';
 import type { CallSpec, Fault, Program, Step } from './program';
 import { MemoryStore, STORES } from './stores';
@@ -21,6 +24,24 @@ export class Instance extends Process {
   closingSince = Infinity;
   diedAt = Infinity;
   isClosed = false;
+
+  /** The entry point of the decorators. The previous release reads a call from the properties of its function. */
+  get runner(): Pick<CallRunner, 'run' | 'once'> {
+    const { locks, copy } = this;
+    if (!this.options.isOld) return copy.get<typeof runnerOf>('core/service-core', 'runnerOf')(locks);
+
+    const bodyOf = <T>(call: LockCall<T>): LockCall<T>['fn'] => Object.assign(call.fn, call);
+    return {
+      run: (call) => locks.run(call.key, bodyOf(call), call.options),
+      once: (call, remember) => locks.once(call.key as string, bodyOf(call), { ...call.options, remember }),
+    };
+  }
+
+  get jobs(): Jobs {
+    const { locks, copy } = this;
+    if (this.options.isOld) return copy.get<WeakMap<object, Jobs>>('core/jobs/jobs', 'jobsOf').get(locks)!;
+    return copy.get<typeof coreOf>('core/service-core', 'coreOf')(locks)!.jobs;
+  }
 
   /** Starts `handle` as a request handler. Returns the locks that the request keeps, and the result of `handle`. */
   handleRequest<T>(handle: () => Promise<T>): [RetainedLocks, Promise<T>] {

@@ -2,7 +2,6 @@
 import { subscribe } from 'node:diagnostics_channel';
 import type { JobEvent } from '../../lib/core/holding/events';
 import type { JobHistory } from '../../lib/core/jobs/find-tick';
-import type { jobsOf } from '../../lib/core/jobs/jobs';
 import type { Tick, TickSchedule, TickTimes } from '../../lib/core/jobs/tick';
 import type { Call, Calls } from './calls';
 import { START, type System } from './system';
@@ -63,8 +62,7 @@ export class Ticks {
     const duty = isInterval
       ? undefined
       : this.#addDuty(call, schedule.lastTick(owner.unixTime + (spec.boots ? 0 : EARLY)).time);
-    const jobs = owner.copy.get<typeof jobsOf>('core/jobs/jobs', 'jobsOf').get(owner.locks)!;
-    const due = spec.boots && (await jobs.findMissed('job', { where: name }, schedule, catchUp));
+    const due = spec.boots && (await owner.jobs.findMissed('job', { where: name }, schedule, catchUp));
     if (spec.boots && !due) return void (duty!.endedAt = this.system.world.now);
     const History = owner.copy.get<typeof JobHistory>('core/jobs/find-tick', 'JobHistory');
     if (!this.#histories.has(owner)) this.#histories.set(owner, new History());

@@ -1,12 +1,16 @@
 // Makes the calls of a program, and checks the guarantees of each feature.
 import { getEventListeners } from 'node:events';
 import type { Lock } from '../../lib/core/lock';
+import type { LockCall } from '../../lib/core/lock-call';
 import { type Call, type Calls, OWN_ERROR } from './calls';
 import { type Holders, holdsOf } from './holders';
 import { Once } from './once';
 import type { CallSpec } from './program';
 import type { Instance, System } from './system';
 import type { Ticks } from './ticks';
+
+/** What a decorator adds to the arguments of `run` if Nest calls its method as a handler. */
+type HandlerDetails = Pick<LockCall, 'retains' | 'isHandler' | 'requester'>;
 
 interface Ticket {
   /** The number of calls that use the lock or try to resume it. */
@@ -96,16 +100,20 @@ export class Workload {
   }
 
   /** Checks that `run` delivers the result or error of its function, and reports a lost lock. */
-  async #run(call: Call, options: object, properties = {}): Promise<void> {
+  async #run(call: Call, options: object, handler?: HandlerDetails): Promise<void> {
     const { op, keys, fails } = call.spec;
     let wasLost = false;
     const body = (lock: Lock) =>
       this.#section(call, lock, async () => (wasLost = holdsOf(lock).some((hold) => hold.lease.isGivenUp)));
-    Object.assign(body, properties);
+    const { locks, runner } = call.owner;
+    const run = (): Promise<unknown> => {
+      if (handler) return runner.run({ key: keys, fn: body, options, method: { where: 'body' }, ...handler });
+      return locks[op === 'tryRun' ? op : 'run'](keys, body, options);
+    };
     const check = (isRight: boolean) => !call.holds || isRight || this.calls.fail(call, 'wrong outcome');
     await this.calls.track(call, async () => {
       try {
-        const value: any = await call.owner.locks[op === 'tryRun' ? op : 'run'](keys, body, options);
+        const value: any = await run();
         check(!fails && !wasLost && (value.result ?? value) === call.name);
       } catch (error: any) {
         check(fails ? error === OWN_ERROR : error.result === call.name);
@@ -117,7 +125,12 @@ export class Workload {
   /** Simulates an incoming request whose handler's locks stay held while interceptors run. A timeout may end it before the handler ends. */
   async #request(call: Call, goneSignal: AbortSignal): Promise<void> {
     const { spec, owner } = call;
-    const requester = Object.defineProperty({ goneSignal }, 'isGone', { get: () => goneSignal.aborted });
+    const requester = {
+      goneSignal,
+      get isGone() {
+        return goneSignal.aborted;
+      },
+    };
     const [retained, handling] = owner.handleRequest(async () => {
       await this.#run(call, spec.options, { retains: true, isHandler: true, requester });
       if (call.holds) this.calls.keeping.add(call);

@@ -1,4 +1,5 @@
 import type { RunOptions } from '../../lib/core/options';
+import { runnerOf } from '../../lib/core/service-core';
 import { begin, recordEvents, type Section, TTL, withMemory, withScript } from './support';
 
 type Script = ReturnType<typeof withScript>;
@@ -352,10 +353,10 @@ test('events name the caller that holds the lock, also after a hand-off, and so 
 test('after a hand-off to another method with the same label, events have the name of that method', async () => {
   const { clock, backend, locks } = withScript();
   backend.grantAll();
-  const named = (template: string) =>
-    Object.assign(async (): Promise<void> => undefined, { method: { where: 'Orders.ship', template } });
+  const run = (template: string): Promise<void> =>
+    runnerOf(locks).run({ key: 'k', fn: () => undefined, options: {}, method: { where: 'Orders.ship', template } });
   await recordEvents(async (events) => {
-    const calls = [locks.run('k', named('order:{id}')), locks.run('k', named('order:{0}'))];
+    const calls = [run('order:{id}'), run('order:{0}')];
     let isOver = false;
     void Promise.all(calls).then(() => (isOver = true));
     while (!isOver) await clock.advance(1);

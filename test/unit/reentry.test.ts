@@ -86,8 +86,8 @@ test('a call without waiting is told that the lock is held, also by its own sect
 test('another copy of nestlock in the process knows the sections of the first', async () => {
   const { locks } = withMemory();
   jest.resetModules();
-  const { findBody } = jest.requireActual<typeof heldLocks>('../../lib/core/sections/sections');
-  const body = (): boolean => findBody((each) => each === body) !== undefined;
+  const { enclosingCalls } = jest.requireActual<typeof heldLocks>('../../lib/core/sections/sections');
+  const body = (): boolean => enclosingCalls().some(({ fn }) => fn === body);
   expect([await locks.run('k', body), body()]).toEqual([true, false]);
 });
 

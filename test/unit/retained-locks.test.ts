@@ -4,6 +4,7 @@ import type { LockService } from '../../lib/core/lock-service';
 import type { RunOptions } from '../../lib/core/options';
 import { RetainedLocks } from '../../lib/core/sections/retained-locks';
 import { runWithRetained } from '../../lib/core/sections/sections';
+import { runnerOf } from '../../lib/core/service-core';
 import { withMemory } from './support';
 
 /** Runs a handler that locks `k`, and returns while its request still keeps the lock. */
@@ -11,8 +12,9 @@ async function afterHandler(options: RunOptions = {}) {
   const { locks } = withMemory({ waitTimeout: 0 });
   const request = new RetainedLocks();
   const intercept = <T>(work: () => T): T => runWithRetained(request, work);
-  const handler = Object.assign((lock: Lock) => lock, { retains: true, isHandler: true });
-  const kept = await intercept(() => locks.run('k', handler, options));
+  const fn = (lock: Lock): Lock => lock;
+  const call = { key: 'k', fn, options, method: { where: 'Orders.ship' }, retains: true, isHandler: true };
+  const kept = await intercept(() => runnerOf(locks).run(call));
   return { locks, request, intercept, kept };
 }
 

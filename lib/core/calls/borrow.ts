@@ -1,6 +1,5 @@
 import type { Hold } from '../holding/hold';
 import type { LockEngine } from '../lock-engine';
-import type { LockedBody } from '../locked-body';
 import type { Loan, RetainedLocks } from '../sections/retained-locks';
 import type { RunCall } from '../sections/run-call';
 import { byKey } from '../sections/sections';
@@ -14,12 +13,13 @@ export async function borrow(
   engine: LockEngine,
   retained: RetainedLocks,
   keys: readonly string[],
-  { fn, options, since }: RunCall<unknown>,
+  call: RunCall<unknown>,
 ): Promise<{ own: readonly Hold[]; loan: Loan }> {
-  const { retains = false } = fn as LockedBody;
+  const { options } = call;
+  const { retains = false } = call.origin;
   const returned = (signal: AbortSignal): Promise<void> => until(retained.nextReturn(), signal);
   while (retained.isInUse(engine, keys, options)) {
-    await engine.waitOutside(keys, options, since, returned, { isInside: true });
+    await engine.waitOutside(keys, call, returned, { isInside: true });
   }
 
   const loan = retained.lend(engine, keys, options, retains);
@@ -27,10 +27,10 @@ export async function borrow(
   try {
     const others = keys.filter((key) => !own.some((hold) => hold.key === key));
     if (others.length === 1) {
-      const hold = await engine.hold(others[0]!, options, since);
+      const hold = await engine.hold(others[0]!, call);
       own.push(hold);
     } else {
-      const holds = await engine.holdAll(others, options, since);
+      const holds = await engine.holdAll(others, call);
       own.push(...holds);
     }
 

@@ -1,14 +1,7 @@
 import type { LockError } from '../errors';
-import type { LockedBody } from '../locked-body';
 
 /** The longest supported difference between the clocks of two instances, and the longest delay of a timer, in ms. */
 export const MAX_SKEW = 300_000;
-
-/** The properties that `@OncePerTick` sets on the function that it passes to `LockService.once`. */
-export interface JobBody extends LockedBody {
-  /** Makes `once` deduplicate the ticks of a scheduled job, instead of the calls within a period. */
-  tick?: Tick | undefined;
-}
 
 /** The options of `@OncePerTick` that the core reads. They reach `Tick` unchanged. Durations are in ms. */
 export interface TickPolicy {

@@ -1,13 +1,11 @@
-import type { ResolvedOptions } from '../input/options';
 import type { Lock } from '../lock';
-import type { LockedBy } from '../locked-body';
+import type { LockCall } from '../lock-call';
+import type { WaitTerms } from '../waiting/caller';
 
 /** A call of `LockService.run`, with validated arguments. */
-export interface RunCall<T> {
+export interface RunCall<T> extends WaitTerms {
   readonly keys: readonly string[];
   readonly fn: (lock: Lock) => T | PromiseLike<T>;
-  readonly options: ResolvedOptions;
-  readonly method: LockedBy;
-  /** When the call was made, by the service's clock. */
-  readonly since: number;
+  /** The call as it was made, which describes its method, request and transaction. */
+  readonly origin: LockCall;
 }

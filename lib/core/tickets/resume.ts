@@ -23,7 +23,8 @@ export function resume(engine: LockEngine, locks: readonly Detached[], options: 
     return { ...options, detached: { ...lock, fence } };
   };
 
-  return engine.holdAll([...byKey.keys()], options, engine.clock.now(), optionsOf, {
+  const terms = { options, since: engine.clock.now() };
+  return engine.holdAll([...byKey.keys()], terms, optionsOf, {
     request: (queue, caller) => resumeLease(engine.holdContext.backend, queue, caller),
     // Keeps the lock in the store, so that another process can resume it.
     giveBack: (queue, lease) => queue.leave(lease),

@@ -2,17 +2,13 @@
 // call is refused if nestlock can see the transaction: among the arguments of a locked method, or through a provider
 // that knows the transaction of the current async context (an "ambient" transaction).
 import { LockConfigError } from '../errors';
-import type { LockedBody, LockedBy } from '../locked-body';
-import { inAllCopies } from '../runtime/copies';
+import type { LockedBy } from '../lock-call';
 import { manualPage } from '../runtime/manual';
-import { findBody } from '../sections/sections';
+import { enclosingCalls } from '../sections/sections';
 import { isKnownClient, isObject, openTransactionOf } from './clients';
 
 /** Returns the open transaction of the current async context, if there is one. */
 export type TransactionReader = () => object | undefined;
-
-/** The readers of each `LockService`. `LockModule` adds those of the application's providers. */
-export const readersOf = inAllCopies('transaction readers', () => new WeakMap<object, TransactionReader[]>());
 
 /** The properties of an argument that may hold a transaction, as in `{ transaction }`. */
 const OPTION_NAMES = [
@@ -68,8 +64,7 @@ function tryToRead(read: TransactionReader): object | undefined {
 }
 
 function isInherited(transaction: object): boolean {
-  const heir = findBody<LockedBody>((body) => body.inheritedTransactions?.includes(transaction) === true);
-  return heir !== undefined;
+  return enclosingCalls().some((call) => call.inheritedTransactions?.includes(transaction));
 }
 
 function openTransactionInOptions(options: object): object | undefined {

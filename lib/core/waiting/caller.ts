@@ -1,7 +1,17 @@
 import type { Clock } from '../runtime/clock';
 import type { Lease } from '../holding/lease';
 import type { ResolvedOptions } from '../input/options';
+import type { Requester } from '../lock-call';
 import type { Linked } from '../runtime/linked-list';
+
+/** What limits a call's wait for its locks. */
+export interface WaitTerms {
+  readonly options: ResolvedOptions;
+  /** When the call was made, by the service's clock. `waitTimeout` counts from this time. */
+  readonly since: number;
+  /** Replaces `options.signal`. It is not an option, because a lease keeps its options in memory after the call. */
+  readonly requester?: Requester | undefined;
+}
 
 /**
  * A call that is waiting to acquire one key.
@@ -29,6 +39,7 @@ export class Caller implements Linked<Caller> {
     /** The clock time at which the call began. `waitTimeout` counts from this time. */
     readonly since: number,
     readonly isInside: boolean,
+    readonly requester?: Requester,
   ) {}
 
   wait(): Promise<Lease> {

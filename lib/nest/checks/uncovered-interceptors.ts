@@ -1,5 +1,6 @@
 import type { NestInterceptor } from '@nestjs/common';
 import type { ApplicationConfig, ModulesContainer } from '@nestjs/core';
+import { coreOf } from '../../core/service-core';
 import type { LockServiceRef } from '../container/lock-service-ref';
 import { loggerOf } from '../container/nest-copies';
 import { hasMetadata } from '../container/nest-metadata';
@@ -18,7 +19,7 @@ export function warnOfUncoveredInterceptors(
   ref: LockServiceRef,
 ): void {
   const globals = config.getGlobalInterceptors();
-  if (!ref.service?.canRetain || !isOtherInterceptorOutermost(config, globals)) return;
+  if (!coreOf(ref.service)?.canRetain || !isOtherInterceptorOutermost(config, globals)) return;
 
   const uncovered: string[] = [];
   for (const prototype of classesWith(modules, ref)) {

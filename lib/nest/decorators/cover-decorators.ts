@@ -1,7 +1,8 @@
 // Wraps each decorator above a lock, so that `OuterCall` sees when it begins and finishes. One wrapper around all of them
 // would not suffice: a debounce or a queue finishes before the `@Transactional()` below it has begun. Only the
 // decorators from one that returns a new descriptor outwards share a wrapper, because their assignments cannot be seen.
-import { ambientTransactions, passedTransactions, readersOf } from '../../core/transactions/open-transactions';
+import { coreOf } from '../../core/service-core';
+import { ambientTransactions, passedTransactions } from '../../core/transactions/open-transactions';
 import { locksOf } from '../container/lock-service-ref';
 import type { AnyMethod } from '../keys/method-key';
 import type { LockedMethod } from '../methods/locked-method';
@@ -74,8 +75,8 @@ function followMetadata(wrapper: AnyMethod, cover: AnyMethod): () => void {
 
 function openTransactions({ where, instance }: LockedMethod, self: unknown, args: unknown[]): readonly object[] {
   try {
-    const readers = readersOf.get(locksOf(self, where, instance));
-    return [...passedTransactions(args), ...ambientTransactions(readers)];
+    const core = coreOf(locksOf(self, where, instance));
+    return [...passedTransactions(args), ...ambientTransactions(core?.transactionReaders)];
   } catch {
     return []; // the lock reports a missing LockService, if the decorator calls it
   }

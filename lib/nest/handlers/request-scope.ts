@@ -4,6 +4,7 @@ import { Readable } from 'node:stream';
 import type { CallHandler, ExecutionContext } from '@nestjs/common';
 import { concatMap, filter, from, fromEvent, isObservable, type Observable, of, takeUntil, throwError } from 'rxjs';
 import { setImmediate } from '../../core/runtime/clock';
+import { coreOf } from '../../core/service-core';
 import { locksOf } from '../container/lock-service-ref';
 import type { LockedMethod } from '../methods/locked-method';
 import { runLocked } from '../methods/run-locked';
@@ -34,7 +35,9 @@ async function lockRequest(
 
   for (const method of locks) {
     if (!method.requestKeyOf) continue;
-    if (!locksOf(self, method.where, method.instance).canRetain) continue; // mocks ignore `scope`
+
+    const core = coreOf(locksOf(self, method.where, method.instance));
+    if (!core?.canRetain) continue; // mocks ignore `scope`
 
     const countBefore = acquired.length;
     const answer = await runLocked(method, { self, args: [], isAcquireOnly: true }, (lock) => acquired.push(lock!));

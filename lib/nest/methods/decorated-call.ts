@@ -39,7 +39,7 @@ export class DecoratedCall {
     if (around.length === 0) return undefined;
 
     around[0]!.innerPromise = promise;
-    return call.locks.canRetain === true ? new DecoratedCall(call, args, around) : undefined;
+    return call.core?.canRetain ? new DecoratedCall(call, args, around) : undefined;
   }
 
   /** Checks whether the decorators above the lock have begun the transaction, so that the lock covers it. */

@@ -3,9 +3,10 @@ import type { LockKey } from '../../core/input/key';
 import type { JobHistory } from '../../core/jobs/find-tick';
 import type { TickPolicy } from '../../core/jobs/tick';
 import type { Lock } from '../../core/lock';
-import type { LockedBody, LockedBy } from '../../core/locked-body';
+import type { LockCall, LockedBy } from '../../core/lock-call';
 import type { Duration, RunOptions } from '../../core/options';
 import { type CurrentTick, setTick } from '../../core/sections/sections';
+import { type CallRunner, coreOf, runnerOf, type ServiceCore } from '../../core/service-core';
 import { type Locks, locksOf } from '../container/lock-service-ref';
 import type { KeyOf } from '../keys/method-key';
 import type { RequestContext } from '../requests/request-context';
@@ -49,33 +50,40 @@ export function rejectStream({ where, once, job }: LockedMethod, verb: string, a
   throw new LockConfigError(`${where} ${verb} an Observable, which cannot be used with ${feature}.${advice}`);
 }
 
-export interface MethodBody extends LockedBody {
-  /** Runs the critical section. `lock` may be `undefined` if `LockService` is mocked. */
-  (lock: Lock | undefined): unknown;
-  method?: LockedMethod;
-  self?: unknown;
-  /** The locks of this call and of the method's outer lock decorators. Filled when the critical section starts. */
-  held?: (Lock | undefined)[];
-}
-
 /**
- * One call of a locked method. `joinEnclosingCalls` and `joinRequest` adjust it, if they apply, before `runLocked`
- * acquires the lock.
+ * One call of a locked method. `joinEnclosingCalls`, `joinRequest` and `noteTransactions` complete it, before
+ * `runLocked` passes it to its `runner`.
  */
-export class MethodCall {
+export class MethodCall implements LockCall {
   readonly locks: Locks;
+  /** `undefined` if the service is a mock. */
+  readonly core: ServiceCore | undefined;
+  readonly runner: CallRunner;
+
+  // The properties that the core reads: see `LockCall`.
   readonly key: LockKey;
-  readonly body: MethodBody;
+  /** `lock` may be `undefined` if the service is a mock. */
+  readonly fn: (lock: Lock | undefined) => unknown;
   options: RunOptions;
+  callerTransaction: LockCall['callerTransaction'];
+  inheritedTransactions: LockCall['inheritedTransactions'];
+  retains = false;
+  isHandler = false;
+  requester: LockCall['requester'];
+  deferRecord: LockCall['deferRecord'];
+  tick: LockCall['tick'];
+
   runOnce: LockedMethod['runOnce'];
   onBusy: LockedMethod['onBusy'];
   /** The locks of the method's outer lock decorators, or else those of `scope: 'request'`. */
   earlier: readonly (Lock | undefined)[] | undefined;
+  /** The `earlier` locks and the lock of this call. Filled when the critical section starts. */
+  readonly held: (Lock | undefined)[] = [];
   /** The current request, if Nest is calling the method as its handler. */
   request: RequestContext | undefined;
   progress: RequestProgress | undefined; // set only for the handler's innermost lock
-  /** Set by `runJob` if the call belongs to a tick. */
-  tick: CurrentTick | undefined;
+  /** The result of `LockService.currentTick()`. Set by `runJob` if the call belongs to a tick. */
+  currentTick: CurrentTick | undefined;
   hasStarted = false;
 
   /** @throws LockNotReadyError, LockKeyError */
@@ -86,24 +94,25 @@ export class MethodCall {
     section: (lock: Lock | undefined) => unknown,
   ) {
     this.locks = locksOf(self, method.where, method.instance);
+    this.core = coreOf(this.locks);
+    this.runner = runnerOf(this.locks);
     this.key = keyOf();
     this.options = method.options;
     this.onBusy = method.onBusy;
     this.runOnce = this.locks.once && method.runOnce; // a mock may have no once()
 
-    const held: (Lock | undefined)[] = [];
     // Do not assign this closure directly to a property: V8 would put it in the old generation, which makes each
     // call much slower.
-    const body: MethodBody = (lock) => {
+    const fn = (lock: Lock | undefined): unknown => {
       const { earlier = [] } = this;
       for (const each of earlier) each?.assertHeld(); // it may have been lost while this call waited
-      held.splice(0, Infinity, ...earlier, lock);
+      this.held.splice(0, Infinity, ...earlier, lock);
 
       this.hasStarted = true;
-      if (method.job) setTick(this.tick ?? null);
+      if (method.job) setTick(this.currentTick ?? null);
       if (this.progress) this.progress.hasStarted = true;
       return section(lock);
     };
-    this.body = Object.assign(body, { held, method, self });
+    this.fn = fn;
   }
 }

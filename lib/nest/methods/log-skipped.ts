@@ -1,6 +1,6 @@
 import { forgetCommand } from '../../core/input/command-advice';
-import { inAllCopies } from '../../core/runtime/copies';
 import { manualPage } from '../../core/runtime/manual';
+import { coreOf } from '../../core/service-core';
 import type { Locks } from '../container/lock-service-ref';
 import { serviceAdvice } from '../container/lock.tokens';
 import { isDebugEnabled, loggerOf } from '../container/nest-copies';
@@ -11,9 +11,6 @@ const MAX_LOGGED_KEYS = 10_000;
 
 /** The keys that `logAlreadyDone` has logged, oldest first. */
 const loggedKeys = new WeakMap<Locks, Set<string>>();
-
-/** The `prefix` option of each service that sets it. */
-export const prefixes = inAllCopies('prefixes', () => new WeakMap<Locks, string>());
 
 /**
  * Logs at debug level that a call was skipped, and who holds its lock.
@@ -52,7 +49,7 @@ export function logAlreadyDone({ where, instance }: LockedMethod, key: string, l
   if (wasLogged) {
     logger.debug(text);
   } else {
-    const command = forgetCommand(key, { prefix: prefixes.get(locks) });
+    const command = forgetCommand(key, { prefix: coreOf(locks)?.givenPrefix });
     logger.log(
       `${text} To do it again, first call locks.forget(${shown})${serviceAdvice(instance)}. ` +
         `Or give the CLI the application's store and table (see ${manualPage('guide/command.md')}), ` +

@@ -7,8 +7,8 @@ import { StreamedResponse } from '../responses/streamed-response';
 import type { MethodCall } from './locked-method';
 
 /** Begins to follow the response, if Nest calls the method as a route, and its lock may outlast the method. */
-export function responseOf({ request, body, locks, method }: MethodCall): StreamedResponse | undefined {
-  const mayOutlast = body.retains && locks.canRetain === true;
+export function responseOf({ request, retains, core, method }: MethodCall): StreamedResponse | undefined {
+  const mayOutlast = retains && core?.canRetain;
   return mayOutlast ? StreamedResponse.of(request!.execution, method) : undefined;
 }
 

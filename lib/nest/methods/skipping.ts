@@ -6,8 +6,9 @@ import type { MethodCall } from './locked-method';
 import { logAlreadyDone, logSkipped, logSkippedBecause } from './log-skipped';
 
 /** Runs one call of a method with `once`, unless it was done before. @throws the errors of `LockService.once` */
-export async function runOnce({ method, locks, key, body, options }: MethodCall): Promise<unknown> {
-  const { ran, result } = await locks.once!(key as string, body, { ...options, remember: method.once! });
+export async function runOnce(call: MethodCall): Promise<unknown> {
+  const { method, locks, key } = call;
+  const { ran, result } = await call.runner.once(call, method.once!);
   if (!ran) logAlreadyDone(method, String(key), locks);
   return result;
 }

@@ -238,7 +238,7 @@ export const responses: readonly Mutant[] = [
     name: 'body-method-scope-supervised',
     breaks: "The response of a route with scope: 'method' is not cut off.",
     file: 'nest/methods/route-bodies.ts',
-    from: 'const mayOutlast = body.retains && ',
+    from: 'const mayOutlast = retains && ',
     to: 'const mayOutlast = request && ',
     suspects: ['nest/finished-responses.test.ts'],
   },

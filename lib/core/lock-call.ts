@@ -1,4 +1,8 @@
-// The metadata that `lib/nest` attaches to the function that it passes to `LockService.run`.
+// The call object that the decorators and the public methods of `LockService` pass to `ServiceCore`.
+import type { LockKey } from './input/key';
+import type { Tick } from './jobs/tick';
+import type { Lock } from './lock';
+import type { OrUndefined, RunOptions } from './options';
 
 /** Describes the decorated method that runs as a critical section. */
 export interface LockedBy {
@@ -20,34 +24,40 @@ export interface LockedBy {
   readonly isJob?: boolean;
 }
 
-/** The properties that a decorator sets on the function that it passes to `run`. */
-export interface LockedBody {
-  method?: LockedBy;
+/** One call of `run`, `once` or `lead`, before its arguments are validated. */
+export interface LockCall<T = unknown> {
+  readonly key: LockKey;
+  /** The critical section. */
+  readonly fn: (lock: Lock) => T | PromiseLike<T>;
+  readonly options: OrUndefined<RunOptions>;
+  readonly method: LockedBy;
   /**
    * The open transaction that would outlast the lock: one among the method's arguments, or that of the async context.
    * Default: the service reads the async context itself.
    */
-  callerTransaction?: 'none' | 'passed' | 'ambient';
+  readonly callerTransaction?: 'none' | 'passed' | 'ambient' | undefined;
   /** For an event handler, a job or a leader: the open transactions of the code that has started it. */
-  inheritedTransactions?: readonly object[] | undefined;
+  readonly inheritedTransactions?: readonly object[] | undefined;
   /**
    * Whether the lock stays held after the function has returned, until the request's interceptors have finished: see
    * `RetainedLocks`.
    */
-  retains?: boolean;
+  readonly retains?: boolean;
   /**
    * Whether the function runs the request handler itself.
    * With several lock decorators, only the innermost lock's function does.
    */
-  isHandler?: boolean;
-  /** Whether the function calls `Grant.confirm` after its work, so that `run` need not. */
-  confirmsLock?: boolean;
-  requester?: Requester | undefined;
+  readonly isHandler?: boolean;
+  readonly requester?: Requester | undefined;
   /**
    * Receives the function that records the success of `once`, and calls it only if the whole request succeeds.
    * Await the result.
    */
-  deferRecord?: ((record: () => Promise<void>) => unknown) | undefined;
+  readonly deferRecord?: ((record: () => Promise<void>) => unknown) | undefined;
+  /** Makes `once` deduplicate the ticks of a scheduled job, instead of the calls within a period. */
+  readonly tick?: Tick | undefined;
+  /** Whether the function calls `Grant.confirm` after its work, so that `run` need not. Set by `once`. */
+  readonly confirmsLock?: boolean;
 }
 
 /** The client of an incoming request. If it disconnects, the wait for the lock is cancelled. */
