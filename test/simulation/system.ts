@@ -212,7 +212,7 @@ export class System {
       case 'kill':
       case 'close':
         // Skip the fault if no replacement process can be started: at the process limit, or with `grace` and a wipe. A new process cannot
-        // tell a wiped server from a new installation: see docs/internals/decisions/0019-redis-failovers.md.
+        // tell a wiped server from a new installation: see docs/internals/redis.md#failovers.
         if (instances.length === MAX_PROCESSES || (hasGrace && this.has('wipe'))) return;
         if (kind === 'close') this.close(instance);
         else Object.assign(instance, { isDead: true, diedAt: world.now }).disconnect();
