@@ -7,6 +7,7 @@ const pages = [
   ...allPages(),
   ...[
     'CONTRIBUTING.md',
+    'RELEASING.md',
     'SECURITY.md',
     'bench/README.md',
     'bench/results.md',
@@ -51,7 +52,7 @@ it('every page that a message names exists, with its heading', () => {
   );
 });
 
-it('every page of docs/ can be reached from the README', () => {
+it('every page of docs/ can be reached from the README, and every other page from it or CONTRIBUTING.md', () => {
   const reached = new Set<string>();
   const visit = (path: string): void => {
     if (reached.has(path)) return;
@@ -59,10 +60,15 @@ it('every page of docs/ can be reached from the README', () => {
     const page = pages.find((each) => each.path === path);
     for (const { target } of page?.links ?? []) visit(posix.join(posix.dirname(path), target.split('#')[0]!));
   };
-  visit('README.md');
-  const unreached = pages.map(({ path }) => path).filter((path) => !reached.has(path));
   // Exempts the pages in docs/internals/decisions/, because the documentation links to that folder instead of each page.
-  expect(unreached.filter((path) => !path.startsWith('docs/internals/decisions/'))).toEqual([]);
+  const paths = pages.map(({ path }) => path).filter((path) => !path.startsWith('docs/internals/decisions/'));
+
+  visit('README.md');
+  expect(paths.filter((path) => path.startsWith('docs/') && !reached.has(path))).toEqual([]);
+
+  // The package omits CONTRIBUTING.md, so no packed page may link to it.
+  visit('CONTRIBUTING.md');
+  expect(paths.filter((path) => !reached.has(path))).toEqual([]);
 });
 
 it.each(['docs', 'docs/internals'])('the index of %s links to every page', (folder) => {
