@@ -6,7 +6,6 @@ const PROJECT_FILES = [
   'README.md',
   'LICENSE',
   'CHANGELOG.md',
-  'CONTRIBUTING.md',
   'SECURITY.md',
   'bench/README.md',
   'bench/results.md',

@@ -51,8 +51,7 @@ describe('the packed package', () => {
 
   it('contains every file that the README, the changelog and the manual link to', () => {
     const folder = join(project.dir, 'node_modules/nestlock');
-    const pages = allPages().filter(({ path }) => !path.startsWith('docs/internals/'));
-    const targets = pages.flatMap(({ path, links }) =>
+    const targets = allPages().flatMap(({ path, links }) =>
       links
         .filter(({ target }) => !/^(https?:|#)/.test(target))
         .map(({ target }) => posix.join(posix.dirname(path), target.split('#')[0]!)),

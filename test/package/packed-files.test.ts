@@ -22,6 +22,8 @@ it('accepts the build, the manual and the project files', () => {
 
 it.each([
   '.env',
+  'CONTRIBUTING.md',
+  'RELEASING.md',
   'lib/index.ts',
   'dist/index.js.map',
   'dist/core/deleted-source.js',
