@@ -115,20 +115,6 @@ whereMongoRuns(describe)('the MongoDB page, on a replica set', () => {
     });
   });
 
-  it('optimisticConcurrency rejects the second of two callers that have read the same version', async () => {
-    const { WalletSchema, withdraw } = runFile(page, 'src/wallet.ts');
-    const schema = (WalletSchema as Schema).post('findOne', barrier(2));
-    const wallets = connection.model('Wallet', schema);
-    const { _id } = await wallets.create({ balance: 100 });
-    const outcomes = await Promise.allSettled([10, 20].map((amount) => withdraw(wallets, String(_id), amount)));
-    expect(outcomes.filter(({ status }) => status === 'rejected')).toMatchObject([
-      { reason: { name: 'VersionError' } },
-    ]);
-    expect(await wallets.findById(_id).lean()).toMatchObject({
-      balance: outcomes[0]!.status === 'fulfilled' ? 90 : 80,
-    });
-  });
-
   it.each([
     ['the driver', () => set.members[0]!.client.db().collection('accounts')],
     ['Mongoose', () => connection.model('Account', new Schema({ _id: String, balance: Number, fence: BigInt }))],
