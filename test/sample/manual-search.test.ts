@@ -35,6 +35,40 @@ describe('the search index', () => {
     expect(pathsFound({ 'docs/a.md': 'LockTimeoutError' }, 'LockTime')).toEqual(['docs/a.md']);
   });
 
+  it.each([
+    ['streaming', 'A stream.'],
+    ['scheduling', 'A scheduled job.'],
+    ['caching', 'The cache.'],
+    ['retry', 'Three retries.'],
+    ['timeouts', 'Set `waitTimeout`.'],
+    ['timeout errors', 'Catch `LockTimeoutError`.'],
+    ['transactio', 'A transaction.'],
+  ])('for "%s", finds "%s"', (query, text) => {
+    expect(pathsFound({ 'docs/a.md': text, 'docs/b.md': 'Other text.' }, query)).toEqual(['docs/a.md']);
+  });
+
+  it.each([
+    ['sql', 'PostgreSQL'],
+    ['waitTimeout', 'Wait for the timeout.'],
+  ])('for "%s", does not find "%s"', (query, text) => {
+    expect(pathsFound({ 'docs/a.md': text }, query)).toEqual([]);
+  });
+
+  it('ranks the form in the query above other forms of the word', () => {
+    const pages = { 'docs/a.md': 'A stream.', 'docs/b.md': 'For streaming.' };
+    expect(pathsFound(pages, 'streaming')).toEqual(['docs/b.md', 'docs/a.md']);
+  });
+
+  it('ranks a name above its scattered parts', () => {
+    const pages = { 'docs/a.md': 'Timeout, wait.', 'docs/b.md': 'Set `waitTimeout`.' };
+    expect(pathsFound(pages, 'wait timeout')).toEqual(['docs/b.md', 'docs/a.md']);
+  });
+
+  it('requires all words, each in any form', () => {
+    const pages = { 'docs/a.md': 'Caching a cache.', 'docs/b.md': 'A cached stream.' };
+    expect(pathsFound(pages, 'caching streams')).toEqual(['docs/b.md']);
+  });
+
   it('ignores HTML comments', () => {
     expect(pathsFound({ 'docs/a.md': '<!-- hidden -->\n\nText.' }, 'hidden')).toEqual([]);
   });
@@ -50,7 +84,7 @@ describe('the search index', () => {
     ]);
   });
 
-  it.each(['docs/internals/a.md', 'CHANGELOG.md', 'CONTRIBUTING.md', 'bench/a.md'])(
+  it.each(['docs/internals/a.md', 'CHANGELOG.md', 'CONTRIBUTING.md', 'RELEASING.md', 'bench/a.md'])(
     'ranks %s below a guide',
     (path) => {
       const pages = { [path]: '# maxHold\n\nmaxHold', 'docs/guide/a.md': '# Guide\n\nYou can also set maxHold.' };
@@ -71,6 +105,9 @@ describe('the first result in the manual', () => {
     ['423', 'guide/errors'],
     ['redlock', 'guide/migrating-from-other-libraries'],
     ['stream', 'guide/streaming'],
+    ['streaming', 'guide/streaming'],
+    ['caching', 'guide/recipes'],
+    ['wait timeout', 'guide/errors'],
   ])('for "%s" is on the page %s', (query, page) => {
     expect(index.search(query)[0]?.path).toBe(`docs/${page}.md`);
   });
@@ -84,6 +121,16 @@ describe('the page of search results', () => {
     const filler = 'word '.repeat(200);
     const html = render(`${filler} Lease ${filler}`, 'lease');
     expect(html).toMatch(/<p>… (word ){1,20}<mark>Lease<\/mark>( word){1,40} …<\/p>/);
+  });
+
+  it.each([
+    ['caching', 'caches'],
+    ['timeouts', 'waitTimeout'],
+    ['waitTimeout', 'waitTimeout'],
+    ['LockTime', 'LockTimeoutError'],
+  ])('for "%s", shows and highlights "%s"', (query, word) => {
+    const html = render(`${'word '.repeat(200)} ${word}`, query);
+    expect(html).toContain(`word <mark>${word}</mark></p>`);
   });
 
   it('escapes the query, titles, headings and excerpts', () => {

@@ -1,15 +1,15 @@
 import { escapeHtml } from './markdown';
-import { WORD } from './search-index';
+import { termsOf, WORD } from './terms';
 
 const WORDS_BEFORE_MATCH = 8;
 const EXCERPT_WORDS = 30;
 
-/** Renders the part of `text` around the first of the lower-case `terms` as HTML, and highlights the terms. */
+/** Renders the part of `text` around the first word that has one of the `terms` as HTML, and highlights all such words. */
 export function renderExcerpt(text: string, terms: readonly string[]): string {
-  const isTerm = (word: string): boolean => terms.includes(word.toLowerCase());
+  const isMatch = (word: string): boolean => termsOf(word).some((term) => terms.includes(term));
 
   const words = text.split(' ');
-  const firstMatch = words.findIndex((word) => word.match(WORD)?.some(isTerm));
+  const firstMatch = words.findIndex((word) => word.match(WORD)?.some(isMatch));
   const start = Math.max(0, firstMatch - WORDS_BEFORE_MATCH);
   const end = start + EXCERPT_WORDS;
 
@@ -19,5 +19,5 @@ export function renderExcerpt(text: string, terms: readonly string[]): string {
 
   // Highlight each part separately, because a search for "amp" would otherwise match inside `&amp;`.
   const parts = shown.join(' ').split(new RegExp(`(${WORD.source})`, 'u'));
-  return parts.map((part) => (isTerm(part) ? `<mark>${escapeHtml(part)}</mark>` : escapeHtml(part))).join('');
+  return parts.map((part) => (isMatch(part) ? `<mark>${escapeHtml(part)}</mark>` : escapeHtml(part))).join('');
 }

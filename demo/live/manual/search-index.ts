@@ -1,8 +1,9 @@
-import MiniSearch from 'minisearch';
+import MiniSearch, { type Query } from 'minisearch';
 import { CONTENTS } from './files';
 import { parse, titleOf } from './markdown';
 import { sectionsOf } from './navigation';
 import { type PageSection, splitIntoSections } from './sections';
+import { formsOf, termsOf, wordsOf } from './terms';
 
 interface IndexedSection extends PageSection {
   readonly path: string;
@@ -11,25 +12,24 @@ interface IndexedSection extends PageSection {
 }
 
 export interface SearchResult extends IndexedSection {
-  /** The words of the section that match the query, in lower case. */
+  /** The indexed terms of the section that match the query. */
   readonly terms: readonly string[];
 }
 
 /** The pages that are listed after the user documentation. */
-const BACKGROUND_PAGES = /^(docs\/internals\/|bench\/|CHANGELOG\.md|CONTRIBUTING\.md)/;
+const BACKGROUND_PAGES = /^(docs\/internals\/|bench\/|(CHANGELOG|CONTRIBUTING|RELEASING)\.md)/;
 
 const MIN_PREFIX_LENGTH = 3;
 const PHRASE_BOOST = 2;
 
-/** Matches a word. MiniSearch's own tokenizer does not split at symbols, so it would not find `Lock` in `Promise<Lock>`. */
-export const WORD = /[\p{L}\p{N}]+/gu;
-
-const wordsOf = (text: string): string[] => text.toLowerCase().match(WORD) ?? [];
-
 /** A full-text index with one entry for each section of a page. */
 export class SearchIndex {
   readonly #sections: IndexedSection[];
-  readonly #index = new MiniSearch({ fields: ['subject', 'title', 'heading', 'text'], tokenize: wordsOf });
+  readonly #index = new MiniSearch({
+    fields: ['subject', 'title', 'heading', 'text'],
+    tokenize: wordsOf,
+    processTerm: termsOf,
+  });
 
   /** @param pages The Markdown text of each page, by path. */
   constructor(pages: ReadonlyMap<string, string>) {
@@ -45,7 +45,7 @@ export class SearchIndex {
 
   /** Returns the sections that contain all words of the query, or else some of them, with the best match first. */
   search(query: string): SearchResult[] {
-    const words = wordsOf(query);
+    const words = wordsOf(query.toLowerCase());
     const withAllWords = this.#find(words, 'AND');
     const results = withAllWords.length > 0 ? withAllWords : this.#find(words, 'OR');
 
@@ -55,14 +55,22 @@ export class SearchIndex {
   }
 
   #find(words: readonly string[], combineWith: 'AND' | 'OR'): SearchResult[] {
-    const matches = this.#index.search([...new Set(words)].join(' '), {
-      combineWith,
-      prefix: (term) => term.length >= MIN_PREFIX_LENGTH,
-      boost: { subject: 10, heading: 3 },
-      boostDocument: (id: number) => (hasPhrase(this.#sections[id]!, words) ? PHRASE_BOOST : 1),
-    });
+    const queries = [...new Set(words)].map(queryFor);
+    const matches = this.#index.search(
+      { combineWith, queries },
+      {
+        prefix: (term) => term.length >= MIN_PREFIX_LENGTH,
+        boost: { subject: 10, heading: 3 },
+        boostDocument: (id: number) => (hasPhrase(this.#sections[id]!, words) ? PHRASE_BOOST : 1),
+      },
+    );
     return matches.map(({ id, terms }) => ({ ...this.#sections[id as number]!, terms }));
   }
+}
+
+/** Builds the query that matches a word or its stem. A section that has both ranks higher. */
+function queryFor(word: string): Query {
+  return { combineWith: 'OR', queries: [word], processTerm: formsOf };
 }
 
 /** Returns the line of the contents that describes each page, by the page's path. */
@@ -77,6 +85,8 @@ function sectionsOfPage(path: string, text: string): IndexedSection[] {
   return splitIntoSections(tokens).map((section) => ({ ...section, path, title }));
 }
 
+/** Checks whether the section has the words in this order, as a phrase or as one name. */
 function hasPhrase({ heading, text }: PageSection, words: readonly string[]): boolean {
-  return `${heading} ${text}`.toLowerCase().includes(words.join(' '));
+  const content = `${heading} ${text}`.toLowerCase();
+  return content.includes(words.join(' ')) || content.includes(words.join(''));
 }
