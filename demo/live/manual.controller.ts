@@ -1,7 +1,8 @@
+import type { ServerResponse } from 'node:http';
 import { extname } from 'node:path';
-import { Controller, Get, Header, NotFoundException, Param, Query, Redirect, StreamableFile } from '@nestjs/common';
+import { Controller, Get, Header, HttpStatus, Param, Query, Redirect, Res, StreamableFile } from '@nestjs/common';
 import { CONTENTS, FILES, isPage, MEDIA_TYPES, pagesIn, read, readPages, urlOf } from './manual/files';
-import { renderFolder, renderPage } from './manual/page';
+import { renderFolder, renderNotFound, renderPage } from './manual/page';
 import { SearchIndex } from './manual/search-index';
 import { renderSearchPage } from './manual/search-page';
 import { STYLE } from './manual/style';
@@ -38,7 +39,7 @@ export class ManualController {
 
   @Get('*path')
   @Header('content-security-policy', CONTENT_SECURITY_POLICY)
-  file(@Param('path') parts: string[]): StreamableFile | string {
+  file(@Param('path') parts: string[], @Res({ passthrough: true }) response: ServerResponse): StreamableFile | string {
     const path = parts.join('/').replace(/\/$/, '');
 
     if (FILES.has(path)) {
@@ -50,6 +51,7 @@ export class ManualController {
     const isFolder = pagesIn(path).length > 0;
     if (isFolder) return renderFolder(path);
 
-    throw new NotFoundException('The manual has no such page.');
+    response.statusCode = HttpStatus.NOT_FOUND;
+    return renderNotFound(path);
   }
 }

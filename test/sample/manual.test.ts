@@ -66,8 +66,24 @@ describe('the manual of npm start', () => {
     },
   );
 
-  it('allows no script', async () => {
-    const { headers } = await get(CONTENTS_URL);
+  it('responds to a wrong address with a page that has the menu and the search', async () => {
+    const { status, headers, text } = await get('/manual/docs/guide/missing.md');
+
+    expect([status, headers.get('content-type')]).toEqual([404, 'text/html; charset=utf-8']);
+    expect(text).toContain('<h1>Page not found</h1>');
+    expect(text).toContain('<form role="search"');
+    expect(capturesOf(/href="([^"]+)"/g, text)).toContain('/manual/docs/guide/cron.md');
+  });
+
+  it('shows a wrong address as text', async () => {
+    const { text } = await get(`/manual/${encodeURIComponent('"><img>&amp;')}`);
+
+    expect(text).toContain('<code>&quot;&gt;&lt;img&gt;&amp;amp;</code>');
+    expect(text).not.toContain('<img>');
+  });
+
+  it.each([CONTENTS_URL, '/manual/missing.md'])('allows no script on %s', async (path) => {
+    const { headers } = await get(path);
     expect(headers.get('content-security-policy')).toBe(
       "default-src 'none'; style-src 'self' 'unsafe-inline'; img-src 'self' data:",
     );

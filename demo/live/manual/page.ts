@@ -1,5 +1,5 @@
 import { posix } from 'node:path';
-import { pagesIn, read, urlOf } from './files';
+import { CONTENTS, pagesIn, read, urlOf } from './files';
 import { layout } from './layout';
 import { escapeHtml, parse, render, titleOf } from './markdown';
 import { renderOutline } from './outline';
@@ -26,4 +26,14 @@ export function renderFolder(folder: string): string {
   const title = posix.basename(folder).replace(/^./, (letter) => letter.toUpperCase());
   const content = `<h1>${escapeHtml(title)}</h1><ul>${items.join('')}</ul>`;
   return layout({ path: folder, title, content });
+}
+
+/** Renders the HTML document for a path that is not served. */
+export function renderNotFound(path: string): string {
+  const title = 'Page not found';
+  const content = `
+    <h1>${title}</h1>
+    <p>The manual has no page <code>${escapeHtml(path)}</code>.</p>
+    <p>Use the search, or open <a href="${urlOf(CONTENTS)}">the contents</a>.</p>`;
+  return layout({ path, title, content });
 }
