@@ -1,9 +1,9 @@
 import manifest from '../../package.json';
 import { libSources, parsePage, readPage } from './pages';
 
-describe("the README's performance figures", () => {
+describe('the performance figures', () => {
   const results = readPage('bench/results.md');
-  const readme = readPage('README.md');
+  const comparison = readPage('docs/comparison.md');
   const FREE_KEY = 'Uncontended, sequential, 0.5 ms away';
   const EIGHT_PROCESSES = 'Hot key, 8 processes × 1, 1 ms critical section, 0.5 ms away';
   const MANY_CALLERS = 'Hot key, 4 processes × 25, 1 ms critical section';
@@ -35,8 +35,8 @@ describe("the README's performance figures", () => {
     return numberIn(fastest[rate]!);
   }
 
-  it('are those of bench/results.md', () => {
-    const [, ...rows] = readme.tables.find((table) => table.rows[0]!.includes('Ratio'))!.rows;
+  it('of the comparison are those of bench/results.md', () => {
+    const [, ...rows] = comparison.tables.find((table) => table.rows[0]!.includes('Ratio'))!.rows;
     const figures = rows.map(([, , own, other, ratio]) => ({
       own: numberIn(own!),
       other: numberIn(other!),
@@ -53,9 +53,20 @@ describe("the README's performance figures", () => {
     expect(figures).toEqual(cases.map(summaryOf));
 
     const { own, ratio } = summaryOf('Uncontended, sequential');
-    expect(readme.text).toContain(
+    expect(comparison.text).toContain(
       `a free lock takes ${(1_000 / own).toFixed(2)} ms, and the ratio is ${ratio.toFixed(2)}.`,
     );
+  });
+
+  it('of the README are those of bench/results.md', () => {
+    const { text } = readPage('README.md');
+    const rate = summaryOf(FREE_KEY);
+    const wait = summaryOf(`${EIGHT_PROCESSES}: p99 wait`);
+    const commands = summaryOf(`${EIGHT_PROCESSES}: commands per lock`);
+
+    expect(text).toContain(`${rate.own} locks per second, against ${rate.other}.`);
+    expect(text).toContain(`the p99 wait is ${wait.own} ms, against ${wait.other} ms.`);
+    expect(text).toContain(`${commands.own.toFixed(2)} Redis commands, against ${commands.other.toFixed(2)}.`);
   });
 
   it.each([

@@ -1,15 +1,12 @@
-// Runs the tutorial's own test, and its line for each backend. test/package/tutorial.ts follows the other steps in a real project.
+// Runs the tutorial's own test, and its switch to Redis. test/package/tutorial.ts follows the other steps in a real project.
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { type INestApplication, Logger, type Type } from '@nestjs/common';
 import { NestFactory } from '@nestjs/core';
 import { type LockBackend, LockService, getLockBackendToken } from 'nestlock';
-import { startPostgres } from '../support/servers/postgres';
-import { startRedis } from '../support/servers/redis';
-import type { Server } from '../support/servers/server';
+import { type RedisServer, startRedis } from '../support/servers/redis';
 import { until } from '../support/servers/until';
-import { startZooKeeper } from '../support/servers/zookeeper';
 import { GENERATED_FILES } from './generated-files';
 import { blockWith, readPage } from './pages';
 import { run, runSync } from './run';
@@ -23,7 +20,6 @@ const wishlistFile = join(folder, 'wishlist-7.json');
 const IN_FOLDER = { 'wishlist-': `${folder}/wishlist-` };
 
 const wishlists = runSync(blockWith(PAGE, '@DistributedLock('), { replace: { ...IN_FOLDER, '1_000': '100' } });
-const removals = runSync(blockWith(PAGE, 'class RemovalsController'), { replace: IN_FOLDER });
 
 beforeAll(() => Logger.overrideLogger(false));
 afterAll(() => rmSync(folder, { recursive: true, force: true }));
@@ -35,38 +31,22 @@ describe("the tutorial's test", () => {
   });
 });
 
-/** For each backend: the driver, the address on the page, and a function that starts a server and returns the options for it. */
-const BACKENDS = [
-  {
-    name: 'redis',
-    driver: 'ioredis',
-    address: "'redis://localhost:6379'",
-    start: () => startRedis().then((server) => ({ server, options: { url: server.url } })),
-  },
-  {
-    name: 'zookeeper',
-    driver: 'zookeeper',
-    address: "'localhost:2181'",
-    start: () => startZooKeeper().then((server) => ({ server, options: { connect: server.connectString } })),
-  },
-  {
-    name: 'postgres',
-    driver: 'pg',
-    address: "'postgres://user:password@localhost/shop'",
-    start: () => startPostgres().then((server) => ({ server, options: { url: server.url } })),
-  },
-];
+// test/package/quick-start.ts sends SIGTERM to an application with the README's file.
+it('the tutorial enables the shutdown hooks as the README does', () => {
+  expect(blockWith(PAGE, '// src/main.ts').text).toBe(blockWith('README.md', '// src/main.ts').text);
+});
 
-describe.each(BACKENDS)('the switch to $name', ({ name, driver, address, start }) => {
-  const block = blockWith(PAGE, `${name}Backend(`);
+describe('the switch to Redis', () => {
+  const address = "'redis://localhost:6379'";
+  const block = blockWith(PAGE, 'redisBackend(');
   const apps: INestApplication[] = [];
-  let server: Server;
+  let server: RedisServer;
 
   /** Starts the tutorial's application with the block's import and backend. Lengthens the timeouts for busy machines. */
-  async function startInstance(options: object): Promise<void> {
+  async function startInstance(): Promise<void> {
     const [importLine] = /^import \{ \w+Backend \}.*/m.exec(block.text)!;
     const [registration] = /^LockModule\.forRoot\(.*\)/m.exec(block.text)!;
-    const target = JSON.stringify({ ...options, commandTimeout: '1m' });
+    const target = JSON.stringify({ url: server.url, commandTimeout: '1m' });
 
     const { AppModule } = await run(blockWith(PAGE, '// src/app.module.ts'), {
       replace: {
@@ -75,9 +55,9 @@ describe.each(BACKENDS)('the switch to $name', ({ name, driver, address, start }
           `${address})`,
           `${target}), waitTimeout: '2m'`,
         ),
-        '[AppController]': "[require('wishlists').WishlistsController, require('removals').RemovalsController]",
+        '[AppController]': "[require('wishlists').WishlistsController]",
       },
-      modules: { ...GENERATED_FILES, wishlists, removals },
+      modules: { ...GENERATED_FILES, wishlists },
     });
 
     const app = await NestFactory.create(AppModule as Type, { logger: false });
@@ -85,8 +65,8 @@ describe.each(BACKENDS)('the switch to $name', ({ name, driver, address, start }
     await app.listen(0, '127.0.0.1');
   }
 
-  async function send(app: INestApplication, method: string, item: string): Promise<number> {
-    const response = await fetch(`${await app.getUrl()}/wishlists/7/${item}`, { method });
+  async function addTea(app: INestApplication): Promise<number> {
+    const response = await fetch(`${await app.getUrl()}/wishlists/7/tea`, { method: 'POST' });
     await response.text();
     return response.status;
   }
@@ -95,10 +75,9 @@ describe.each(BACKENDS)('the switch to $name', ({ name, driver, address, start }
     // Without the page's address, the replacement would do nothing, and the application would connect to a default port.
     expect(block.text).toContain(`(${address})`);
 
-    const started = await start();
-    server = started.server;
-    await startInstance(started.options);
-    await startInstance(started.options);
+    server = await startRedis();
+    await startInstance();
+    await startInstance();
   });
   beforeEach(() => writeFileSync(wishlistFile, '["jam"]'));
   afterEach(() => jest.restoreAllMocks());
@@ -109,30 +88,27 @@ describe.each(BACKENDS)('the switch to $name', ({ name, driver, address, start }
 
   it('follows the command that installs its driver', () => {
     const previous = readPage(PAGE).blocks.filter(({ line }) => line < block.line);
-    expect(previous.at(-1)!.text).toBe(`npm install ${driver}\n`);
+    expect(previous.at(-1)!.text).toBe('npm install ioredis\n');
   });
 
   it('keeps the items that two instances add at once', async () => {
-    const statuses = await Promise.all(apps.map((app) => send(app, 'POST', 'tea')));
+    const statuses = await Promise.all(apps.map(addTea));
 
     expect(statuses).toEqual([201, 201]);
     expect(readFileSync(wishlistFile, 'utf8')).toBe('["jam","tea","tea"]');
-    expect(apps[0]!.get<{ name: string }>(getLockBackendToken()).name).toContain(name);
+    expect(apps[0]!.get<{ name: string }>(getLockBackendToken()).name).toContain('redis');
   });
 
-  it.each([
-    { method: 'POST', item: 'tea', expected: 201, saved: '["jam","tea"]' },
-    { method: 'DELETE', item: 'jam', expected: 200, saved: '[]' },
-  ])("makes $method wait for another instance's lock on the wishlist", async ({ method, item, expected, saved }) => {
+  it("makes a request wait for another instance's lock on the wishlist", async () => {
     const lock = await apps[0]!.get(LockService).acquire('wishlist:7');
     const acquire = jest.spyOn(apps[1]!.get<LockBackend>(getLockBackendToken()), 'acquire');
 
-    const status = send(apps[1]!, method, item);
+    const status = addTea(apps[1]!);
     await until('a request for the lock', () => acquire.mock.calls.length > 0);
     await lock.release();
 
-    expect(await status).toBe(expected);
+    expect(await status).toBe(201);
     expect(acquire.mock.calls[0]![0].key).toMatch(/\bwishlist:7$/);
-    expect(readFileSync(wishlistFile, 'utf8')).toBe(saved);
+    expect(readFileSync(wishlistFile, 'utf8')).toBe('["jam","tea"]');
   });
 });

@@ -14,7 +14,7 @@ const LONG_TIMEOUTS = "sqliteBackend({ file: 'locks.db', commandTimeout: '1m' })
 
 /**
  * Follows the tutorial's files and commands in their order, and compares each output with the page. nestlock must be
- * installed. test/docs/getting-started.test.ts runs the tutorial's test and its other backends.
+ * installed. test/docs/getting-started.test.ts runs the tutorial's test and its switch to Redis.
  */
 export async function followTutorial(project: ReaderProject): Promise<void> {
   const compared: Block[] = [];
@@ -35,7 +35,7 @@ export async function followTutorial(project: ReaderProject): Promise<void> {
     }
   }
 
-  expect(compared).toHaveLength(3);
+  expect(compared).toHaveLength(2);
   expect(compared).toEqual(tutorial.blocks.filter(({ lang }) => lang === 'text'));
 }
 
