@@ -21,8 +21,12 @@ export function resolveTls(text: string): { readonly uri: string; readonly ssl?:
 
     const parameter = show(`${name}=${value}`);
     const advice = adviceText({
-      inCode: "mysqlBackend() does not know. Pass mysql2's option: mysqlBackend({ url, options: { ssl: { … } } }).",
-      inCommand: 'nestlock does not know. Write "sslmode=require", or "sslmode=verify-full" to check the certificate.',
+      inCode:
+        "mysqlBackend() does not know. Remove that parameter from the URL, and pass mysql2's option: " +
+        'mysqlBackend({ url, options: { ssl: { … } } }).',
+      inCommand:
+        'nestlock does not know. Replace that parameter with "sslmode=require", ' +
+        'or with "sslmode=verify-full" to check the certificate.',
     });
     throw new LockConfigError(`The URL asks for TLS with ${parameter}, which ${advice}`);
   }
