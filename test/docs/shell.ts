@@ -26,6 +26,7 @@ const OTHER_PACKAGES = [
   'cache-manager',
   `cron@${packageVersion('cron')}`, // installed by @nestjs/schedule
   'cron-parser',
+  'drizzle-orm',
   'keyv',
   'prom-client',
   'typeorm',

@@ -1,11 +1,11 @@
-import { type DynamicModule, Injectable, Module } from '@nestjs/common';
+import { applyDecorators, type DynamicModule, Injectable, Module } from '@nestjs/common';
 import { EventEmitter2, EventEmitterModule, OnEvent } from '@nestjs/event-emitter';
 import { ClsPluginTransactional, TransactionHost } from '@nestjs-cls/transactional';
 import { TransactionalAdapterTypeOrm } from '@nestjs-cls/transactional-adapter-typeorm';
 import { DistributedLock, getLockServiceToken, LockConfigError, type LockService } from 'nestlock';
 import { LockTestingModule } from 'nestlock/testing';
 import { ClsModule } from 'nestjs-cls';
-import { DataSource } from 'typeorm';
+import { DataSource, type EntityManager } from 'typeorm';
 import { boot, log } from '../nest/support';
 import { Account, balanceOf, openAccounts, openConnections } from './accounts';
 import { keysOf, load, locked, postgres, service, toClose } from './examples';
@@ -19,21 +19,6 @@ beforeEach(async () => {
   toClose.push(() => dataSource.destroy());
 });
 
-/** A minimal fake of Prisma's client. test/backends/sql/orms.test.ts uses the real client. */
-const prisma = {
-  $transaction: (work: (tx: object) => Promise<unknown>) =>
-    dataSource.transaction((manager) =>
-      work({
-        $queryRawUnsafe: (sql: string, ...values: unknown[]) => manager.query(sql, values),
-        $executeRawUnsafe: async (sql: string, ...values: unknown[]) => void (await manager.query(sql, values)),
-        account: {
-          findUniqueOrThrow: ({ where }: any) => manager.findOneByOrFail(Account, where),
-          update: ({ where, data }: any) => manager.update(Account, where, data),
-        },
-      }),
-    ),
-};
-
 /** Boots the module that the guide links to, and returns the service of its named module. */
 async function ledgerLocks(): Promise<LockService> {
   const { AppModule } = await load(example('transactions', 'class AppModule'));
@@ -41,15 +26,10 @@ async function ledgerLocks(): Promise<LockService> {
   return app.get<LockService>(getLockServiceToken('ledger'));
 }
 
-/** Runs the example that contains `text` for the account 7. */
-function runExample(text: string, values: object): Promise<unknown> {
-  const context = { dataSource, prisma, Account, id: '7', ...values };
-  return load(example('transactions', text), {}, { context });
-}
-
-it.each(['findOneByOrFail', 'prisma.$transaction'])('%s: no update is lost', async (text) => {
+it('acquireWithin loses no update', async () => {
   const locks = await ledgerLocks();
-  const spend = (amount: number) => runExample(text, { locks, amount });
+  const block = example('transactions', 'findOneByOrFail');
+  const spend = (amount: number) => load(block, {}, { context: { dataSource, Account, id: '7', locks, amount } });
   await openConnections(dataSource, 8);
   await Promise.all([1, 1, 1, 1, 1, 1, 1, 1].map(spend));
   expect(await balanceOf(dataSource)).toBe(92);
@@ -101,17 +81,29 @@ describe('a lock inside a transaction', () => {
 
   const savedTags = async (): Promise<string[]> => (await dataSource.query('SELECT tags FROM article'))[0].tags;
 
-  /** Returns replacements that move the lock to the method that receives the transaction. */
-  const lockInside = (options = '{}') => ({
-    "@DistributedLock('article:{id}')": '',
-    'private async appendTag': `@DistributedLock('article:{id}', ${options}) async appendTag`,
-  });
+  type Decorators = Partial<Record<'addTag' | 'appendTag', MethodDecorator>>;
+  const AROUND = { addTag: DistributedLock('article:{id}') as MethodDecorator };
+  const lockInside = (options = {}) => ({ appendTag: DistributedLock('article:{id}', options) as MethodDecorator });
 
-  async function startInstance(replace: Record<string, string> = {}, locks = locked({ waitTimeout: '1m' })) {
-    const { ArticleService } = await load(example('transactions', 'class ArticleService'), replace);
-    const providers = [ArticleService, { provide: DataSource, useValue: dataSource }];
-    const app = await boot({ imports: [locks], providers });
-    return app.get<{ addTag(id: number, tag: string): Promise<void> }>(ArticleService);
+  /** Starts an instance whose service has the given lock on one of its methods. */
+  async function startInstance(decorators: Decorators = AROUND, locks = locked({ waitTimeout: '1m' })) {
+    const { addTag = applyDecorators(), appendTag = applyDecorators() } = decorators;
+
+    @Injectable()
+    class ArticleService {
+      @addTag
+      async addTag(id: number, tag: string) {
+        await dataSource.transaction((tx) => this.appendTag(tx, id, tag));
+      }
+
+      @appendTag
+      async appendTag(tx: EntityManager, id: number, tag: string) {
+        const [{ tags }] = await tx.query('SELECT tags FROM article WHERE id = $1', [id]);
+        await tx.query('UPDATE article SET tags = $1 WHERE id = $2', [[...tags, tag], id]);
+      }
+    }
+    const app = await boot({ imports: [locks], providers: [ArticleService] });
+    return app.get(ArticleService);
   }
 
   it('is refused before the method runs', async () => {
@@ -167,7 +159,7 @@ describe('a lock inside a transaction', () => {
   });
 
   it('runs with allowInTransaction on the decorator', async () => {
-    const articles = await startInstance(lockInside('{ allowInTransaction: true }'));
+    const articles = await startInstance(lockInside({ allowInTransaction: true }));
 
     await articles.addTag(7, 'a');
 

@@ -18,10 +18,14 @@ export declare const paymentId: string;
 export declare const amount: number;
 
 /** The part of Prisma's client that the examples use. */
-export declare const prisma: {
-  $transaction<T>(work: (tx: { account: AccountDelegate }) => Promise<T>, options?: { timeout: number }): Promise<T>;
-};
+export declare class PrismaService {
+  $transaction<T>(work: (tx: { account: AccountDelegate }) => Promise<T>, options?: TransactionOptions): Promise<T>;
+}
+interface TransactionOptions {
+  maxWait?: number;
+  timeout?: number;
+}
 interface AccountDelegate {
-  findUniqueOrThrow(query: { where: { id: string } }): Promise<Account>;
-  update(query: { where: { id: string }; data: Partial<Account> }): Promise<Account>;
+  findUniqueOrThrow(query: { where: { id: number } }): Promise<{ balance: number }>;
+  update(query: { where: { id: number }; data: { balance: number } }): Promise<unknown>;
 }
