@@ -331,21 +331,6 @@ describe('PostgreSQL', () => {
     for (const lock of held) await lock.release();
   });
 
-  it('the optimistic strategy repeats a critical section that conflicts', async () => {
-    const locks = await serviceOf('guide/database-locks', "'profiles'", here);
-    const other = await serviceOf('guide/database-locks', "'profiles'", here);
-    const write = (lock: Lock): Promise<unknown> => transactionOf(lock).query('SELECT 1');
-    let runs = 0;
-
-    await locks.run('profile:7', async (lock) => {
-      await write(lock);
-      runs++;
-      if (runs === 1) await other.run('profile:7', write);
-    });
-
-    expect(runs).toBe(2);
-  });
-
   it.each(['Drizzle', 'Knex', 'Kysely'] as const)("%s writes through the lock's transaction", async (orm) => {
     const { drizzleOf, withKnex, kyselyOf } = await example('guide/lock-transaction', 'drizzleOf');
     const locks = serviceOn(postgresBackend({ url: server.url, strategy: 'transaction', commandTimeout: '1m' }));

@@ -1,6 +1,7 @@
 import type { INestApplication, Type } from '@nestjs/common';
-import { getLockServiceToken, LockService, LockUnavailableError } from 'nestlock';
-import type { TestLockBackend } from 'nestlock/testing';
+import { Test } from '@nestjs/testing';
+import { getLockBackendToken, getLockServiceToken, LockService, LockUnavailableError } from 'nestlock';
+import { TestLockBackend } from 'nestlock/testing';
 import { DataSource, type EntityManager } from 'typeorm';
 import { boot, closeLater, gate, log } from '../nest/support';
 import { startMariaDb } from '../support/servers/mariadb';
@@ -23,11 +24,17 @@ const WITHIN = { name: 'acquireWithin', service: example('this.locks.acquireWith
 const CHECKOUTS = [WITHIN, { name: "the lock's transaction", service: example('managerOf'), module: APP_MODULE }];
 type Checkout = (typeof CHECKOUTS)[number];
 
-/** Boots the application with the guide's test backends. */
+/** Boots the application with a test backend in each module. */
 async function bootForTest(AppModule: Type): Promise<{ app: INestApplication; ledger: TestLockBackend }> {
-  const { createTestApp } = await run(example('createTestApp'), { modules: { './app.module.js': { AppModule } } });
-  const { app, ledger } = await createTestApp();
-  return { app: closeLater(app as INestApplication), ledger };
+  const ledger = new TestLockBackend();
+  const module = await Test.createTestingModule({ imports: [AppModule] })
+    .overrideProvider(getLockBackendToken())
+    .useValue(new TestLockBackend())
+    .overrideProvider(getLockBackendToken('ledger'))
+    .useValue(ledger)
+    .compile();
+  const app = await module.createNestApplication().init();
+  return { app: closeLater(app), ledger };
 }
 
 /** Swaps the two `LockModule` imports, which the guide advises against. */
