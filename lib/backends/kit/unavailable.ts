@@ -9,7 +9,7 @@ export const USE_TLS = {
 
 const CA_ADVICE =
   'If it is your own certificate, pass its CA certificate as "ca" in the options "tls" (Redis) or "ssl" (SQL), ' +
-  'or in "options" (MongoDB)';
+  'or in "options" (MongoDB). With PostgreSQL, also remove "sslmode" and "ssl" from the URL';
 
 /**
  * TLS error patterns with advice. Sources: https://nodejs.org/api/tls.html#x509-certificate-error-codes and OpenSSL.

@@ -46,7 +46,7 @@ describe.each(DATABASES)('$name', (database) => {
   });
   afterAll(() => Promise.all(servers.map((server) => server.stop())));
 
-  async function boot(server: SqlServer, ssl?: object): Promise<string> {
+  async function boot(server: Pick<SqlServer, 'url'>, ssl?: object): Promise<string> {
     const warnings: string[] = [];
     const backend = database.backend({
       url: server.url,
@@ -63,6 +63,22 @@ describe.each(DATABASES)('$name', (database) => {
       await locks.close();
     }
   }
+
+  it('locks with the advice for a private CA, if the URL asks for TLS', async () => {
+    const server = servers[1]!;
+    const url = new URL(server.url);
+    url.searchParams.set('sslmode', 'verify-full');
+    const ssl = { ca: readFileSync(cert) };
+
+    const message = await boot({ url: url.href });
+    expect(message).toMatch(/pass its CA certificate .* With PostgreSQL, also remove "sslmode"/);
+
+    if (database.name === 'PostgreSQL') {
+      expect(await boot({ url: url.href }, ssl)).toBe(message);
+      url.searchParams.delete('sslmode');
+    }
+    expect(await boot({ url: url.href }, ssl)).toBe('locked');
+  });
 
   it('locks over TLS, and says what to set otherwise', async () => {
     const [without, having] = servers as [SqlServer, SqlServer];
