@@ -1,4 +1,5 @@
-// How a session serves more claims than fit into `commandTimeout`. Decision 27 gives the reasons for the numbers.
+// How a session serves more claims than fit into `commandTimeout`.
+// The reasons for the numbers are in docs/internals/zookeeper.md#the-backlog.
 //
 // 1. While `MAX_UNANSWERED` requests await their replies, new claims wait in the backlog. Each reply admits the oldest.
 //    Heartbeats, releases and queued waiters bypass the backlog, so they wait for no more than those requests.

@@ -69,7 +69,7 @@ interface MembershipSettings {
  *
  * On each new connection, a process restores its locks and joins the registry (the list of members in Redis) before it
  * sends anything else. Acquiring a lock therefore needs no extra commands. For the rules, see
- * docs/internals/decisions/0019-redis-failovers.md.
+ * docs/internals/redis.md#failovers.
  */
 export class Membership implements FailoverGate {
   readonly isDelaying = false;

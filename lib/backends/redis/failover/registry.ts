@@ -1,7 +1,7 @@
 /*
  * The registry that implements the `grace` option. It lists the processes (members) that use a server, and the members
  * that have not rejoined since a failover or restart. It is stored in the locks' database. See
- * docs/internals/decisions/0019-redis-failovers.md.
+ * docs/internals/redis.md#failovers.
  */
 
 /**
