@@ -1,4 +1,4 @@
-// A database with the schedules of dynamic-jobs.md, and the processes that run them. Their dispatchers fire every second.
+// A database with the schedules of sample-app/dispatcher, and the processes that run them. Their dispatchers fire every second.
 import type { ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
 import { join } from 'node:path';
@@ -11,7 +11,7 @@ import { startMariaDb } from '../../support/servers/mariadb';
 import { startPostgres } from '../../support/servers/postgres';
 import { until } from '../../support/servers/until';
 import type { Fault, Settings } from './instance.fixture';
-import { type DatabaseType, loadPage, ormOptions } from './page';
+import { type DatabaseType, loadSources, ormOptions } from './sources';
 
 /** An expression whose ticks are days away, so that a row is due only when the test says so. */
 export const WEEKLY = `0 9 * * ${(new Date().getUTCDay() + 3) % 7}`;
@@ -28,16 +28,16 @@ export function useDeployment(type: DatabaseType) {
   let server: { url: string; stop(): Promise<void> };
   let source: DataSource;
   let locks: LockService;
-  let page: Awaited<ReturnType<typeof loadPage>>;
+  let sample: Awaited<ReturnType<typeof loadSources>>;
   let errors: string;
   const instances: ChildProcess[] = [];
 
   beforeAll(async () => {
     server = await (type === 'mysql' ? startMariaDb() : startPostgres());
     const { url } = server;
-    page = await loadPage(type);
+    sample = await loadSources(type);
 
-    source = new DataSource({ type, url, entities: [page['Schedule']], synchronize: true, ...ormOptions(type) });
+    source = new DataSource({ type, url, entities: [sample['Schedule']], synchronize: true, ...ormOptions(type) });
     await source.initialize();
     await source.query(
       'CREATE TABLE run (id int, pid int, schedule int, finished boolean DEFAULT false, PRIMARY KEY (id, pid))',
@@ -79,10 +79,10 @@ export function useDeployment(type: DatabaseType) {
     for await (const { key } of locks.list()) await locks.free(key);
   }
 
-  const schedules = (manager: EntityManager = source.manager) => new page['ScheduleService']({ manager });
+  const schedules = (manager: EntityManager = source.manager) => new sample['ScheduleService']({ manager });
 
   async function update(ids: number[], values: object): Promise<void> {
-    await source.manager.update(page['Schedule'], { id: In(ids) }, values);
+    await source.manager.update(sample['Schedule'], { id: In(ids) }, values);
   }
 
   async function create(count: number, fault?: Fault): Promise<number[]> {
@@ -122,7 +122,7 @@ export function useDeployment(type: DatabaseType) {
 
   /** Returns the local time of the row's next run. */
   async function nextTimeOf(id: number): Promise<string> {
-    const rows = source.getRepository<{ id: number; nextRunAt: Date; timeZone: string }>(page['Schedule']);
+    const rows = source.getRepository<{ id: number; nextRunAt: Date; timeZone: string }>(sample['Schedule']);
     const { nextRunAt, timeZone } = await rows.findOneByOrFail({ id });
     return nextRunAt.toLocaleTimeString('en-GB', { timeZone, timeStyle: 'short' });
   }

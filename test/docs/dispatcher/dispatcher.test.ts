@@ -1,8 +1,9 @@
-// Runs "From a database" of dynamic-jobs.md in separate processes.
+// Runs sample-app/dispatcher in separate processes, as "From a database" of dynamic-jobs.md describes it.
 import { once } from 'node:events';
 import { until } from '../../support/servers/until';
+import { typeErrors } from '../compile';
 import { hasExited, useDeployment, WEEKLY } from './deployment';
-import { loadPage } from './page';
+import { loadSources, readSources } from './sources';
 
 const CONCURRENCY = 5;
 
@@ -13,6 +14,10 @@ const DATABASES = [
   },
   { type: 'mysql', blockedUpdate: "SELECT 1 FROM information_schema.processlist WHERE info LIKE 'UPDATE `schedule`%'" },
 ] as const;
+
+it('compiles in a project of Nest CLI 11, and of 12', () => {
+  expect(typeErrors(readSources())).toEqual([]);
+});
 
 describe.each(DATABASES)('in $type', ({ type, blockedUpdate }) => {
   const deployment = useDeployment(type);
@@ -197,12 +202,12 @@ describe('across a clock change, a daily row runs once a day', () => {
     ['Europe/Berlin', 'H H(6-20) * * *', '2027-10-29'],
     ['America/Santiago', '0 0 * * *', '2027-09-03'],
   ])('%s, %s, from %s', async (timeZone, cron, from) => {
-    const page = await loadPage('postgres');
+    const { nextRun } = await loadSources('postgres');
     const DELAY = 40 * 60_000; // reaches into the repeated hour
     jest.useFakeTimers({ now: new Date(from) });
 
     const days = Array.from({ length: 5 }, () => {
-      const tick: Date = page['nextRun'](cron, timeZone);
+      const tick: Date = nextRun(cron, timeZone);
       jest.setSystemTime(tick.getTime() + DELAY);
       const localDate = tick.toLocaleDateString('sv', { timeZone });
       return (Date.parse(localDate) - Date.parse(from)) / 86_400_000;

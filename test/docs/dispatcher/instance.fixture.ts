@@ -1,14 +1,14 @@
-// An instance with the dispatcher of dynamic-jobs.md. It records each run in the table "run", and takes its faults from "fault".
+// An instance with sample-app/dispatcher. It records each run in the table "run", and takes its faults from "fault".
 import 'reflect-metadata';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { Module } from '@nestjs/common';
+import { Global, Module } from '@nestjs/common';
 import { NestFactory } from '@nestjs/core';
 import { ScheduleModule, SchedulerRegistry } from '@nestjs/schedule';
 import { DataSource } from 'typeorm';
 import { LockModule } from '../../../lib';
 import { mysqlBackend } from '../../../lib/backends/sql/mysql';
 import { postgresBackend } from '../../../lib/backends/sql/postgres';
-import { type DatabaseType, loadPage, ormOptions, type Variant } from './page';
+import { type DatabaseType, loadSources, ormOptions, type Variant } from './sources';
 
 /** A run with `'hang'` returns early when its signal aborts. A run with `'ignore signal'` hangs until its fault is deleted. */
 export type Fault = 'throw' | 'hang' | 'ignore signal';
@@ -50,16 +50,19 @@ function delayTimer(registry: SchedulerRegistry, lag: number): void {
 
 async function main(type: DatabaseType, url: string, settings: Settings): Promise<void> {
   const { orm = ormOptions(type), shutdownTimeout = 180_000, lag = 0 } = settings;
-  const { Schedule, ScheduleService, ScheduleDispatcher } = await loadPage(type, settings);
+  const { Schedule, ScheduleService, DispatcherModule } = await loadSources(type, settings);
   const source = await new DataSource({ type, url, entities: [Schedule], ...orm }).initialize();
   ScheduleService.prototype.execute = ({ id }: { id: number }, signal: AbortSignal) => execute(source, id, signal);
 
   const createBackend = type === 'mysql' ? mysqlBackend : postgresBackend;
   const backend = createBackend({ pool: source, commandTimeout: '30s' });
-  @Module({
-    imports: [ScheduleModule.forRoot(), LockModule.forRoot({ backend, ttl: '90s', shutdownTimeout })],
-    providers: [{ provide: DataSource, useValue: source }, ScheduleService, ScheduleDispatcher],
-  })
+  const lockModule = LockModule.forRoot({ backend, ttl: '90s', shutdownTimeout });
+
+  @Global()
+  @Module({ providers: [{ provide: DataSource, useValue: source }], exports: [DataSource] })
+  class DatabaseModule {}
+
+  @Module({ imports: [DatabaseModule, lockModule, ScheduleModule.forRoot(), DispatcherModule] })
   class AppModule {
     beforeApplicationShutdown(): void {
       process.send!('stopping');
