@@ -11,8 +11,8 @@ const PROJECT_FILES = [
   'bench/results.md',
 ];
 
-/** Matches the pages of the manual, and their pictures. */
-const MANUAL_FILE = /^docs\/(.+\.md|pictures\/[^/]+\.(png|svg))$/;
+/** Matches the pages of the manual, their pictures, and the source files that they link to. */
+const MANUAL_FILE = /^(docs\/.+\.md|docs\/pictures\/[^/]+\.(png|svg)|sample-app\/dispatcher\/[^/]+\.ts)$/;
 
 /** Returns the paths to which the build compiles a file of `lib/`. */
 function outputsOf(source) {

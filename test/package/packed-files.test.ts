@@ -14,6 +14,7 @@ const INTENDED = [
   'dist/core/lock-engine.js',
   'docs/guide/keys.md',
   'docs/pictures/live-page.png',
+  'sample-app/dispatcher/next-run.ts',
 ];
 
 it('accepts the build, the manual and the project files', () => {
@@ -28,6 +29,7 @@ it.each([
   'dist/index.js.map',
   'dist/core/deleted-source.js',
   'docs/locks.db',
+  'sample-app/src/main.ts',
   'test/compat/releases/nestlock-0.4.4.tgz',
 ])('reports the unexpected file %s', (path) => {
   expect(comparePackedFiles([...INTENDED, path], SOURCES)).toEqual({ unexpected: [path], missing: [] });

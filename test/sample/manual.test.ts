@@ -53,6 +53,7 @@ describe('the manual of npm start', () => {
     ['/manual/style.css', 'text/css; charset=utf-8'],
     ['/manual/docs/pictures/live-page.png', 'image/png'],
     ['/manual/docs/pictures/timeline-dark.svg', 'image/svg+xml'],
+    ['/manual/sample-app/dispatcher/next-run.ts', 'text/plain; charset=utf-8'],
   ])('serves %s as %s', async (path, type) => {
     const { status, headers } = await get(path);
     expect([status, headers.get('content-type')]).toEqual([200, type]);

@@ -10,13 +10,14 @@ export const MEDIA_TYPES: Readonly<Record<string, string>> = {
   '.md': 'text/html; charset=utf-8',
   '.png': 'image/png',
   '.svg': 'image/svg+xml',
+  '.ts': 'text/plain; charset=utf-8',
 };
 
 /** The only files that are served, relative to the repository's root. */
 export const FILES: ReadonlySet<string> = new Set(
   [
     ...readdirSync(ROOT).filter((name) => /^[A-Z]+\.md$/.test(name)),
-    ...['bench', 'docs'].flatMap((folder) =>
+    ...['bench', 'docs', 'sample-app/dispatcher'].flatMap((folder) =>
       readdirSync(join(ROOT, folder), { recursive: true, encoding: 'utf8' }).map((name) => join(folder, name)),
     ),
   ]
