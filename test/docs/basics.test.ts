@@ -7,7 +7,7 @@ import { readPage, example } from './pages';
 import { expectAllToHaveRun, runSync } from './run';
 
 describe('set-up.md', () => {
-  it.each(["prefix: 'shop:'", 'useFactory', 'useClass', "instance: 'exports'"])('boots with %s', async (text) => {
+  it.each(["prefix: 'shop:'", 'useFactory', "instance: 'exports'"])('boots with %s', async (text) => {
     process.env['REDIS_URL'] = redis.url;
     const { AppModule, ExportService } = await load(example('set-up', text));
     const app = await boot({ imports: [AppModule], providers: ExportService ? [ExportService] : [] });

@@ -4,7 +4,7 @@ import { LockService } from 'nestlock';
 import { boot } from '../nest/support';
 import { until } from '../support/servers/until';
 import { load, locked, printed, provided } from './examples';
-import { example } from './pages';
+import { example, readPage } from './pages';
 import { expectAllToHaveRun } from './run';
 
 it('of two instances, one runs the tick, and a manual call runs too', async () => {
@@ -38,31 +38,19 @@ it("a manual run needs the job's lock, and does not count as a tick", async () =
   expect(printed).toEqual(['export', 'export']);
 });
 
-it('a class that is provided once for each region runs for each of them', async () => {
-  const works = { 'async send() {}': 'async send() { console.log(this.region); }' };
-  const { RegionalReport } = await load(example('cron', 'RegionalReport'), works);
-  const regions = ['eu', 'us'];
-  const providers = regions.map((region) => ({ provide: region, useValue: new RegionalReport(region) }));
-  const app = await boot({ imports: [locked()], providers });
-  jest.spyOn(Date, 'now').mockReturnValue(Date.UTC(2027, 0, 4, 3, 0));
-
-  for (const region of [...regions, ...regions]) await app.get(region).send();
-
-  expect(printed).toEqual(regions);
-});
-
 it('with takeover, another instance repeats a failed run', async () => {
-  const { BackupJob } = await load(example('cron', 'BackupJob'), {
-    'async backUp() {}': 'async backUp() { await this.work(); }',
+  const { ReportJob } = await load(example('cron', 'ReportJob'), {
+    "'nightly-report'": "'backup', { takeover: true }",
+    'async send() {}': 'async send() { await this.work(); }',
   });
-  const failing = await provided(BackupJob);
-  const healthy = await provided(BackupJob);
+  const failing = await provided(ReportJob);
+  const healthy = await provided(ReportJob);
   failing.work = () => Promise.reject(new Error('The disk is full'));
   healthy.work = jest.fn();
   jest.spyOn(Date, 'now').mockReturnValue(Date.UTC(2027, 0, 4, 3, 0));
 
-  await expect(failing.backUp()).rejects.toThrow('The disk is full');
-  await healthy.backUp();
+  await expect(failing.send()).rejects.toThrow('The disk is full');
+  await healthy.send();
 
   expect(healthy.work).toHaveBeenCalledTimes(1);
 });
@@ -84,14 +72,19 @@ describe('a job that only workers may run', () => {
   });
 
   it('with `disabled`, runs its ticks on the workers', async () => {
+    const { codes } = readPage('docs/guide/cron.md');
+    const disabled = codes.find(({ code }) => code.startsWith('disabled:'))!;
     const runs: { role: string; tick: number | undefined }[] = [];
     for (const role of ['web', 'worker', 'worker']) {
       process.env['ROLE'] = role;
-      const replace = { '0 3 * * *': '* * * * * *', 'async cleanUp() {}': 'async cleanUp() { this.work?.(); }' };
-      const { CleanupJob } = await load(example('cron', 'CleanupJob'), replace);
+      const { ReportJob } = await load(example('cron', 'ReportJob'), {
+        '0 3 * * *': '* * * * * *',
+        "timeZone: 'UTC'": disabled.code,
+        'async send() {}': 'async send() { this.work?.(); }',
+      });
       const work = () => runs.push({ role, tick: app.get(LockService).currentTick()?.scheduledAt });
-      const app = await boot({ imports: [ScheduleModule.forRoot(), locked()], providers: [CleanupJob] });
-      app.get(CleanupJob).work = work;
+      const app = await boot({ imports: [ScheduleModule.forRoot(), locked()], providers: [ReportJob] });
+      app.get(ReportJob).work = work;
     }
 
     await until('four ticks', () => runs.length >= 4, 120_000);

@@ -1,4 +1,4 @@
-import { type Lock, LockService } from 'nestlock';
+import { DistributedLock, type Lock, LockService } from 'nestlock';
 import { redisBackend } from 'nestlock/redis';
 import { FakeClock, TestLockBackend, attachLocks } from 'nestlock/testing';
 import { Redis } from 'ioredis';
@@ -7,7 +7,7 @@ import { Mutex } from 'redis-semaphore';
 import { type PostgresServer, startPostgres } from '../support/servers/postgres';
 import { type RedisServer, startRedis } from '../support/servers/redis';
 import { until } from '../support/servers/until';
-import { oldLock } from './context/old-module';
+import { OldLock, oldLock } from './context/old-module';
 import { blockWith } from './pages';
 import { expectAllToHaveRun, run } from './run';
 
@@ -146,13 +146,6 @@ it("without notifications, a waiter notices redlock's release before the key wou
   expect(await waiting).toBe('done');
 });
 
-it('the first example locks its order', async () => {
-  const locks = newService();
-  const send = async () => locks.current()?.keys;
-  const { sendOrder } = await run(blockWith(GUIDE, 'sendOrder'), { context: { locks, send } });
-  expect(await sendOrder('7')).toEqual(['order:7']);
-});
-
 it('a cooldown ends after minHold, whereas an unreleased lock is renewed', async () => {
   const clock = new FakeClock();
   const backend = new TestLockBackend({ clock });
@@ -171,8 +164,14 @@ it('a cooldown ends after minHold, whereas an unreleased lock is renewed', async
 });
 
 it('another module for Nest: both decorators work on one method, nestlock outside', async () => {
-  const block = blockWith(GUIDE, '@OldLock');
-  const { ShippingService } = await run(block);
+  class ShippingService {
+    @DistributedLock('order:{id}')
+    @OldLock('order')
+    async ship(id: string, carrier: string) {
+      return `${id} with ${carrier}`;
+    }
+  }
+
   const locks = newService();
   const seen: [string, Lock | undefined][] = [];
   const original = oldLock.run;

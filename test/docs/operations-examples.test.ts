@@ -1,12 +1,11 @@
-// Runs the blocks that are marked `<!-- run: operations example -->`, in the guides to errors, events, shutdown, health
-// checks, leader election and one machine.
-import { subscribe, unsubscribe } from 'node:diagnostics_channel';
+// Runs the blocks that are marked `<!-- run: operations example -->`, in the guides to errors, leader election and one
+// machine. Also tests the advice that the guides to shutdown and health checks give without code.
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { type INestApplication, Injectable, type Type } from '@nestjs/common';
+import { Controller, Get, type INestApplication, Injectable, type Type } from '@nestjs/common';
 import { Queue } from 'bullmq';
-import { type Lock, type LockEvent, LockService, LockTimeoutError, LockUnavailableError } from 'nestlock';
+import { type Lock, LockService, LockTimeoutError, LockUnavailableError } from 'nestlock';
 import { boot, closeLater, gate, log, moduleOf, serve, settle, withBackend } from '../nest/support';
 import { nonEmpty } from '../support/non-empty';
 import { until } from '../support/servers/until';
@@ -103,20 +102,6 @@ describe('errors.md', () => {
   });
 });
 
-it('events.md: an event can be logged as JSON', async () => {
-  const { toLogLine } = await load('events', 'toLogLine');
-  const locks = (await boot({ imports: [locked()] })).get(LockService);
-  const events: LockEvent[] = [];
-  const record = (event: unknown) => void events.push(event as LockEvent);
-
-  subscribe('nestlock:acquire', record);
-  const token = await locks.run('logged', (lock) => lock.fencingToken);
-  unsubscribe('nestlock:acquire', record);
-
-  const line: unknown = JSON.parse(toLogLine('acquired', events[0]));
-  expect(line).toMatchObject({ message: 'acquired', key: 'nestlock:logged', fence: String(token) });
-});
-
 describe('graceful-shutdown.md', () => {
   it("shutdownTimeout has not started in the application's own beforeApplicationShutdown", async () => {
     const notes: string[] = [];
@@ -130,10 +115,10 @@ describe('graceful-shutdown.md', () => {
 
   it('a long-lived lock is released at shutdown, and its holder is notified', async () => {
     const disconnect = jest.fn();
-    const DeviceService = await classOf('graceful-shutdown', 'DeviceService', { disconnect });
-    const app = await boot({ imports: [locked()], providers: [DeviceService] });
+    const app = await boot({ imports: [locked()] });
     const other = (await boot({ imports: [locked()] })).get(LockService);
-    await app.get(DeviceService).reserve('7');
+    const lock = await app.get(LockService).acquire('device:7', { onShutdown: 'release' });
+    lock.signal.addEventListener('abort', () => disconnect('7'));
     expect(await other.tryAcquire('device:7')).toBeNull();
 
     await app.close();
@@ -143,7 +128,16 @@ describe('graceful-shutdown.md', () => {
 });
 
 it('health.md: without Terminus, the route passes while the lock is busy, and fails in an outage', async () => {
-  const { ReadyController } = await load('health', 'ReadyController');
+  @Controller('ready')
+  class ReadyController {
+    constructor(private readonly locks: LockService) {}
+
+    @Get()
+    async check() {
+      await this.locks.tryRun('health', () => undefined, { label: 'health' });
+    }
+  }
+
   const { backend, locks } = withBackend();
   const { url } = await serve({ imports: [locks], controllers: [ReadyController] });
   const status = async () => (await fetch(`${url}/ready`)).status;
@@ -189,24 +183,33 @@ describe('leadership.md', () => {
     await boot({ imports: [locked()], providers: [ImportConsumer] });
     await until('the second job', () => second.isCompleted());
   });
-
-  it('a timer finishes its step before it releases the lock, and drops the ticks that were due', async () => {
-    const step = new Step();
-    const PricePoller = await classOf('leadership', 'PricePoller', { fetchPrices: step.work }, { '5_000': '1' });
-    noteEndOf(PricePoller, 'poll', step);
-    const leader = await boot({ imports: [locked()], providers: [PricePoller] });
-    await step.started();
-    const startedAt = performance.now();
-    await until('further ticks to be due', () => performance.now() > startedAt + 5);
-
-    await expectCleanHandover(leader, step);
-  });
 });
 
 it('graceful-shutdown.md: a loop finishes its step before the database closes', async () => {
   const step = new Step();
-  const provider = await classOf('graceful-shutdown', 'SearchIndexer', { indexBatch: step.work });
-  const app = await bootWithDatabase(provider, step);
+
+  @Injectable()
+  class SearchIndexer {
+    private readonly stopping = new AbortController();
+    private work?: Promise<void>;
+
+    constructor(private readonly locks: LockService) {}
+
+    onApplicationBootstrap() {
+      this.work = this.indexUntil(this.stopping.signal);
+    }
+
+    async onModuleDestroy() {
+      this.stopping.abort();
+      await this.work;
+    }
+
+    private async indexUntil(signal: AbortSignal) {
+      while (!signal.aborted) await this.locks.tryRun('search-index', step.work);
+    }
+  }
+
+  const app = await bootWithDatabase(SearchIndexer, step);
   await step.started();
 
   await step.finishDuringShutdownOf(app);

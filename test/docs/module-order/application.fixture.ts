@@ -7,6 +7,7 @@ import { getQueueToken, Processor, WorkerHost } from '@nestjs/bullmq';
 import { Global, Injectable, Module, type ModuleMetadata, type Type } from '@nestjs/common';
 import { ModuleRef, NestFactory } from '@nestjs/core';
 import { Cron, ScheduleModule } from '@nestjs/schedule';
+import { TypeOrmModule } from '@nestjs/typeorm';
 import type { Queue } from 'bullmq';
 import { DataSource } from 'typeorm';
 import * as nestlock from '../../../lib';
@@ -17,8 +18,10 @@ import { until } from '../../support/servers/until';
 export interface Arrangement {
   /** The compiled example that exports `AppModule`. */
   readonly appModule: string;
-  /** The compiled example that exports `lockModule`, which replaces the example's `LockModule.forRoot()`. */
-  readonly fallback?: string;
+  /** Replaces `TypeOrmModule` with the application's own database module. */
+  readonly hasOwnDatabase?: boolean;
+  /** The place of a named module, beside the default module. The work uses the locks of both. */
+  readonly namedModule?: 'before' | 'after';
   /** The place of a global module that uses locks. */
   readonly globalModule: 'root' | 'first' | 'last';
   /** Adds a leader that publishes to the queue, and says whether its `onModuleDestroy` waits for that work. */
@@ -54,6 +57,7 @@ class Work {
   }
 
   @DistributedLock('query', { waitTimeout: '1m' })
+  @DistributedLock('ledger', { waitTimeout: '1m', instance: arrangement.namedModule && 'ledger' })
   async query(): Promise<string> {
     await this.dataSource.query('SELECT 1');
     return 'succeeded';
@@ -127,6 +131,35 @@ class Tokens {
 @Module({ providers: [Tokens] })
 class TokensModule {}
 
+const connect = () => new DataSource({ type: 'postgres', url: process.env['DATABASE_URL']! }).initialize();
+
+@Global()
+@Module({ providers: [{ provide: DataSource, useFactory: connect }], exports: [DataSource] })
+class DatabaseModule {
+  constructor(private readonly dataSource: DataSource) {}
+
+  async onApplicationShutdown() {
+    await this.dataSource.destroy();
+  }
+}
+
+type Imports = NonNullable<ModuleMetadata['imports']>;
+
+const importsOf = (module: object) => (Reflect.getMetadata('imports', module) ?? []) as Imports;
+
+const indexOf = (imports: Imports, module: Type) =>
+  imports.findIndex((each) => 'module' in each && each.module === module);
+
+/** Adds a named module to the list that contains the default module. On Nest 10, that is the list of an inner module. */
+function addNamedModule(root: Type, place: 'before' | 'after'): void {
+  const lists = [root, ...importsOf(root)].map(importsOf);
+  const imports = lists.find((list) => indexOf(list, LockModule) !== -1)!;
+  const index = indexOf(imports, LockModule) + (place === 'after' ? 1 : 0);
+
+  const backend = nestlockRedis.redisBackend({ url: process.env['REDIS_URL']!, commandTimeout: '1m' });
+  void imports.splice(index, 0, LockModule.forRoot({ instance: 'ledger', backend, shutdownTimeout: '5m' }));
+}
+
 function exportsOf(code: string): Record<string, Type> {
   const sources: Record<string, unknown> = { nestlock, 'nestlock/redis': nestlockRedis };
   const exported = {};
@@ -134,14 +167,12 @@ function exportsOf(code: string): Record<string, Type> {
   return exported;
 }
 
-function createRootModule({ appModule, fallback, globalModule }: Arrangement): Type {
+function createRootModule({ appModule, hasOwnDatabase, namedModule, globalModule }: Arrangement): Type {
   const root = exportsOf(appModule)['AppModule']!;
-  const imports = Reflect.getMetadata('imports', root) as NonNullable<ModuleMetadata['imports']>;
+  const imports = importsOf(root);
 
-  if (fallback) {
-    const index = imports.findIndex((each) => 'module' in each && each.module === LockModule);
-    imports[index] = exportsOf(fallback)['lockModule']!;
-  }
+  if (hasOwnDatabase) imports[indexOf(imports, TypeOrmModule)] = DatabaseModule;
+  if (namedModule) addNamedModule(root, namedModule);
   if (!appModule.includes('ScheduleModule')) imports.push(ScheduleModule.forRoot());
   imports.push(InvoicesModule);
 
