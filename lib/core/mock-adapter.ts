@@ -2,7 +2,7 @@ import type { Lock } from './lock';
 import type { LockCall } from './lock-call';
 import type { OnceResult } from './once/once';
 import type { Duration, LeadOptions, OnceOptions, OrUndefined, RunOptions } from './options';
-import { inAllCopies } from './runtime/copies';
+import { sharedSymbol } from './runtime/copies';
 
 type Fn<T> = (lock: Lock) => T | PromiseLike<T>;
 
@@ -13,8 +13,10 @@ export interface PublicMethods {
   lead?(key: string, work: Fn<unknown>, options?: LeadOptions): unknown;
 }
 
-/** The calls that an adapter has passed to a public method, by their function. */
-const adaptedCalls = inAllCopies('adapted calls', () => new WeakMap<object, LockCall>());
+/** The property in which an adapter leaves the call on its function. A Proxy or a copy of the function keeps it. */
+const CALL = sharedSymbol('call');
+
+type CallCarrier = Record<symbol, LockCall | undefined>;
 
 /**
  * Passes calls to the public methods of a mock, or of a service whose methods a spy or a subclass has replaced.
@@ -24,26 +26,30 @@ export class MockAdapter {
   constructor(private readonly service: PublicMethods) {}
 
   run<T>(call: LockCall<T>): Promise<T> {
-    adaptedCalls.set(call.fn, call);
-    return this.service.run(call.key, call.fn, call.options);
+    return this.service.run(call.key, functionOf(call), call.options);
   }
 
   /** The caller must check that the mock has `once`. */
   once<T>(call: LockCall<T>, remember: Duration): Promise<OnceResult<T>> {
-    adaptedCalls.set(call.fn, call);
-    return this.service.once!(call.key as string, call.fn, { ...call.options, remember });
+    return this.service.once!(call.key as string, functionOf(call), { ...call.options, remember });
   }
 
   /** Does nothing if the mock has no `lead`. */
   lead(call: LockCall): void {
-    adaptedCalls.set(call.fn, call);
-    this.service.lead?.(call.key as string, call.fn, call.options);
+    this.service.lead?.(call.key as string, functionOf(call), call.options);
   }
+}
+
+/** Returns the call's function, from which `callOf` can restore the call. */
+function functionOf<T>(call: LockCall<T>): Fn<T> {
+  const fn = call.fn as Fn<T> & CallCarrier;
+  fn[CALL] = call;
+  return fn;
 }
 
 /** Creates the call object for the arguments of a public method. */
 export function callOf<T>(key: LockCall['key'], fn: Fn<T>, options: LockCall['options']): LockCall<T> {
-  const adapted = adaptedCalls.get(fn);
+  const adapted = (fn as Fn<T> & CallCarrier)[CALL];
   if (adapted) return { ...adapted, key, fn, options };
   return { key, fn, options, method: { where: fn.name } };
 }

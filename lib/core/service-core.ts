@@ -142,14 +142,17 @@ sameInAllCopies('ServiceCore', ServiceCore);
 
 /** Returns the core of a `LockService`, or `undefined` for a mock. */
 export function coreOf(service: object | undefined): ServiceCore | undefined {
-  const core: unknown = service && Reflect.get(service, CORE);
+  // A mock may be a Proxy whose `get` trap expects a string.
+  if (!service || !(CORE in service)) return undefined;
+
+  const core: unknown = Reflect.get(service, CORE);
   return core instanceof ServiceCore ? core : undefined;
 }
 
 /** Runs a `LockCall`. */
 export type CallRunner = Pick<MockAdapter, 'run' | 'once' | 'lead'>;
 
-/** Returns the entry point for the calls of a service: its core, unless a test has replaced a public method. */
+/** Returns the entry point for the calls of a service: its core, unless a public method has been replaced. */
 export function runnerOf(service: PublicMethods): CallRunner {
   const core = coreOf(service);
   return core?.isBehind(service) ? core : new MockAdapter(service);

@@ -1,6 +1,7 @@
 // The decorators call the core directly, unless a test has replaced a public method of the service.
 import { Controller, Get, Injectable, type NestInterceptor, UseInterceptors } from '@nestjs/common';
 import { DistributedLock, Leader, type Lock, LockModule, LockService, memoryBackend } from 'nestlock';
+import type { LockKey, RunOptions } from 'nestlock';
 import { attachLocks } from 'nestlock/testing';
 import { tap } from 'rxjs';
 import { DAILY, fleet, HOUR, outcomes } from './job-fleet';
@@ -62,6 +63,42 @@ describe('a spy on run()', () => {
     await expect(locks.once('k', () => 1, { remember: '1h' })).rejects.toBe(error);
     expect(orders.shipments).toBe(0);
   });
+});
+
+it.each<[string, (fn: object) => object]>([
+  ['a Proxy', (fn) => new Proxy(fn, {})],
+  ['a copy', (fn) => Object.assign((lock: Lock) => (fn as (lock: Lock) => unknown)(lock), fn)],
+])('a subclass may pass on %s of the function, and an override still calls super under its lock', async (_, wrap) => {
+  class Wrapping extends LockService {
+    override run<T>(key: LockKey, fn: (lock: Lock) => T | PromiseLike<T>, options?: RunOptions): Promise<T> {
+      return super.run(key, wrap(fn) as typeof fn, options);
+    }
+  }
+  class Base {
+    @DistributedLock('count', { waitTimeout: 0 })
+    async count(): Promise<number> {
+      return 1;
+    }
+  }
+  class Derived extends Base {
+    @DistributedLock('count', { waitTimeout: 0 })
+    override async count(): Promise<number> {
+      return (await super.count()) + 1;
+    }
+  }
+
+  const counter = attachLocks(new Derived(), new Wrapping({ backend: memoryBackend() }));
+
+  expect(await counter.count()).toBe(2);
+});
+
+it('a mock may be a Proxy that puts the names of its properties into strings', async () => {
+  const mock = new Proxy({} as LockService, {
+    get: (_, name: string) => jest.fn().mockName(`LockService.${name}`).mockResolvedValue({ ran: true }),
+  });
+  const orders = attachLocks(new Orders(), mock);
+
+  await expect(orders.ship(7)).resolves.toBeUndefined();
 });
 
 describe('a spy on once()', () => {

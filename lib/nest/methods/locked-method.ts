@@ -52,7 +52,7 @@ export function rejectStream({ where, once, job }: LockedMethod, verb: string, a
 
 /**
  * One call of a locked method. `joinEnclosingCalls`, `joinRequest` and `noteTransactions` complete it, before
- * `runLocked` passes it to its `runner`.
+ * `runLocked` passes it to its `runner`. The core may copy it with a spread, so it has no getters or methods.
  */
 export class MethodCall implements LockCall {
   readonly locks: Locks;
