@@ -56,36 +56,17 @@ describe('decorator.md', () => {
     const other = service();
 
     expect(await keysOf(() => orders.cancel('7'))).toEqual(['order:7']);
-    expect(await keysOf(() => orders.print('8'))).toEqual(['invoice-printer']);
     expect([await orders.ship('7'), await orders.ship('7')]).toEqual(['7', undefined]);
     expect(await orders.reindex()).toBe(true);
     expect(await other.run('search-index', () => orders.reindex())).toBeUndefined();
-    expect(await orders.prices()).toEqual([1, 2, 3]);
-    expect(await other.run('price-list', () => orders.prices())).toEqual([]);
-  });
-
-  it('keys come from a template or a function', async () => {
-    const { FileService } = await load(example('decorator', 'FileService'));
-    const files = await provided(FileService);
-
-    expect(await keysOf(() => files.archive({ id: 'a' }))).toEqual(['folder:a']);
-    expect(await keysOf(() => files.move({ id: 'b' }, { id: 'a' }, 'x'))).toEqual(['folder:a', 'folder:b']);
   });
 
   it("a reentrant method joins its caller's lock, and acquires the lock when it is called on its own", async () => {
-    const { AppModule, CartService } = await load(example('decorator', 'CartService'));
-    const carts = (await boot(AppModule)).get(CartService);
+    const { CartService } = await load(example('decorator', 'CartService'));
+    const carts = await provided(CartService);
 
     expect(await keysOf(() => carts.addItem('7'))).toEqual(['cart:7']);
     expect(await keysOf(() => carts.recalculate('8'))).toEqual(['cart:8']);
-  });
-
-  it('a method knows its lock', async () => {
-    const { ReportService } = await load(example('decorator', 'ReportService'), {
-      'https://reports.example': await serveText('the report'),
-    });
-    const reports = await provided(ReportService);
-    expect(await reports.build('7')).toBe('the report');
   });
 });
 
@@ -93,21 +74,6 @@ it('keys.md: a rollout locks its devices', async () => {
   const { FirmwareService } = await load(example('keys', 'FirmwareService'));
   const firmware = await provided(FirmwareService);
   expect(await keysOf(() => firmware.install({ id: '7', deviceIds: ['a', 'b'] }))).toEqual(['device:a', 'device:b']);
-});
-
-it('keys.md: any URL can be locked by its hash', async () => {
-  const { Crawler } = await load(example('keys', 'Crawler'));
-  const crawler = await provided(Crawler);
-  const url = `/items?page=null#${'x'.repeat(2_000)}`;
-  expect(await keysOf(() => crawler.crawl(url))).toEqual([expect.stringMatching(/^crawl:[\da-f]{64}$/)]);
-});
-
-it('keys.md: a root folder has a key of its own', async () => {
-  const { FolderService } = await load(example('keys', 'FolderService'));
-  const folders = await provided(FolderService);
-
-  expect(await keysOf(() => folders.addFolder(null, 'invoices'))).toEqual(['folder:root']);
-  expect(await keysOf(() => folders.addFolder(7, 'invoices'))).toEqual(['folder:7']);
 });
 
 it('keys.md: a rollout without devices is rejected', async () => {
@@ -126,7 +92,7 @@ it('keys.md: the error for a computed key with null names the remedy', async () 
 describe('service.md', () => {
   const work = async () => 'done';
 
-  it.each(['tryRun', 'tryAcquire', "mode: 'shared'", 'locks.detach'])('%s', async (text) => {
+  it.each(['tryRun', 'tryAcquire', "mode: 'shared'"])('%s', async (text) => {
     const locks = service();
     await load(example('service', text), {}, { context: { locks, work } });
     expect(printed).toEqual(text === 'tryRun' ? ['done'] : []);

@@ -1,7 +1,7 @@
 import { LockService } from 'nestlock';
 import { DataSource } from 'typeorm';
 import { serve } from '../nest/support';
-import { keysOf, load, locked, postgres, printed, service, toClose } from './examples';
+import { load, locked, postgres, printed, service, toClose } from './examples';
 import { example } from './pages';
 import { expectAllToHaveRun } from './run';
 
@@ -53,17 +53,6 @@ it("with scope: 'request', the pipe rejects another spelling of the id", async (
 
   expect((await addTrack('7')).status).toBe(201);
   expect((await addTrack('07')).status).toBe(404);
-});
-
-it('without the global interceptor, LockInterceptor provides the request for a key', async () => {
-  const { AppModule } = await load(example('handlers', 'CartsController'));
-  const authenticate = (request: { user?: object }, _: unknown, next: () => void) => {
-    request.user = { id: 7 };
-    next();
-  };
-  const { url } = await serve(AppModule, { prepare: (app) => app.use(authenticate) });
-
-  expect(await keysOf(() => fetch(`${url}/cart/items`, { method: 'POST' }))).toEqual(['cart:7']);
 });
 
 expectAllToHaveRun('handlers');

@@ -1,9 +1,98 @@
+import type { CanActivate, DynamicModule, ExecutionContext } from '@nestjs/common';
 import { getLockServiceToken, type LockService, LockTimeoutError } from 'nestlock';
-import { boot } from '../nest/support';
+import { boot, contended, serve, withBackend } from '../nest/support';
 import { Account, balanceOf, openAccounts, openConnections } from './accounts';
-import { load, postgres, printed, provided, service, toClose } from './examples';
+import { load, locked, postgres, printed, provided, service, toClose } from './examples';
 import { example } from './pages';
 import { expectAllToHaveRun } from './run';
+
+describe('the webhook', () => {
+  interface WebhookOptions {
+    readonly locks?: DynamicModule;
+    readonly guard?: CanActivate;
+    readonly replace?: Record<string, string>;
+  }
+
+  /** Starts an instance. Returns a function that delivers one event to it, and resolves with the response. */
+  async function startWebhook(ship: () => unknown, { locks = locked(), guard, replace }: WebhookOptions = {}) {
+    const { PaymentWebhook } = await load(example('once', 'PaymentWebhook'), replace);
+    PaymentWebhook.prototype.ship = ship;
+    const { url } = await serve(
+      { imports: [locks], controllers: [PaymentWebhook] },
+      { prepare: (app) => guard && app.useGlobalGuards(guard) },
+    );
+
+    return async (signature = 'valid') => {
+      const body = JSON.stringify({ id: 'evt_1', orderId: '7' });
+      const headers = { 'Content-Type': 'application/json', signature };
+      const response = await fetch(`${url}/webhooks/payment`, { method: 'POST', headers, body });
+      return { status: response.status, text: await response.text() };
+    };
+  }
+
+  const OK = { status: 200, text: '' };
+
+  it('ships once if an event arrives three times, on two instances', async () => {
+    const isWaiting = contended('nestlock:ship-on-payment:evt_1');
+    const ship = jest.fn(() => isWaiting);
+    const deliverToFirst = await startWebhook(ship);
+    const deliverToSecond = await startWebhook(ship);
+
+    expect(await Promise.all([deliverToFirst(), deliverToSecond()])).toEqual([OK, OK]);
+    expect(await deliverToFirst()).toEqual(OK);
+    expect(ship).toHaveBeenCalledTimes(1);
+  });
+
+  it('runs again after it has thrown', async () => {
+    const ship = jest.fn().mockRejectedValueOnce(new Error('The carrier is down'));
+    const deliverToFirst = await startWebhook(ship);
+    const deliverToSecond = await startWebhook(ship);
+
+    expect(await deliverToFirst()).toMatchObject({ status: 500 });
+    expect(await deliverToSecond()).toEqual(OK);
+    expect(await deliverToFirst()).toEqual(OK);
+    expect(ship).toHaveBeenCalledTimes(2);
+  });
+
+  it('responds with 423 during a slow delivery, and with 503 in an outage', async () => {
+    const ship = jest.fn();
+    const { backend, locks } = withBackend({ waitTimeout: 0 });
+    const deliver = await startWebhook(ship, { locks });
+
+    const release = await backend.holdElsewhere('ship-on-payment:evt_1');
+    expect(await deliver()).toMatchObject({ status: 423 });
+    await release();
+
+    backend.goDown();
+    expect(await deliver()).toMatchObject({ status: 503 });
+    expect(ship).not.toHaveBeenCalled();
+  });
+
+  it('records nothing for a request that a guard rejects', async () => {
+    const ship = jest.fn();
+    const canActivate = (context: ExecutionContext) =>
+      context.switchToHttp().getRequest().headers.signature === 'valid';
+    const deliver = await startWebhook(ship, { guard: { canActivate } });
+
+    expect(await deliver('invalid')).toMatchObject({ status: 403 });
+    expect(await deliver()).toEqual(OK);
+    expect(ship).toHaveBeenCalledTimes(1);
+  });
+
+  it('a second handler of the same event runs only if its key names another operation', async () => {
+    const handled: string[] = [];
+    const receive = async (name: string, replace: Record<string, string> = {}) => {
+      const deliver = await startWebhook(() => handled.push(name), { replace });
+      await deliver();
+    };
+
+    await receive('shipping');
+    await receive('billing with the same key');
+    await receive('billing', { 'ship-on-payment': 'bill-on-payment' });
+
+    expect(handled).toEqual(['shipping', 'billing']);
+  });
+});
 
 it('with a key for each operation, an order is shipped once and billed once', async () => {
   const { FulfilmentService } = await load(example('once', 'FulfilmentService'), {
