@@ -1,4 +1,4 @@
-// Runs each form of streaming.md on two instances that share the history of one chat.
+// Runs the CSV export of streaming.md, and each form of its chat on two instances that share one history.
 import type { ModuleMetadata } from '@nestjs/common';
 import { type ModelMessage, simulateReadableStream, tool } from 'ai';
 import { MockLanguageModelV4 } from 'ai/test';
@@ -100,12 +100,6 @@ interface Form {
   readonly savesAfterDisconnect: boolean;
 }
 
-const RETURNED: Form = {
-  name: 'a returned stream',
-  loadParts: (replace) => loadController('TurnsController', replace),
-  send: post,
-  savesAfterDisconnect: false,
-};
 const RESPONSE: Form = {
   name: '@Res()',
   loadParts: (replace) => loadController('TextController', replace),
@@ -177,9 +171,9 @@ async function stopAndAskAgain(form: Form, platform: Platform, replace?: Record<
 }
 
 describe.each([
-  ...formsOn('express', RETURNED, RESPONSE, SDK, ROUTE, SSE),
-  ...formsOn('node', RETURNED, RESPONSE, SDK, ROUTE, SSE),
-  ...formsOn('fastify', RETURNED, ROUTE, SSE),
+  ...formsOn('express', RESPONSE, SDK, ROUTE, SSE),
+  ...formsOn('node', RESPONSE, SDK, ROUTE, SSE),
+  ...formsOn('fastify', ROUTE, SSE),
 ])('$name on $platform', ({ platform, ...form }) => {
   it('streams and saves four concurrent turns of two instances', async () => {
     const instances = [await startInstance(form, platform), await startInstance(form, platform)];
@@ -223,16 +217,6 @@ it('a generator on a route responds with 423 while the chat is busy', async () =
   expect(status).toBe(423);
 });
 
-it("a returned stream cannot lock its route's key", async () => {
-  const firstStep = 'const messages = await loadHistory(id);';
-  const lockAgain = `await this.locks.run('${KEY}', () => 0, { waitTimeout: 50 }).catch((error) => console.log(error.name));`;
-  const { ask } = await startInstance(RETURNED, 'express', { [firstStep]: `${lockAgain} ${firstStep}` });
-
-  await ask('a');
-
-  expect(printed).toEqual(['LockTimeoutError']);
-});
-
 it('maxHold ends the lock of a generator that nobody reads', async () => {
   const clock = new FakeClock();
   const backend = new TestLockBackend({ clock });
@@ -272,6 +256,107 @@ it("with only the AI SDK's pipe, a disconnect releases the lock while a tool is 
   await stopAndAskAgain(SDK, 'express', { ', result.consumeStream()]);': ']); return;' });
 
   expect(steps).toEqual(['a']);
+});
+
+describe.each(['express', 'node', 'fastify'] as const)('the CSV export on %s', (platform) => {
+  const CATALOGUE = 'catalogue:7';
+
+  /** Starts a download, and resolves once its source has paused before the second of three rows. */
+  async function startExport(locks = locked()) {
+    const paused = gate();
+    const resumed = gate();
+    const source = { rows: 0, isClosed: false };
+
+    async function* readProducts() {
+      try {
+        for (const name of ['Tea', 'Milk, whole', '12" plate']) {
+          if (source.rows === 1) {
+            paused.open();
+            await resumed.passed;
+          }
+          source.rows++;
+          yield { sku: `p${source.rows}`, name };
+        }
+      } finally {
+        source.isClosed = true;
+      }
+    }
+
+    const block = example('streaming', 'class CatalogueController');
+    const { CatalogueController } = await load(block, {}, { context: { readProducts } });
+    const { app, url } = await serve({ imports: [locks], controllers: [CatalogueController] }, { platform });
+
+    const client = new AbortController();
+    const request = once(app.getHttpServer() as Server, 'request');
+    const headers = { connection: 'close' };
+    const response = await fetch(`${url}/catalogues/7/export`, { headers, signal: client.signal });
+    const [, serverResponse] = (await request) as [unknown, ServerResponse];
+    await paused.passed;
+
+    async function disconnect(): Promise<void> {
+      client.abort();
+      await once(serverResponse, 'close');
+      await settle();
+    }
+
+    return { response, source, disconnect, resume: resumed.open };
+  }
+
+  /** Starts an import on another instance, and resolves once it waits. `seen` is the source's state at its turn. */
+  async function startImport(source: object) {
+    const isWaiting = contended(`nestlock:${CATALOGUE}`);
+    const seen = service().run(CATALOGUE, () => ({ ...source }), { waitTimeout: '1m' });
+    await Promise.race([isWaiting, seen]);
+    return { seen };
+  }
+
+  it('holds the lock until the last row', async () => {
+    const { response, source, resume } = await startExport();
+    const { seen } = await startImport(source);
+
+    resume();
+
+    expect(await response.text()).toBe('sku,name\n"p1","Tea"\n"p2","Milk, whole"\n"p3","12"" plate"\n');
+    expect(response.headers.get('content-type')).toContain('text/csv');
+    expect(await seen).toEqual({ rows: 3, isClosed: true });
+  });
+
+  it('releases the lock after the step during which the client disconnects', async () => {
+    const { source, disconnect, resume } = await startExport();
+    await disconnect();
+    const { seen } = await startImport(source);
+
+    resume();
+
+    expect(await seen).toEqual({ rows: 2, isClosed: true });
+  });
+
+  it('fails the download if the lock is lost, although the status is a success', async () => {
+    const { backend, locks } = withBackend();
+    const { response, resume } = await startExport(locks);
+
+    backend.lose(CATALOGUE);
+    resume();
+
+    expect(response.status).toBe(200);
+    await expect(response.text()).rejects.toThrow('terminated');
+  });
+});
+
+it("a returned stream cannot lock its route's key", async () => {
+  async function* readProducts() {
+    const locks = app.get(LockService);
+    await locks.run('catalogue:7', () => 0, { waitTimeout: 50 }).catch((error: Error) => console.log(error.name));
+    yield { sku: 'p1', name: 'Tea' };
+  }
+  const block = example('streaming', 'class CatalogueController');
+  const { CatalogueController } = await load(block, {}, { context: { readProducts } });
+  const { app, url } = await serve({ imports: [locked()], controllers: [CatalogueController] });
+
+  const response = await fetch(`${url}/catalogues/7/export`, { headers: { connection: 'close' } });
+  await response.text();
+
+  expect(printed).toEqual(['LockTimeoutError']);
 });
 
 expectAllToHaveRun('streaming');

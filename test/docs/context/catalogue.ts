@@ -1,0 +1,1 @@
+export declare function readProducts(id: number): AsyncGenerator<{ sku: string; name: string }>;
