@@ -2,6 +2,7 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { get } from 'node:http';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
@@ -133,6 +134,21 @@ describe('graceful-shutdown.md', () => {
     toClose.push(() => app.close());
     await until('it listens', () => app.getHttpServer().listening);
     expect(process.listenerCount('SIGTERM')).toBeGreaterThan(listeners);
+  });
+
+  it('connections are closed after a signal', async () => {
+    const { closeConnections } = await load(example('graceful-shutdown', 'closeConnections'));
+    const { app, url } = await serve({}, { prepare: closeConnections });
+    const connection = () =>
+      new Promise((resolve, reject) => {
+        get(url, { headers: { Connection: 'keep-alive' } }, (response) =>
+          resolve(response.resume().headers.connection),
+        ).on('error', reject);
+      });
+    expect(await connection()).toBe('keep-alive');
+    process.emit('SIGTERM');
+    expect(await connection()).toBe('close');
+    expect(app.getHttpServer().keepAliveTimeout).toBe(1_000);
   });
 });
 
