@@ -10,6 +10,7 @@ import { example } from './pages';
 import { run } from './run';
 
 interface Wallet {
+  deposit(paymentId: string, id: number, amount: number): Promise<void>;
   withdraw(id: number, amount: number): Promise<void>;
   transfer(transferId: string, from: number, to: number, amount: number): Promise<void>;
 }
@@ -131,6 +132,15 @@ describe.each([
 
     expect(errors.length).toBeLessThan(16);
   });
+});
+
+it('a deposit commits once beside its duplicate and a withdrawal', async () => {
+  const [first, second] = await startInstances(loadDrizzle);
+  const round = (i: number) => [first.deposit(`p${i}`, 1, 5), second.deposit(`p${i}`, 1, 5), second.withdraw(1, 1)];
+
+  await Promise.all(Array.from({ length: 8 }, (_, i) => round(i)).flat());
+
+  expect(await balancesIn('accounts')).toEqual([132, 100]);
 });
 
 describe('a transfer', () => {
