@@ -208,7 +208,8 @@ describe('the first example', () => {
     it('repeats a job that outlasts shutdownTimeout', async () => {
       const { app, lock, finish, other, repeat } = await startSlowJob('100ms');
 
-      // Version 11 of @nestjs/bullmq waits for its workers only after LockModule has started the timeout with this call.
+      // Version 11 of @nestjs/bullmq waits for its workers only after LockModule has started the timeout with this
+      // call.
       app.get(LockService).drain();
       const closed = app.close();
       await until('the timeout', () => lock.signal.aborted).finally(finish);
@@ -281,7 +282,8 @@ it('ticket: the lock of a request lasts until its job has ended, though a worker
     const app = await start(redis.url, ExportService as never);
     const job = await app.get(ExportService).start('7');
     await until('the first try', () => tries.length === 1);
-    // Drops the first worker's Redis traffic in both directions, so that the worker appears dead to the other instances.
+    // Drops the first worker's Redis traffic in both directions, so that the worker appears dead to the other
+    // instances.
     proxy.drop('both');
     await redis.command('del', `bull:exports:${job.id}:lock`);
     await start(redis.url, ExportProcessor as never);

@@ -1,4 +1,5 @@
-// Runs the tutorial's own test, and its switch to Redis. test/package/tutorial.ts follows the other steps in a real project.
+// Runs the tutorial's own test, and its switch to Redis. test/package/tutorial.ts follows the other steps in a real
+// project.
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';

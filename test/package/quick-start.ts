@@ -7,12 +7,17 @@ import { commandsOf } from './steps';
 
 const readme = readPage('README.md');
 
-/** Makes the job hold its lock until the test creates the file `finish`, so that a second report always indicates a bug. */
+/**
+ * Makes the job hold its lock until the test creates the file `finish`, so that a second report always indicates a bug.
+ */
 const WAIT_FOR_TEST = `
   while (!existsSync('finish')) await sleep(20);
   console.log('The job has finished.');`;
 
-/** Follows the README's installation and quick start. Expects one of two instances to send the report, and to shut down gracefully. */
+/**
+ * Follows the README's installation and quick start. Expects one of two instances to send the report, and to shut down
+ * gracefully.
+ */
 export async function followQuickStart(project: ReaderProject): Promise<void> {
   const advised = new RegExp(`Nest ${project.nest}[^.]*\`(@nestjs/schedule@\\d+)`).exec(readme.text)?.[1];
   for (const command of [...commandsOf(readme, 'install'), ...commandsOf(readme, 'schedule')]) {
@@ -42,7 +47,10 @@ export async function followQuickStart(project: ReaderProject): Promise<void> {
   await expectGracefulShutdown(project, sender);
 }
 
-/** Sends SIGTERM during the job. Without the shutdown hooks, the signal would terminate the process before the job finishes. */
+/**
+ * Sends SIGTERM during the job. Without the shutdown hooks, the signal would terminate the process before the job
+ * finishes.
+ */
 async function expectGracefulShutdown(project: ReaderProject, instance: Server): Promise<void> {
   const [, pid] = /sent by process (\d+)/.exec(instance.log())!;
   process.kill(Number(pid), 'SIGTERM');

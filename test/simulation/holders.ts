@@ -185,7 +185,8 @@ export class Holders {
   #detectionTime({ ttl }: Hold): number {
     const { system } = this;
     const isResponsive = system.program.faults.every(({ kind }) => /close|clock/.test(kind));
-    // After a partition, a replaced Redis primary may confirm renewals for up to 8 s: see docs/internals/redis.md#failovers.
+    // After a partition, a replaced Redis primary may confirm renewals for up to 8 s: see
+    // docs/internals/redis.md#failovers.
     const delays = system.durationOf('freeze') + (system.has('split') ? 8_000 : 0);
     return system.slack + (isResponsive ? ttl * 0.34 : ttl * 1.01 + delays);
   }

@@ -4,7 +4,9 @@ import { termsOf, WORD } from './terms';
 const WORDS_BEFORE_MATCH = 8;
 const EXCERPT_WORDS = 30;
 
-/** Renders the part of `text` around the first word that has one of the `terms` as HTML, and highlights all such words. */
+/**
+ * Renders the part of `text` around the first word that has one of the `terms` as HTML, and highlights all such words.
+ */
 export function renderExcerpt(text: string, terms: readonly string[]): string {
   const isMatch = (word: string): boolean => termsOf(word).some((term) => terms.includes(term));
 

@@ -1,6 +1,8 @@
 import { stem } from 'porter2';
 
-/** Matches a word. MiniSearch's own tokenizer does not split at symbols, so it would not find `Lock` in `Promise<Lock>`. */
+/**
+ * Matches a word. MiniSearch's own tokenizer does not split at symbols, so it would not find `Lock` in `Promise<Lock>`.
+ */
 export const WORD = /[\p{L}\p{N}]+/gu;
 
 /** Does not match before an acronym, or a search for "SQL" would list the pages on PostgreSQL and MySQL first. */
@@ -8,7 +10,10 @@ const CAMEL_CASE_BOUNDARY = /(?<=[\p{Ll}\p{N}])(?=\p{Lu}\p{Ll})/u;
 
 export const wordsOf = (text: string): string[] => text.match(WORD) ?? [];
 
-/** Returns the word in lower case, and its stem. The stem alone would not match the beginning of a word, such as "transactio". */
+/**
+ * Returns the word in lower case, and its stem. The stem alone would not match the beginning of a word, such as
+ * "transactio".
+ */
 export function formsOf(word: string): string[] {
   const lowerCase = word.toLowerCase();
   return [...new Set([lowerCase, stem(lowerCase)])];

@@ -1,4 +1,5 @@
-// A database with the schedules of sample-app/dispatcher, and the processes that run them. Their dispatchers fire every second.
+// A database with the schedules of sample-app/dispatcher, and the processes that run them. Their dispatchers fire every
+// second.
 import type { ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
 import { join } from 'node:path';

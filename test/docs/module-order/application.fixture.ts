@@ -150,7 +150,9 @@ const importsOf = (module: object) => (Reflect.getMetadata('imports', module) ??
 const indexOf = (imports: Imports, module: Type) =>
   imports.findIndex((each) => 'module' in each && each.module === module);
 
-/** Adds a named module to the list that contains the default module. On Nest 10, that is the list of an inner module. */
+/**
+ * Adds a named module to the list that contains the default module. On Nest 10, that is the list of an inner module.
+ */
 function addNamedModule(root: Type, place: 'before' | 'after'): void {
   const lists = [root, ...importsOf(root)].map(importsOf);
   const imports = lists.find((list) => indexOf(list, LockModule) !== -1)!;

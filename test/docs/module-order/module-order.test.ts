@@ -9,7 +9,9 @@ import type { Arrangement, Results } from './application.fixture';
 const SUCCESS: Results = { queue: 'succeeded', cron: 'succeeded', leader: 'succeeded' };
 const DATABASE_CLOSED = { cron: expect.stringContaining('Driver not Connected') };
 
-/** Compiles the root module for a version of Nest, with the test server's address and longer timeouts for busy machines. */
+/**
+ * Compiles the root module for a version of Nest, with the test server's address and longer timeouts for busy machines.
+ */
 function compileAppModule(nest: string): string {
   const text = nest === '10' ? 'class LockingModule' : '// 1. The database';
   return codeOf(example('graceful-shutdown', text), {
