@@ -26,6 +26,12 @@ class Routes {
     return { items: [1] };
   }
 
+  @Get('several')
+  @DistributedLock(['a', 'k'], { waitTimeout: '1m' })
+  async several() {
+    return { items: [1] };
+  }
+
   @Sse('sse')
   @DistributedLock('k', { waitTimeout: '1m' })
   async sse() {
@@ -77,6 +83,10 @@ describe.each(PLATFORMS)('on %s, a request whose client disconnects while it wai
 
   it('fails for an outer interceptor, without an error log', async () => {
     expect(await leave('locked')).toEqual([gone]);
+  });
+
+  it('also fails if it waits for one of several keys', async () => {
+    expect(await leave('several')).toEqual([gone]);
   });
 
   it('fails without an error log with exceptionFilter: false', async () => {
