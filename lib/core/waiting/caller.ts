@@ -4,7 +4,7 @@ import type { ResolvedOptions } from '../input/options';
 import type { Requester } from '../lock-call';
 import type { Linked } from '../runtime/linked-list';
 
-/** What limits a call's wait for its locks. */
+/** The limits of a call's wait for its locks. */
 export interface WaitTerms {
   readonly options: ResolvedOptions;
   /** When the call was made, by the service's clock. `waitTimeout` counts from this time. */
