@@ -1,6 +1,5 @@
 // Follows the message about a TLS parameter that the MySQL backend does not know.
 import { mysqlBackend, type MysqlBackendOptions } from 'nestlock/mysql';
-import { execFileSync } from 'node:child_process';
 import { chmodSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -8,7 +7,7 @@ import { Command } from '../cli/command';
 import { errorOf } from '../nest/support';
 import { LONG_TIMEOUT_OPTIONS } from '../support/processes/backend-choice';
 import { startMariaDb } from '../support/servers/mariadb';
-import { program } from '../support/servers/program';
+import { createCertificate } from '../support/servers/certificate';
 import { expectExclusion, open, printed, useServer } from './support';
 
 const folder = mkdtempSync(join(tmpdir(), 'nestlock-tls-'));
@@ -17,10 +16,7 @@ const CERTIFICATE = join(folder, 'ca.pem');
 
 /** Starts a server that accepts only TLS, with a self-signed certificate. */
 async function startWithTls() {
-  const openssl = await program('openssl', 'openssl');
-  const subject = ['-x509', '-newkey', 'rsa:2048', '-nodes', '-days', '2', '-subj', '/CN=localhost'];
-  const names = ['-addext', 'subjectAltName = DNS:localhost,IP:127.0.0.1'];
-  execFileSync(openssl, ['req', ...subject, ...names, '-keyout', KEY, '-out', CERTIFICATE], { stdio: 'ignore' });
+  await createCertificate({ key: KEY, cert: CERTIFICATE, names: ['DNS:localhost', 'IP:127.0.0.1'] });
   chmodSync(folder, 0o755);
   chmodSync(KEY, 0o644); // the server may run as another user
   return startMariaDb({ conf: [`ssl-key=${KEY}`, `ssl-cert=${CERTIFICATE}`, 'require-secure-transport=ON'] });

@@ -1,4 +1,3 @@
-import { execFileSync } from 'node:child_process';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { createServer } from 'node:net';
 import { tmpdir } from 'node:os';
@@ -13,7 +12,7 @@ import { LockUnavailableError } from '../../lib/core/errors';
 import { LockService } from '../../lib/core/lock-service';
 import { startCluster } from '../support/servers/cluster';
 import { freePort, HOST } from '../support/servers/ports';
-import { program } from '../support/servers/program';
+import { createCertificate } from '../support/servers/certificate';
 import { startProxy } from '../support/servers/proxy';
 import { startRedis } from '../support/servers/redis';
 import { startSentinel } from '../support/servers/sentinel';
@@ -225,8 +224,7 @@ describe('with TLS, the command needs only the URL, and the certificate of the a
 
   /** Creates a certificate, and returns the TLS configuration lines for Redis. @param name - `IP:…` or `DNS:…` */
   const certifiedAs = async (name: string): Promise<readonly string[]> => {
-    const words = `req -x509 -newkey rsa:2048 -nodes -subj /CN=cache -addext subjectAltName=${name} -keyout ${key} -out ${cert}`;
-    execFileSync(await program('openssl', 'openssl'), words.split(' '), { stdio: 'ignore' });
+    await createCertificate({ key, cert, commonName: 'cache', names: [name] });
     return [`tls-cert-file ${cert}`, `tls-key-file ${key}`, `tls-ca-cert-file ${cert}`, 'tls-auth-clients no'];
   };
 

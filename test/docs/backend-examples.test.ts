@@ -1,5 +1,4 @@
 // Runs the configuration examples of the backend pages and of the SQL pages. quick-starts.test.ts runs each page's first example.
-import { execFileSync } from 'node:child_process';
 import {
   chmodSync,
   chownSync,
@@ -28,7 +27,7 @@ import { whereMongoRuns } from '../support/servers/mongodb-program';
 import { startPgBouncer } from '../support/servers/pgbouncer';
 import { HOST, freePort } from '../support/servers/ports';
 import { type PostgresServer, startPostgres } from '../support/servers/postgres';
-import { program } from '../support/servers/program';
+import { createCertificate } from '../support/servers/certificate';
 import { type RedisServer, startRedis } from '../support/servers/redis';
 import { type SentinelGroup, startSentinel } from '../support/servers/sentinel';
 import { unprivilegedUser } from '../support/servers/unprivileged-user';
@@ -46,10 +45,7 @@ const originalEnvironment = { ...process.env };
 const cleanups: (() => unknown)[] = [];
 
 beforeAll(async () => {
-  const openssl = await program('openssl', 'openssl');
-  const subject = ['-x509', '-newkey', 'rsa:2048', '-nodes', '-days', '2', '-subj', '/CN=localhost'];
-  const names = ['-addext', `subjectAltName = DNS:localhost,IP:${HOST}`];
-  execFileSync(openssl, ['req', ...subject, ...names, '-keyout', KEY, '-out', CERTIFICATE], { stdio: 'ignore' });
+  await createCertificate({ key: KEY, cert: CERTIFICATE, names: ['DNS:localhost', `IP:${HOST}`] });
   chmodSync(folder, 0o755);
 });
 afterEach(async () => {

@@ -1,4 +1,3 @@
-import { execFileSync } from 'node:child_process';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Redis } from 'ioredis';
@@ -7,7 +6,7 @@ import { redisBackend } from '../../../lib/backends/redis';
 import type { LockBackend } from '../../../lib/core/backend';
 import { LockService } from '../../../lib/core/lock-service';
 import { freePort } from '../../support/servers/ports';
-import { program } from '../../support/servers/program';
+import { createCertificate } from '../../support/servers/certificate';
 import { TcpProxy } from '../../support/servers/proxy';
 import { type RedisServer, startRedis } from '../../support/servers/redis';
 import { until } from '../../support/servers/until';
@@ -81,11 +80,9 @@ test('a server without INFO: locks work, and the boot warns of nothing', async (
 });
 
 test('TLS: a boot that cannot work says what to set', async () => {
-  const openssl = await program('openssl', 'openssl');
   const plain = await start();
   const [key, cert] = [join(plain.folder, 'key.pem'), join(plain.folder, 'cert.pem')];
-  const subject = ['-x509', '-newkey', 'rsa:2048', '-nodes', '-days', '2', '-subj', '/CN=cache.example'];
-  execFileSync(openssl, ['req', ...subject, '-keyout', key, '-out', cert], { stdio: 'ignore' });
+  await createCertificate({ key, cert, commonName: 'cache.example' });
   const port = await freePort();
   await start({
     conf: [`tls-port ${port}`, `tls-cert-file ${cert}`, `tls-key-file ${key}`, 'tls-auth-clients no'],

@@ -1,11 +1,10 @@
-import { execFileSync } from 'node:child_process';
 import { chmodSync, chownSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { LockService } from '../../../lib/core/lock-service';
 import { IS_MYSQL, MYSQL_PRODUCT } from '../../support/servers/mariadb';
-import { program } from '../../support/servers/program';
+import { createCertificate } from '../../support/servers/certificate';
 import { unprivilegedUser } from '../../support/servers/unprivileged-user';
 import { DATABASES, type SqlServer } from './databases';
 
@@ -36,10 +35,7 @@ describe.each(DATABASES)('$name', (database) => {
   const servers: SqlServer[] = [];
 
   beforeAll(async () => {
-    const openssl = await program('openssl', 'openssl');
-    const subject = ['-x509', '-newkey', 'rsa:2048', '-nodes', '-days', '2', '-subj', '/CN=localhost'];
-    const name = ['-addext', 'subjectAltName = DNS:localhost,IP:127.0.0.1'];
-    execFileSync(openssl, ['req', ...subject, ...name, '-keyout', key, '-out', cert], { stdio: 'ignore' });
+    await createCertificate({ key, cert, names: ['DNS:localhost', 'IP:127.0.0.1'] });
     const user = unprivilegedUser(database.name === 'PostgreSQL' ? 'postgres' : 'nobody');
     if (user) chownSync(key, user.uid, user.gid);
     for (const conf of CONF[database.name]!(key, cert)) servers.push(await database.start({ conf }));
