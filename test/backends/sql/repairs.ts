@@ -57,13 +57,16 @@ export async function runScript(url: string, script: string): Promise<void> {
   await client.query(script).finally(() => client.end());
 }
 
-/** Runs a script in PostgreSQL, and repeats it after a lock timeout, which a busy machine can cause. */
+/** The error codes of PostgreSQL and MySQL for a lock timeout. */
+const LOCK_TIMEOUTS: readonly unknown[] = ['55P03', 'ER_LOCK_WAIT_TIMEOUT'];
+
+/** Runs a script, and repeats it after a lock timeout, which a busy machine can cause. */
 export async function repeatAfterLockTimeout(url: string, script: string): Promise<void> {
   for (;;) {
     try {
       return await runScript(url, script);
     } catch (error) {
-      const isLockTimeout = (error as { code?: string }).code === '55P03';
+      const isLockTimeout = LOCK_TIMEOUTS.includes((error as { code?: string }).code);
       if (!isLockTimeout) throw error;
     }
   }

@@ -2,7 +2,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { LockConfigError } from '../../../lib/core/errors';
 import { DATABASES } from './databases';
-import { refusedTablesOf, repairIn, runScript } from './repairs';
+import { refusedTablesOf, repairIn, repeatAfterLockTimeout, runScript } from './repairs';
 import { EXCLUSIVE, useDatabase } from './support';
 
 describe.each(DATABASES)('$name', (database) => {
@@ -25,7 +25,7 @@ describe.each(DATABASES)('$name', (database) => {
       await runScript(at().server.url, alteration);
 
       const { message } = await refusalOf(table);
-      await runScript(at().server.url, repairIn(message));
+      await repeatAfterLockTimeout(at().server.url, repairIn(message));
 
       const warn = jest.fn();
       for (const strategy of EXCLUSIVE) {
@@ -53,7 +53,7 @@ describe.each(DATABASES)('$name', (database) => {
     await report.release();
     expect(outcome).toMatch(/lock (wait )?timeout/i);
 
-    await runScript(at().server.url, repair);
+    await repeatAfterLockTimeout(at().server.url, repair);
     await at().service({ table });
   });
 

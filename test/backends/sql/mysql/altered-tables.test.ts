@@ -1,7 +1,7 @@
 import type { Lock } from '../../../../lib/core/lock';
 import { untilRenewed } from '../../../support/servers/until';
 import { DATABASES } from '../databases';
-import { repairIn, runScript } from '../repairs';
+import { repairIn, repeatAfterLockTimeout } from '../repairs';
 import { EXCLUSIVE, transactionOn, useDatabase } from '../support';
 import { type Alteration, ALTERATIONS, alteredTable } from './altered-tables';
 
@@ -19,7 +19,7 @@ it('a running instance keeps working after the repair of a table that was conver
 
   const starting = at().service({ table });
   const message = await starting.then(String, (error: Error) => error.message);
-  await runScript(at().server.url, repairIn(message));
+  await repeatAfterLockTimeout(at().server.url, repairIn(message));
   expect(await running.run('k', () => 'ran')).toBe('ran');
 });
 

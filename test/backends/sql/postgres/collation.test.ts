@@ -8,10 +8,12 @@ import { Command } from '../../../cli/command';
 import { until } from '../../../support/servers/until';
 import { urlWith } from '../configuration/databases';
 import { DATABASES, type Options } from '../databases';
-import { repairIn, runScript } from '../repairs';
+import { repairIn, repeatAfterLockTimeout, runScript } from '../repairs';
 import { closeLater, useDatabase, waited } from '../support';
 
-const at = useDatabase(DATABASES[0]!);
+const LOG_PLANS = ["session_preload_libraries = 'auto_explain'", 'auto_explain.log_min_duration = 0'];
+
+const at = useDatabase(DATABASES[0]!, { conf: LOG_PLANS });
 
 const recreate = (table: string) => at().query(postgresTable(table).replace('COLLATE "C"', 'COLLATE "en-x-icu"'));
 
@@ -39,7 +41,7 @@ it.each(['recreated', 'app.recreated'])('the startup warns about %s, and the pri
   expect(emitWarning).not.toHaveBeenCalled();
   emitWarning.mockRestore();
 
-  await runScript(at().server.url, repairIn(warnings[0]!));
+  await repeatAfterLockTimeout(at().server.url, repairIn(warnings[0]!));
   expect(await listWhileHeld(locks)).toEqual(['report']);
   expect((await start({ table })).warnings).toEqual([]);
 });
@@ -88,6 +90,22 @@ describe('without the repair', () => {
       expect((await locks.inspect('report')).holders).toHaveLength(1);
     });
   });
+
+  it('the server spends no time on JIT compilation', async () => {
+    const table = 'compiled';
+    await recreate(table);
+    await fill(table, 1);
+    const { locks } = await start({ table });
+
+    await listWhileHeld(locks);
+    await Promise.all(['a', 'b', 'c'].map((key) => locks.run(key, () => undefined)));
+    const unused = () => at().query(`SELECT key FROM ${table} WHERE used_at = 1`);
+    await until('the end of the unused rows', async () => (await unused()).length === 0);
+
+    const lines = at().server.log().split('\n');
+    expect(lines).toContainEqual(expect.stringContaining(`Seq Scan on ${table}`));
+    expect(lines.filter((line) => line.includes('JIT:'))).toEqual([]);
+  });
 });
 
 it('the printed repair also restores the other columns that an ORM has changed', async () => {
@@ -95,7 +113,7 @@ it('the printed repair also restores the other columns that an ORM has changed',
   await at().query(postgresTable(table).replace(' COLLATE "C"', '').replaceAll(' text', ' varchar(255)'));
   const { locks, warnings } = await start({ table });
 
-  await runScript(at().server.url, repairIn(warnings[0]!));
+  await repeatAfterLockTimeout(at().server.url, repairIn(warnings[0]!));
   expect(await listWhileHeld(locks)).toEqual(['report']);
   expect((await start({ table })).warnings).toEqual([]);
 });
@@ -113,7 +131,7 @@ it('running instances can still wait for locks after the repair', async () => {
   };
 
   expect(await contend('before')).toBe('ran');
-  await runScript(at().server.url, repairIn(waiter.warnings[0]!));
+  await repeatAfterLockTimeout(at().server.url, repairIn(waiter.warnings[0]!));
   expect(await contend('after')).toBe('ran');
 });
 
@@ -136,7 +154,7 @@ it('the repair of a moved table keeps its view, with the owner and the privilege
 
   const options = { table: 'moved', url: urlWith(at().server.url, { username: 'guest', password: 'guest' }) };
   const { locks, warnings } = await start(options);
-  await runScript(at().server.url, repairIn(warnings[0]!));
+  await repeatAfterLockTimeout(at().server.url, repairIn(warnings[0]!));
 
   expect(await view()).toEqual(before);
   expect(await listWhileHeld(locks)).toEqual(['report']);
@@ -155,6 +173,6 @@ it.each([
   expect(code).toBe(0);
   expect(stderr.match(/lacks the collation "C"/g)).toHaveLength(1);
 
-  await runScript(at().server.url, repairIn(stderr));
+  await repeatAfterLockTimeout(at().server.url, repairIn(stderr));
   expect(await cli()).toMatchObject({ code: 0, stderr: '' });
 });

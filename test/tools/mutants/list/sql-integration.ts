@@ -219,6 +219,14 @@ export const sqlIntegration: readonly Mutant[] = [
     suspects: ['backends/sql/postgres/collation.test.ts'],
   },
   {
+    name: 'altered-table-postgres-jit',
+    breaks: 'PostgreSQL does not compile the statements that scan a table with another collation.',
+    file: 'backends/sql/postgres/sql.ts',
+    from: "set_config('jit', 'off', true)",
+    to: 'true',
+    suspects: ['backends/sql/postgres/collation.test.ts'],
+  },
+  {
     name: 'altered-table-postgres-repair-waits',
     breaks: "PostgreSQL's repair does not make renewals wait for an open transaction.",
     file: 'backends/sql/postgres/columns.ts',
