@@ -1,5 +1,5 @@
 import type { RowClaim } from '../../kit/row-names';
-import { BATCH_WAIT, BY_INDEX, inHex, NOW, textOf } from './sql';
+import { BATCH_WAIT, BY_INDEX, NOW, rowInHex, textOf } from './sql';
 import type { Database, Result } from '../database/database';
 import { literal } from '../database/names';
 import { sql } from '../database/sql-template';
@@ -16,7 +16,7 @@ export class PostgresDone implements DoneStatements {
       SELECT (${NOW})::text AS now, version::text AS began, expires_at::text AS ends,
         set_config('${WAS_READ}', 'true', true)
       FROM (VALUES (1)) AS one
-      LEFT JOIN ${this.names.table} ON key = ${inHex(row)}
+      LEFT JOIN ${this.names.table} ON key = ${rowInHex(row)}
     `;
   }
 
@@ -37,7 +37,7 @@ export class PostgresDone implements DoneStatements {
     const until = `${NOW} + ${ms * 1_000}`;
     return sql`
       INSERT INTO ${this.names.table} AS done (key, version, expires_at, used_at)
-      SELECT ${inHex(row)}, ${began}, ${until}, ${until} ${condition}
+      SELECT ${rowInHex(row)}, ${began}, ${until}, ${until} ${condition}
       ON CONFLICT (key) DO UPDATE SET
         version = greatest(done.version, ${began}),
         expires_at = ${until},

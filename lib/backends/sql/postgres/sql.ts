@@ -74,6 +74,14 @@ export function inHex(text: string): string {
 }
 
 /**
+ * Like `inHex`, for a row name, which is ASCII without backslashes. This expression takes the collation of the column that
+ * it is compared with. The result of `convert_from` has the collation "C", which conflicts with any other.
+ */
+export function rowInHex(row: string): string {
+  return `encode(decode('${Buffer.from(row).toString('hex')}', 'hex'), 'escape')`;
+}
+
+/**
  * Returns an expression that fails with `word` in the error message, so that a COMMIT in the same request
  * is not executed.
  */

@@ -9,7 +9,7 @@ import { until } from '../../../support/servers/until';
 import { urlWith } from '../configuration/databases';
 import { DATABASES, type Options } from '../databases';
 import { repairIn, repeatAfterLockTimeout, runScript } from '../repairs';
-import { closeLater, useDatabase, waited } from '../support';
+import { closeLater, transactionOn, useDatabase, waited } from '../support';
 
 const LOG_PLANS = ["session_preload_libraries = 'auto_explain'", 'auto_explain.log_min_duration = 0'];
 
@@ -63,6 +63,29 @@ describe('without the repair', () => {
     const keys = await listWhileHeld(locks);
     expect(keys).toHaveLength(2_501);
     expect(new Set(keys).size).toBe(2_501);
+  });
+
+  it('once() skips a repeated call', async () => {
+    const table = 'recorded';
+    await recreate(table);
+    const { locks } = await start({ table });
+
+    const work = jest.fn();
+    await locks.once('event:é?', work, { remember: '1h' });
+    await locks.once('event:é?', work, { remember: '1h' });
+    expect(work).toHaveBeenCalledTimes(1);
+  });
+
+  it('acquireWithin() holds its lock', async () => {
+    const table = 'within';
+    await recreate(table);
+    const { locks } = await start({ table, strategy: 'transaction' });
+
+    const connection = await at().pool(1).connect();
+    await transactionOn(connection, 'BEGIN', async () => {
+      await locks.acquireWithin((sql) => connection.query(sql), 'account:é?');
+      expect(await locks.tryAcquire('account:é?')).toBeNull();
+    });
   });
 
   it('a batch ends after its number of rows in byte order', async () => {

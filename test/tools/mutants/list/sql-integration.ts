@@ -227,6 +227,14 @@ export const sqlIntegration: readonly Mutant[] = [
     suspects: ['backends/sql/postgres/collation.test.ts'],
   },
   {
+    name: 'altered-table-postgres-row-collation',
+    breaks: 'once() and acquireWithin() work on a table with another collation.',
+    file: 'backends/sql/postgres/sql.ts',
+    from: "'hex'), 'escape')",
+    to: `'hex'), 'escape') || convert_from('', 'UTF8')`,
+    suspects: ['backends/sql/postgres/collation.test.ts'],
+  },
+  {
     name: 'altered-table-postgres-repair-waits',
     breaks: "PostgreSQL's repair does not make renewals wait for an open transaction.",
     file: 'backends/sql/postgres/columns.ts',
