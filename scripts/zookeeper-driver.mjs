@@ -8,16 +8,12 @@ import { npm, root } from './run.mjs';
 /** The file that the driver's install script creates. */
 const ADDON = join(root, 'test/node_modules/zookeeper/build/Release/zookeeper.node');
 
-/** Without this flag, zookeeper 7.3 does not compile for Node.js 26: see docs/backends/zookeeper.md. */
-const COMPILER_FLAG = '-Dnodezk=Nan';
-
 /** Compiles the driver, unless it is compiled already. If that fails, prints advice and returns false. */
 export function ensureZooKeeperDriver() {
   return withCheckoutLock(async () => {
     if (existsSync(ADDON)) return true;
 
     console.error('Compiling zookeeper …');
-    process.env.CXXFLAGS = `${process.env.CXXFLAGS ?? ''} ${COMPILER_FLAG}`;
     const exitCode = await npm('rebuild', '--prefix', 'test', '--loglevel=error', 'zookeeper');
     const isReady = exitCode === 0 && existsSync(ADDON);
     const isSignal = exitCode >= 128;

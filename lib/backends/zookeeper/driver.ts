@@ -26,8 +26,9 @@ export function loadZooKeeper(): Driver {
     },
     advice:
       'Its install script builds a native part with Python 3, make and a C++ compiler, if npm may run it. ' +
-      'Install these. With npm 12, run: npm install-scripts approve zookeeper. ' +
-      'Then run: CXXFLAGS=-Dnodezk=Nan npm rebuild zookeeper. ' +
+      'Install these, and version 7.4.2 or later of the package. ' +
+      'With npm 12, run: npm install-scripts approve zookeeper. ' +
+      'Then run: npm rebuild zookeeper. ' +
       'A bundle cannot contain it (mark "zookeeper" as external), and Bun cannot load it.',
   });
 }
