@@ -2,6 +2,14 @@ import type { Mutant } from '../mutant';
 
 export const transactions: readonly Mutant[] = [
   {
+    name: 'transactions-last-listener-joins-commit',
+    breaks: 'A listener for the same key runs after the commit, also if its event ends the critical section.',
+    file: 'core/transactions/transaction-sections.ts',
+    from: ' || this.sections.hasLockedIn(id, keys)',
+    to: '',
+    suspects: ['backends/sql/transactions/listeners.test.ts'],
+  },
+  {
     name: 'late-write-follows-rollback',
     breaks: 'No write of a critical section that throws is stored.',
     file: 'backends/sql/transaction/transaction-grant.ts',
