@@ -47,7 +47,7 @@ export class BackendUse {
     const { opening } = this.#state;
     try {
       const warning = await (opening ?? this.#open());
-      return opening ? undefined : (warning ?? undefined);
+      return !opening && typeof warning === 'string' ? warning : undefined;
     } catch (error) {
       this.#state.users.delete(this);
       throw error;
