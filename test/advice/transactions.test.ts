@@ -34,6 +34,29 @@ it('a lock around the transaction loses no update', async () => {
   expect(await account.balance()).toBe(2);
 });
 
+it('an inner lock with "reentrant" joins the lock around the transaction, and protects its other callers', async () => {
+  class Deposits {
+    @DistributedLock('account')
+    async inTransaction() {
+      await library.transactional(() => this.add());
+    }
+
+    @DistributedLock('account', { reentrant: true })
+    async add() {
+      await deposit();
+    }
+  }
+  const app = await bootWith(library, { providers: [Deposits] });
+  const deposits = app.get(Deposits);
+
+  const calls = [() => deposits.inTransaction(), () => deposits.add()];
+  await account.callTwice(
+    () => calls.shift()!(),
+    () => contended('nestlock:account'),
+  );
+  expect(await account.balance()).toBe(2);
+});
+
 it('acquireWithin() loses no update', async () => {
   const backend = postgresBackend({ url: account.server.url, strategy: 'transaction', ...LONG_TIMEOUT_OPTIONS });
   const ledger = LockModule.forRoot({ instance: 'ledger', backend, waitTimeout: '5m' });
@@ -64,30 +87,26 @@ it('the printed option lets an unrelated lock run, and it still excludes other c
   expect(holders).toHaveLength(1);
 });
 
-it('a listener that is locked itself receives its event', async () => {
-  const sent: string[] = [];
-  class Mails {
-    @DistributedLock('mail')
-    async send(subject: string) {
-      sent.push(subject);
+it('an event that is emitted after the commit reaches its listener, and loses no update', async () => {
+  class Deposits {
+    @OnEvent('paid', { suppressErrors: false })
+    async onPaid() {
+      await this.add();
     }
 
-    @OnEvent('unlocked', { suppressErrors: false })
-    async onUnlocked() {
-      await this.send('unlocked');
-    }
-
-    @OnEvent('locked', { suppressErrors: false })
-    @DistributedLock('listener')
-    async onLocked() {
-      await this.send('locked');
+    @DistributedLock('account')
+    async add() {
+      await library.transactional(deposit);
     }
   }
-  const app = await bootWith(library, { imports: [EventEmitterModule.forRoot()], providers: [Mails] });
-  const emit = (event: string): Promise<unknown> =>
-    library.transactional(() => app.get(EventEmitter2).emitAsync(event));
+  const app = await bootWith(library, { imports: [EventEmitterModule.forRoot()], providers: [Deposits] });
+  const emit = (): Promise<unknown> => app.get(EventEmitter2).emitAsync('paid');
+  await expect(library.transactional(emit)).rejects.toThrow('makes this call, emit the event after the commit.');
 
-  await expect(emit('unlocked')).rejects.toThrow('If an event listener makes this call, lock the listener itself.');
-  await emit('locked');
-  expect(sent).toEqual(['locked']);
+  const pay = async (): Promise<void> => {
+    await library.transactional(() => library.query('SELECT 1'));
+    await emit();
+  };
+  await account.callTwice(pay, () => contended('nestlock:account'));
+  expect(await account.balance()).toBe(2);
 });

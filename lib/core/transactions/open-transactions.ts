@@ -48,8 +48,8 @@ export function insideTransactionError(key: string, { where, template }: LockedB
   return new LockConfigError(
     `${lock} was requested inside an open transaction, and would be released before the commit, which loses ` +
       'updates. Acquire the lock around the transaction, or use acquireWithin(). If the lock protects nothing in ' +
-      'that transaction, set "allowInTransaction: true". If an event listener makes this call, lock the listener ' +
-      `itself. If it uses the same key, give this call "reentrant: true". See ${manualPage('guide/transactions.md#a-lock-inside-a-transaction')}.`,
+      'that transaction, set "allowInTransaction: true". If an event listener makes this call, emit the event ' +
+      `after the commit. See ${manualPage('guide/transactions.md#a-lock-inside-a-transaction')}.`,
     { key },
   );
 }

@@ -21,13 +21,15 @@ const STREAMS_PAGE = manualPage('guide/streaming.md#limits');
 
 const STOPPED_READING =
   'has cut off a streamed response, because its client stopped reading and would have kept the lock. ' +
-  `If the stream needs no lock, set the response's Content-Length, or scope: 'method'. See ${STREAMS_PAGE}.`;
+  "If the stream needs no lock, set the response's Content-Length, or scope: 'method' unless an interceptor commits. " +
+  `See ${STREAMS_PAGE}.`;
 
 const LOCK_LOST = 'has cut off a streamed response, because its lock is no longer held.';
 
 const STILL_RUNNING =
   'keeps its lock, because the source of its streamed response is still running after the response was closed. ' +
-  `If the stream needs no lock, set scope: 'method'. Otherwise, limit that time with "maxHold". See ${STREAMS_PAGE}.`;
+  "If the stream needs no lock, and no interceptor commits, set scope: 'method'. " +
+  `Otherwise, limit that time with "maxHold". See ${STREAMS_PAGE}.`;
 
 /** Follows the response of one call of a locked route. */
 export class StreamedResponse {
