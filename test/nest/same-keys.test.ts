@@ -20,12 +20,15 @@ async function refusalOf(...providers: Provider[]): Promise<string> {
   return error.message as string;
 }
 
-const shared = (names: string, key: string) =>
+const BETWEEN_TICKS = 'Deploy the new key of a job between two ticks, because old instances ignore it. ';
+
+const shared = (names: string, key: string, deployment = '') =>
   `${names} have the same key "${key}" with "once", so when one of them has run, the others do not. ` +
   'If that is intended, or if no id reaches more than one of them, keep the keys and their records: ' +
   'replace each template with a function that returns the same key (for a Date, with toISOString()). ' +
   'Otherwise, give each a new key that names its operation. ' +
-  'Work that is done can then run once more. If they must not overlap, add a @DistributedLock with the old key below each. ' +
+  `Work that is done can then run once more. ${deployment}` +
+  'If they must not overlap, add a @DistributedLock with the old key below each. ' +
   'For the "waitTimeout", "maxHold" and "instance" of both locks, see node_modules/nestlock/docs/guide/once.md#keys-for-once.';
 
 @Injectable()
@@ -83,15 +86,15 @@ it('a job and a method with "once" are refused for one key', async () => {
     @OncePerTick('nightly-report')
     async run() {}
   }
-  expect(await refusalOf(Reports, Job)).toEqual(shared('Reports.sales and Job.run', 'nightly-report'));
+  expect(await refusalOf(Reports, Job)).toEqual(shared('Reports.sales and Job.run', 'nightly-report', BETWEEN_TICKS));
 });
 
-it.each<[string, unknown[]]>([
-  ['"once"', [DistributedLock('relay', once)]],
-  ['@OncePerTick', [OncePerTick('relay'), DAILY]],
-  ['@Interval and a lock', [DistributedLock('relay', { onBusy: 'skip', minHold: 0 }), Interval(60_000)]],
-  ['@OncePerTick and a lower lock', [DistributedLock('relay'), OncePerTick('report'), DAILY]],
-])("a method with %s is refused for a leader's key, since it can never run", async (_, decorators) => {
+it.each<[string, unknown[], string]>([
+  ['"once"', [DistributedLock('relay', once)], ''],
+  ['@OncePerTick', [OncePerTick('relay'), DAILY], BETWEEN_TICKS],
+  ['@Interval and a lock', [DistributedLock('relay', { onBusy: 'skip', minHold: 0 }), Interval(60_000)], BETWEEN_TICKS],
+  ['@OncePerTick and a lower lock', [DistributedLock('relay'), OncePerTick('report'), DAILY], BETWEEN_TICKS],
+])("a method with %s is refused for a leader's key, since it can never run", async (_, decorators, deployment) => {
   class Relay {
     @Leader('relay')
     lead() {}
@@ -102,6 +105,7 @@ it.each<[string, unknown[]]>([
   expect(await refusalOf(Relay)).toBe(
     'Relay.lead holds the lock "relay" while it is the leader, so Relay.report cannot run. ' +
       "Give Relay.report another key, so that it can run beside the leader's work. " +
+      deployment +
       'The new key has no record of earlier runs.',
   );
 });

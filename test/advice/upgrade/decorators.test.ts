@@ -307,6 +307,33 @@ describe('@Cron with only a lock', () => {
     expect(runs).toHaveLength(2); // the old instance runs every tick
   });
 
+  it('runs each direct call, and each tick once, with the printed @OncePerTick on a new method', async () => {
+    const { message } = await refuse(job({}));
+    expect(message).toContain('put the schedule and @OncePerTick on a new method that calls it');
+    const split: Program = ({ DistributedLock, OncePerTick }) => {
+      class Job {
+        @stacked(daily, evaluate(lineIn(message), { OncePerTick }))
+        async onTick() {
+          await this.run();
+        }
+        @stacked(DistributedLock('report'))
+        run() {
+          return work('report');
+        }
+      }
+      return providing(Job);
+    };
+    const one = await upgrade(split);
+    const other = await upgrade(split);
+
+    await Promise.all([one.get('subject').onTick(), other.get('subject').onTick()]);
+    expect(runs).toHaveLength(1);
+
+    await one.get('subject').run();
+    await other.get('subject').run();
+    expect(runs).toHaveLength(3);
+  });
+
   it('waits for the old instance with a "waitTimeout", and then runs', async () => {
     const { old, message } = await refuse(job({}));
     expect(message).toContain('set a "waitTimeout" above 0');
