@@ -34,14 +34,14 @@ it('a lock around the transaction loses no update', async () => {
   expect(await account.balance()).toBe(2);
 });
 
-it('an inner lock with "reentrant" joins the lock around the transaction, and protects its other callers', async () => {
+it('the lock around the transaction excludes the other callers, who keep the inner lock', async () => {
   class Deposits {
     @DistributedLock('account')
     async inTransaction() {
-      await library.transactional(() => this.add());
+      await library.transactional(deposit);
     }
 
-    @DistributedLock('account', { reentrant: true })
+    @DistributedLock('account')
     async add() {
       await deposit();
     }

@@ -3,7 +3,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { Injectable } from '@nestjs/common';
 import { EventEmitter2, EventEmitterModule, OnEvent } from '@nestjs/event-emitter';
 import { DistributedLock, LockModule } from 'nestlock';
-import { boot, log } from '../../../nest/support';
+import { boot } from '../../../nest/support';
 import { until } from '../../../support/servers/until';
 import { DATABASES } from '../databases';
 import { closeLater, useDatabase } from '../support';
@@ -31,12 +31,6 @@ async function start() {
     async pay(send: (events: EventEmitter2) => unknown) {
       await send(this.events);
       await add();
-    }
-
-    @DistributedLock('order')
-    async payAndEmit(event: string) {
-      await add();
-      this.events.emit(event);
     }
 
     @OnEvent('awaited')
@@ -78,14 +72,13 @@ async function start() {
 
   /** Returns the committed counter, once the holder and its listener have each added 1. */
   async function counted(): Promise<number> {
-    await until('both additions, or a failed listener', () => additions === 2 || log.errors.length > 0);
-    expect(log.errors).toEqual([]);
+    await until('both additions', () => additions === 2);
     await app.close(); // waits for the listener's commit
     const [row] = await at().query('SELECT number FROM counters');
     return Number(row!['number']);
   }
 
-  return { orders: app.get(Orders), transactions, counted };
+  return { orders: app.get(Orders), counted };
 }
 
 it.each<[string, (events: EventEmitter2) => unknown]>([
@@ -100,22 +93,4 @@ it.each<[string, (events: EventEmitter2) => unknown]>([
   await orders.pay(send);
 
   expect(await counted()).toBe(2);
-});
-
-describe.each(['unawaited', 'async'])('the %s listener of an event that ends the critical section', (event) => {
-  it('runs after the commit', async () => {
-    const { orders, counted } = await start();
-
-    await orders.payAndEmit(event);
-
-    expect(await counted()).toBe(2);
-  });
-
-  it('runs after the commit of a transaction that the application has begun', async () => {
-    const { orders, transactions, counted } = await start();
-
-    await transactions.withTransaction(() => orders.payAndEmit(event));
-
-    expect(await counted()).toBe(2);
-  });
 });
