@@ -110,7 +110,6 @@ function compilerEnv(node: Installed): NodeJS.ProcessEnv {
     npm_config_nodedir: dirname(dirname(node.path)), // the folder that contains the Node.js headers
     npm_config_build_from_source: 'true',
     CFLAGS: '-O0', // compiles faster
-    CXXFLAGS: '-Dnodezk=Nan', // for versions up to 7.3: see docs/backends/zookeeper.md
     JOBS: 'max',
   };
 }

@@ -121,7 +121,7 @@ export const ROWS: readonly Row[] = [
       pg: '8.0.3', // earlier versions cannot connect on Node.js 14 or later
       mysql2: '3.0.0',
       mongodb: '5.1.0', // 5.0 has an unhandled rejection when a change stream is closed
-      zookeeper: '7.0.0',
+      zookeeper: '7.4.2', // 7.3 does not compile for Node.js 26
     },
     suites: [
       redis('Redis'),

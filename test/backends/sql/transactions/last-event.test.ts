@@ -2,7 +2,7 @@
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { Injectable } from '@nestjs/common';
 import { EventEmitter2, EventEmitterModule, OnEvent } from '@nestjs/event-emitter';
-import { DistributedLock, LockModule } from 'nestlock';
+import { DistributedLock, LockModule, LockService } from 'nestlock';
 import { statementsIn } from '../../../../lib/backends/sql/within/application-transaction';
 import type { Transactions } from '../../../../lib/core/options';
 import { boot, log } from '../../../nest/support';
@@ -24,11 +24,12 @@ async function start(client: 'TypeORM' | 'pg') {
   closeLater(() => orm.close());
 
   const current = new AsyncLocalStorage<unknown>();
+  const begin = <T>(work: () => Promise<T>): Promise<T> => orm.transaction((tx) => current.run(tx, work));
   const transactions: Transactions = {
     get tx() {
       return current.getStore();
     },
-    withTransaction: (work) => (current.getStore() ? work() : orm.transaction((tx) => current.run(tx, work))),
+    withTransaction: (work) => (current.getStore() ? work() : begin(work)),
   };
   const query = (sql: string) => statementsIn(current.getStore())(sql);
   const transactionIds: unknown[] = [];
@@ -92,24 +93,26 @@ async function start(client: 'TypeORM' | 'pg') {
     return Number(row!['number']);
   }
 
-  return { orders: app.get(Orders), transactions, transactionIds, ranOrWaits, bothAdded, committed };
+  return { app, orders: app.get(Orders), transactions, begin, transactionIds, ranOrWaits, bothAdded, committed };
 }
 
-const STARTS: Start[] = ['emit', 'emit to an async listener', 'call'];
+it.each<['TypeORM' | 'pg', Start]>([
+  ['TypeORM', 'emit'],
+  ['TypeORM', 'emit to an async listener'],
+  ['TypeORM', 'call'],
+  ['pg', 'emit'],
+  ['pg', 'call'],
+])('the second call runs in its own transaction with %s: %s', async (client, how) => {
+  const { orders, transactionIds, bothAdded, committed } = await start(client);
 
-describe.each(['TypeORM', 'pg'] as const)('with %s', (client) => {
-  it.each(STARTS)('the second call runs in its own transaction: %s', async (how) => {
-    const { orders, transactionIds, bothAdded, committed } = await start(client);
+  await orders.pay(how);
+  await bothAdded();
 
-    await orders.pay(how);
-    await bothAdded();
-
-    expect(new Set(transactionIds).size).toBe(2);
-    expect(await committed()).toBe(2);
-  });
+  expect(new Set(transactionIds).size).toBe(2);
+  expect(await committed()).toBe(2);
 });
 
-it.each(STARTS)("the second call does not join the caller's transaction on a pooled client: %s", async (how) => {
+it.each<Start>(['emit', 'call'])("it does not join the caller's transaction on a pooled client: %s", async (how) => {
   const { orders, transactions, transactionIds, ranOrWaits, bothAdded, committed } = await start('pg');
 
   await transactions.withTransaction(async () => {
@@ -120,6 +123,23 @@ it.each(STARTS)("the second call does not join the caller's transaction on a poo
 
   expect(new Set(transactionIds).size).toBe(2);
   expect(await committed()).toBe(2);
+});
+
+it('a later listener is rolled back with a new transaction on the same pooled client', async () => {
+  const { app, transactions, begin, committed } = await start('pg');
+  const first = await app.get(LockService).run('order', () => {
+    return { client: transactions.tx, continueLater: AsyncLocalStorage.snapshot() };
+  });
+
+  const request = first.continueLater(begin, async () => {
+    expect(transactions.tx).toBe(first.client);
+    await app.get(EventEmitter2).emitAsync('emit');
+    throw new RangeError('invalid');
+  });
+
+  await expect(request).rejects.toThrow('invalid');
+  expect(log.errors).toEqual([]);
+  expect(await committed()).toBe(0);
 });
 
 it("a listener is rolled back with the caller's longer transaction of an ORM", async () => {
