@@ -143,7 +143,7 @@ it('a later listener is rolled back with a new transaction on the same pooled cl
 });
 
 it("a listener is rolled back with the caller's longer transaction of an ORM", async () => {
-  const { orders, transactions, ranOrWaits, committed } = await start('TypeORM');
+  const { orders, transactions, ranOrWaits, bothAdded, committed } = await start('TypeORM');
 
   const request = transactions.withTransaction(async () => {
     await orders.pay('emit to an async listener');
@@ -152,5 +152,6 @@ it("a listener is rolled back with the caller's longer transaction of an ORM", a
   });
 
   await expect(request).rejects.toThrow('invalid');
+  await bothAdded();
   expect(await committed()).toBe(0);
 });
