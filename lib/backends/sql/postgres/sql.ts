@@ -74,8 +74,8 @@ export function inHex(text: string): string {
 }
 
 /**
- * Like `inHex`, for a row name, which is ASCII without backslashes. This expression takes the collation of the column that
- * it is compared with. The result of `convert_from` has the collation "C", which conflicts with any other.
+ * Like `inHex`, for a row name, which is ASCII without backslashes. This expression takes the collation of the column
+ * that it is compared with. The result of `convert_from` has the collation "C", which conflicts with any other.
  */
 export function rowInHex(row: string): string {
   return `encode(decode('${Buffer.from(row).toString('hex')}', 'hex'), 'escape')`;
