@@ -83,7 +83,7 @@ describe('without the repair', () => {
 
     const connection = await at().pool(1).connect();
     await transactionOn(connection, 'BEGIN', async () => {
-      await locks.acquireWithin((sql) => connection.query(sql), 'account:é?');
+      await locks.acquireWithin((sql: string) => connection.query(sql), 'account:é?');
       expect(await locks.tryAcquire('account:é?')).toBeNull();
     });
   });
