@@ -296,6 +296,18 @@ describe('answers', () => {
     expect(verdictOn([late], { disturbances: [{ ...stop, kind: 'cut' }] }).violations).toHaveLength(1);
   });
 
+  it('may be late by the delay after a loss of data', () => {
+    const failover = { kind: 'failover', from: 50, to: 3_050 };
+    const promises = { losesDataAfter: ['failover'], delayAfterDataLoss: 10_000 };
+    const violationsOf = (answered: number, disturbances: Disturbance[]): readonly string[] => {
+      const late: Story = { asked: 0, waits: false, deadline: 100, answered, error: 'LockTimeoutError' };
+      return verdictOn([late], { disturbances, ...promises }).violations;
+    };
+    expect(violationsOf(8_000, [failover])).toEqual([]);
+    expect(violationsOf(8_000, [])).toHaveLength(1);
+    expect(violationsOf(16_000, [failover])).toHaveLength(1);
+  });
+
   it('must not be missing, unless their process was killed', () => {
     const silent: Story = { asked: 0, answered: null };
     const kill = { kind: 'kill', member: 'A', from: 10, to: Infinity };

@@ -29,6 +29,8 @@ export interface Promises {
   readonly losesDataAfter?: readonly string[];
   /** Whether processes restore their locks after such a fault, so that only those in `mayMissRestoring` may overlap. */
   readonly restoresLocks?: boolean;
+  /** How long such a fault may delay a call beyond its deadline, in ms. Default: 0. */
+  readonly delayAfterDataLoss?: number;
 }
 
 /** The statistics of a run. `violations` lists the broken guarantees. */
@@ -124,7 +126,9 @@ export function check(
   let latest = 0;
   for (const section of sections) {
     const late = lateness(section, disturbances);
-    if (late > SLACK) violations.push(`${section.asked.id} had no answer ${late} ms after its deadline`);
+    const isDelayed = mayHaveLostData(section.asked.at, section.asked.deadline, disturbances, promises);
+    const delay = isDelayed ? (promises.delayAfterDataLoss ?? 0) : 0;
+    if (late > SLACK + delay) violations.push(`${section.asked.id} had no answer ${late} ms after its deadline`);
     else latest = Math.max(latest, late);
     const end = releaseDelay(section, disturbances);
     if (end > ttl + SLACK) violations.push(`${section.asked.id} did not come to its end ${end} ms after its stay`);

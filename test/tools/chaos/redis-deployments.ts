@@ -24,6 +24,8 @@ const TTL = 2_000;
 /** Longer than a restart and the delay of new locks, which would otherwise end every lease, in ms. */
 const RESTARTS_TTL = 6_000;
 const COMMAND_TIMEOUT = 1_000;
+/** The documented limit of a call's delay, in ms, while the Sentinels name one new primary after another. */
+const MAX_DELAY = 10_000;
 /** With these settings, a server persists every write before it replies, so a crash loses no acknowledged write. */
 const DURABLE = ['appendonly yes', 'appendfsync always'];
 const DURABLE_OPTIONS = { conf: DURABLE };
@@ -120,7 +122,7 @@ export async function sentinelDeployment(ttl = TTL, isProtected = true, hosts?: 
       300_000,
     );
   return {
-    promises: { ttl, losesDataAfter: isProtected ? [] : Object.keys(faults) },
+    promises: { ttl, losesDataAfter: isProtected ? [] : Object.keys(faults), delayAfterDataLoss: MAX_DELAY },
     faults,
     ...deploymentOn(onSentinel(group), isProtected ? { grace: ttl } : {}),
     ...(hosts && { link: linkOn(hosts, group, ttl) }),
