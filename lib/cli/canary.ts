@@ -1,6 +1,7 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { stdioFor } from './files';
+import type { Guard } from './guard';
 
 /**
  * Detects signals that were sent to the CLI's whole process group, such as Ctrl+C. It runs an idle child process
@@ -8,14 +9,18 @@ import { stdioFor } from './files';
  * must not forward it.
  */
 export class Canary {
-  #process = start();
+  #process: ChildProcess;
+
+  constructor(private readonly guard: Guard) {
+    this.#process = guard.whileSpawning(start);
+  }
 
   /**
    * Checks whether the signal has terminated the idle child process, and starts a new child to detect the next signal.
    */
   async hasDiedOf(name: NodeJS.Signals): Promise<boolean> {
     const old = this.#process;
-    this.#process = start();
+    this.#process = this.guard.whileSpawning(start);
 
     // `cat` could not be started. Assume that SIGINT and SIGQUIT came from the keyboard, which signals the whole
     // process group.
@@ -31,7 +36,7 @@ export class Canary {
     const old = this.#process;
     if (old.pid === undefined) return null;
     const name = await stop(old);
-    if (name === null && this.#process === old) this.#process = start();
+    if (name === null && this.#process === old) this.#process = this.guard.whileSpawning(start);
     return name;
   }
 

@@ -24,6 +24,16 @@ function kill(): void {
   if (tree.find().length > 0) alarm.set(100, kill);
 }
 
+/** How long the CLI may take to start a child process before the watchdog resumes that child, in ms. */
+const SPAWN_TIME = 200;
+const cliPid = process.ppid;
+const spawnAlarm = new Alarm(systemClock);
+
+function resumeSpawn(): void {
+  tree.resumeOtherChildrenOf(cliPid);
+  spawnAlarm.set(SPAWN_TIME, resumeSpawn);
+}
+
 /**
  * The time at which this watchdog last forwarded or received each signal. The watchdog has its own process group, so a
  * signal that reaches it directly was sent to all processes, including the command, and needs no forwarding.
@@ -78,7 +88,10 @@ function onInstruction({
   pass: name,
   hasGroupHeard = false,
   report: isReportWanted,
+  isSpawning,
 }: Instruction): void {
+  if (isSpawning === true) spawnAlarm.set(SPAWN_TIME, resumeSpawn);
+  if (isSpawning === false) spawnAlarm.stop();
   if (first !== undefined) tree.setRoot(first);
   if (time !== undefined) killAt(time);
   if (tell) {
@@ -92,6 +105,7 @@ function onInstruction({
 
 /** Terminates the process tree after the CLI was killed, and then exits. */
 async function onCliKilled(): Promise<void> {
+  spawnAlarm.stop();
   const wasRunning = tree.find().length > 0;
   tree.signal('SIGTERM');
   killAt(Math.min(until, machineNow() + GRACE_PERIOD));

@@ -32,6 +32,8 @@ export interface Instruction {
   readonly hasGroupHeard?: boolean;
   /** Asks the watchdog to list the command's running processes periodically, until all have exited. */
   readonly report?: true | undefined;
+  /** Whether the CLI is starting a child process: see `Guard.whileSpawning`. */
+  readonly isSpawning?: boolean;
 }
 
 /**
@@ -150,6 +152,19 @@ export class Guard {
   send(instruction: Instruction): void {
     this.#state = { ...this.#state, ...instruction };
     if (this.#isReady && this.#process.connected) this.#deliver(instruction);
+  }
+
+  /**
+   * Starts a child process. Ctrl+Z can stop that child before it has executed its program, and Node.js blocks until it
+   * has. The CLI would then handle no signal, so the watchdog resumes the child.
+   */
+  whileSpawning<T>(start: () => T): T {
+    this.send({ isSpawning: true });
+    try {
+      return start();
+    } finally {
+      this.send({ isSpawning: false });
+    }
   }
 
   #deliver(instruction: Instruction): void {

@@ -111,6 +111,14 @@ export class ProcessTree {
     return recipients;
   }
 
+  /** Sends SIGCONT to the children of a process that do not belong to the tree. */
+  resumeOtherChildrenOf(parent: number): void {
+    const members = new Set(this.find().map(idOf));
+    for (const each of processes()) {
+      if (each.parent === parent && !members.has(idOf(each))) kill(each.pid, 'SIGCONT');
+    }
+  }
+
   /**
    * Terminates the process tree at once. Windows has no signals to forward: its console sends Ctrl+C to every
    * attached process.

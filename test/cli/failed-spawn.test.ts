@@ -8,7 +8,7 @@ const mockChild = () => Object.assign(new EventEmitter(), { pid: undefined, kill
 jest.mock('node:child_process', () => ({ spawn: () => mockChild() }));
 
 test.each([
-  ['canary', () => new Canary()],
+  ['canary', () => new Canary(new Guard(''))],
   ['watchdog', () => new Guard('')],
 ])('a %s that could not be started receives no signal', async (_, start) => {
   await start().end();

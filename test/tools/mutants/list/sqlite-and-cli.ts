@@ -58,6 +58,14 @@ export const sqliteAndCli: readonly Mutant[] = [
     suspects: ['backends/kit/unit/connection-url.test.ts'],
   },
   {
+    name: 'cli-hangs-in-stopped-spawn',
+    breaks: 'Ctrl+Z suspends the CLI while it starts a child process.',
+    file: 'cli/guard-process.ts',
+    from: 'tree.resumeOtherChildrenOf(cliPid);',
+    to: '',
+    suspects: ['cli/stopped-spawn.test.ts'],
+  },
+  {
     name: 'cli-remembers-interrupted-work',
     breaks: '--once does not record an interrupted command as done.',
     file: 'cli/run.ts',
