@@ -49,7 +49,7 @@ export async function runCommand(
     const runs = [process.env[RUNS], guard.run].filter(Boolean).join();
     const env = { ...process.env, [RUNS]: runs, NESTLOCK_FENCING_TOKEN: String(lock.fencingToken) };
     const stdio = stdioFor(['inherit', 'inherit', 'inherit']);
-    const child = guard.whileSpawning(() => spawn(file!, args, { stdio, detached, shell: isScript, env }));
+    const child = spawn(file!, args, { stdio, detached, shell: isScript, env });
     guard.send({ first: child.pid });
     canary = detached || IS_WINDOWS ? undefined : new Canary(guard);
 

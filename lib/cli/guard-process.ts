@@ -9,7 +9,7 @@ import { printError } from './output';
 import { signals } from './signals';
 
 const [, , run = '', killedMessage = ''] = process.argv;
-const tree = new ProcessTree(run);
+const tree = new ProcessTree(run, process.ppid);
 let until = Infinity;
 const alarm = new Alarm(systemClock);
 
@@ -26,11 +26,10 @@ function kill(): void {
 
 /** How long the CLI may take to start a child process before the watchdog resumes that child, in ms. */
 const SPAWN_TIME = 200;
-const cliPid = process.ppid;
 const spawnAlarm = new Alarm(systemClock);
 
 function resumeSpawn(): void {
-  tree.resumeOtherChildrenOf(cliPid);
+  tree.resumeOtherChildren();
   spawnAlarm.set(SPAWN_TIME, resumeSpawn);
 }
 
@@ -94,6 +93,8 @@ function onInstruction({
   if (isSpawning === false) spawnAlarm.stop();
   if (first !== undefined) tree.setRoot(first);
   if (time !== undefined) killAt(time);
+  const hasStartedLate = first !== undefined && machineNow() >= until;
+  if (hasStartedLate) kill();
   if (tell) {
     const recipients = tree.signal(tell);
     sendReport({ told: recipients.map(labelOf) });

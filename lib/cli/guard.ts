@@ -157,6 +157,7 @@ export class Guard {
   /**
    * Starts a child process. Ctrl+Z can stop that child before it has executed its program, and Node.js blocks until it
    * has. The CLI would then handle no signal, so the watchdog resumes the child.
+   * Never start the command in this way: it could be resumed while the CLI is suspended, and run without its lock.
    */
   whileSpawning<T>(start: () => T): T {
     this.send({ isSpawning: true });

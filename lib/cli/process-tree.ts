@@ -32,8 +32,14 @@ export class ProcessTree {
   /** Caches the ids of processes whose environment lacks the id of this run. */
   readonly #unrelated = new Set<string>();
 
-  /** @param run - the id of this run, as listed in the command's {@link RUNS} variable */
-  constructor(private readonly run: string) {}
+  /**
+   * @param run - the id of this run, as listed in the command's {@link RUNS} variable
+   * @param cliPid - the pid of the CLI, which starts the command
+   */
+  constructor(
+    private readonly run: string,
+    private readonly cliPid: number,
+  ) {}
 
   /** Sets the root of the tree to the command that has just been started. */
   setRoot(pid: number): void {
@@ -80,7 +86,10 @@ export class ProcessTree {
 
     const environment = environmentOf(each.pid);
     const isMember = environment.includes(this.run);
-    if (!isMember && environment.length > 0) this.#unrelated.add(idOf(each)); // the environment is empty during exec
+
+    // The command has the CLI's environment before its exec, and an empty one during it.
+    const mayBeStarting = each.parent === this.cliPid || environment.length === 0;
+    if (!isMember && !mayBeStarting) this.#unrelated.add(idOf(each));
     return isMember;
   }
 
@@ -111,11 +120,11 @@ export class ProcessTree {
     return recipients;
   }
 
-  /** Sends SIGCONT to the children of a process that do not belong to the tree. */
-  resumeOtherChildrenOf(parent: number): void {
+  /** Sends SIGCONT to the children of the CLI that do not belong to the tree. */
+  resumeOtherChildren(): void {
     const members = new Set(this.find().map(idOf));
     for (const each of processes()) {
-      if (each.parent === parent && !members.has(idOf(each))) kill(each.pid, 'SIGCONT');
+      if (each.parent === this.cliPid && !members.has(idOf(each))) kill(each.pid, 'SIGCONT');
     }
   }
 

@@ -28,3 +28,11 @@ test('a guard that reports to a nestlock that has died unnoticed still ends the 
     if (!isGone(command)) send('SIGKILL', [command]);
   }
 });
+
+test.each(['before its spawn', 'after its exec'])(
+  'a starting command is killed if the lock expires %s',
+  async (when) => {
+    const child = spawnScript(join(__dirname, 'starting.fixture.ts'), [when]);
+    expect(await text(child.stdout!)).toBe('SIGKILL');
+  },
+);
