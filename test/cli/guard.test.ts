@@ -33,6 +33,6 @@ test.each(['before its spawn', 'after its exec'])(
   'a starting command is killed if the lock expires %s',
   async (when) => {
     const child = spawnScript(join(__dirname, 'starting.fixture.ts'), [when]);
-    expect(await text(child.stdout!)).toBe('SIGKILL');
+    expect(await text(child.stderr!)).toBe('SIGKILL');
   },
 );

@@ -1,6 +1,7 @@
 // Run by guard.test.ts: the lock expires before the guard process has learnt the pid of the command. Prints how the command has ended.
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { Guard } from '../../lib/cli/guard';
 import { RUNS } from '../../lib/cli/process-tree';
 import { machineNow } from '../../lib/core/runtime/clock';
@@ -25,7 +26,7 @@ async function expireAfterExec() {
 async function expireBeforeSpawn() {
   guard.send({ until: machineNow() });
   await scanned();
-  await scanned(); // the guard's timer for the expiry has fired by now
+  await sleep(100); // lets the guard's timer for the expiry fire
 
   const command = spawn('sleep', ['60']);
   guard.send({ first: command.pid });
@@ -35,7 +36,7 @@ async function expireBeforeSpawn() {
 async function main(when: string): Promise<void> {
   const command = await (when === 'before its spawn' ? expireBeforeSpawn() : expireAfterExec());
   const [, signal] = await once(command, 'exit');
-  process.stdout.write(String(signal));
+  process.stderr.write(String(signal));
   await guard.end();
 }
 
