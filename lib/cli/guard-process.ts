@@ -29,7 +29,7 @@ const SPAWN_TIME = 200;
 const spawnAlarm = new Alarm(systemClock);
 
 function resumeSpawn(): void {
-  tree.resumeOtherChildren();
+  tree.resumeNewChildren();
   spawnAlarm.set(SPAWN_TIME, resumeSpawn);
 }
 
@@ -125,6 +125,7 @@ process.on('disconnect', () => void onCliKilled());
 
 try {
   checkProcessList();
+  tree.noteEarlierChildren();
   sendReport({ now: machineNow() });
 } catch (error) {
   sendReport({ failure: (error as Error).message });

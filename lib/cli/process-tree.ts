@@ -31,6 +31,7 @@ export class ProcessTree {
   #rootPid: number | undefined;
   /** Caches the ids of processes whose environment lacks the id of this run. */
   readonly #unrelated = new Set<string>();
+  #earlierChildren = new Set<string>();
 
   /**
    * @param run - the id of this run, as listed in the command's {@link RUNS} variable
@@ -120,12 +121,22 @@ export class ProcessTree {
     return recipients;
   }
 
-  /** Sends SIGCONT to the children of the CLI that do not belong to the tree. */
-  resumeOtherChildren(): void {
+  /** Notes the present children of the CLI, which may have inherited them from a shell through `exec`. */
+  noteEarlierChildren(): void {
+    this.#earlierChildren = new Set(this.#childrenOfCli().map(idOf));
+  }
+
+  /** Sends SIGCONT to the children that the CLI has started since then, except for the command. */
+  resumeNewChildren(): void {
     const members = new Set(this.find().map(idOf));
-    for (const each of processes()) {
-      if (each.parent === this.cliPid && !members.has(idOf(each))) kill(each.pid, 'SIGCONT');
+    for (const child of this.#childrenOfCli()) {
+      const id = idOf(child);
+      if (!members.has(id) && !this.#earlierChildren.has(id)) kill(child.pid, 'SIGCONT');
     }
+  }
+
+  #childrenOfCli(): Process[] {
+    return processes().filter(({ parent }) => parent === this.cliPid);
   }
 
   /**
