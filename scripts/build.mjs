@@ -1,20 +1,20 @@
 // `node scripts/build.mjs lib` compiles lib to dist. The target `sample` compiles demo, with its imports from sample-app, to dist-sample.
 // Both targets skip the type check, which halves the build time. Run `npm run typecheck` to check the types.
 import { createHash } from 'node:crypto';
-import { existsSync, mkdirSync, readFileSync, readdirSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { withCheckoutLock } from './checkout-lock.mjs';
 import { ensureInstalled } from './ensure-installed.mjs';
 import { restoreLink } from './package-links.mjs';
-import { generated, node, root, tool } from './run.mjs';
+import { filesMatching, generated, node, root, tool } from './run.mjs';
 
 const targets = {
   lib: {
     name: 'nestlock',
     output: 'dist/index.js',
     sources: [
-      'lib',
+      'lib/**/*.*',
       'scripts/build.mjs',
       'tsconfig.base.json',
       'tsconfig.build.json',
@@ -33,10 +33,7 @@ const targets = {
     needs: 'lib',
     output: 'dist-sample/demo/live/main.js',
     sources: [
-      'demo',
-      'sample-app/src',
-      'test/support/servers',
-      'lib',
+      '{demo,sample-app/src,test/support/servers,lib}/**/*.*',
       'tsconfig.base.json',
       'package.json',
       'test/package-lock.json',
@@ -58,12 +55,13 @@ async function removeInternals() {
     { noLib: true, types: [], module: ts.ModuleKind.NodeNext },
   );
   const compilerOptions = { removeComments: true, target: ts.ScriptTarget.ES2025, module: ts.ModuleKind.ESNext };
-  for (const name of readdirSync(join(root, 'dist'), { recursive: true })) {
-    const path = join(root, 'dist', name);
-    if (/\.d\.m?ts$/.test(name) && !program.getSourceFile(path)) rmSync(path);
-    if (name.endsWith('.js')) {
-      writeFileSync(path, ts.transpileModule(readFileSync(path, 'utf8'), { compilerOptions }).outputText);
-    }
+  for (const path of filesMatching('dist/**/*.d.{ts,mts}')) {
+    if (!program.getSourceFile(join(root, path))) rmSync(join(root, path));
+  }
+
+  for (const path of filesMatching('dist/**/*.js')) {
+    const { outputText } = ts.transpileModule(readFileSync(join(root, path), 'utf8'), { compilerOptions });
+    writeFileSync(join(root, path), outputText);
   }
 }
 
@@ -96,21 +94,13 @@ const stampOf = (target) => join(generated, `${target}.sha256`);
 
 function digestOf(target) {
   const hash = createHash('sha256');
-  for (const path of targets[target].sources.flatMap(filesIn)) {
+  for (const path of filesMatching(targets[target].sources)) {
     hash
       .update(`${path}\0`)
       .update(readFileSync(join(root, path)))
       .update('\0');
   }
   return hash.digest('hex');
-}
-
-function filesIn(path) {
-  if (!existsSync(join(root, path))) return [];
-  if (statSync(join(root, path)).isFile()) return [path];
-  return readdirSync(join(root, path))
-    .sort()
-    .flatMap((name) => filesIn(join(path, name)));
 }
 
 if (process.argv[1] === fileURLToPath(import.meta.url)) {

@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { ensureBuilt } from './build.mjs';
 import { ensureInstalled } from './ensure-installed.mjs';
 import { comparePackedFiles } from './packed-files.cjs';
-import { node, npm, root, tool } from './run.mjs';
+import { filesMatching, node, npm, root, tool } from './run.mjs';
 
 const folder = mkdtempSync(join(tmpdir(), 'nestlock-pack-'));
 process.on('exit', () => rmSync(folder, { recursive: true, force: true }));
@@ -31,7 +31,7 @@ function checkFiles(tarballName) {
   const entries = listing.trim().split(/\r?\n/);
   const packed = entries.map((entry) => entry.replace(/^package\//, ''));
 
-  const { unexpected, missing } = comparePackedFiles(packed, listSources());
+  const { unexpected, missing } = comparePackedFiles(packed, filesMatching('lib/**/*.{ts,mts}'));
   for (const path of unexpected) {
     console.error(`Expected the package not to contain ${path}. Remove it, or allow it in scripts/packed-files.cjs.`);
   }
@@ -39,9 +39,4 @@ function checkFiles(tarballName) {
     console.error(`Expected the package to contain ${path}. Check "files" in package.json, and rebuild dist/.`);
   }
   return unexpected.length === 0 && missing.length === 0;
-}
-
-function listSources() {
-  const names = readdirSync(join(root, 'lib'), { recursive: true });
-  return names.filter((name) => /\.m?ts$/.test(name)).map((name) => `lib/${name.replaceAll('\\', '/')}`);
 }

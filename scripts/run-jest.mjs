@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join, relative } from 'node:path';
 import { stripVTControlCharacters } from 'node:util';
 import { node, root, tool } from './run.mjs';
-import { printDurations, startMeasuring } from './test-durations.mjs';
+import { reportDurations, startMeasuring } from './test-durations.mjs';
 
 /** The shortest pause of the machine that is reported, in ms. A busy machine delays this idle process by much less. */
 const PAUSE = 5_000;
@@ -30,7 +30,7 @@ export async function runJestInPhases(phases, jestArgs) {
   }
 
   const files = runs.flatMap(({ results }) => results?.testResults ?? []);
-  printDurations(durations, files);
+  reportDurations(durations, files);
   return summarise(runs, pauses);
 }
 

@@ -1,4 +1,5 @@
 import { spawn } from 'node:child_process';
+import fs from 'node:fs'; // a named import of `globSync` would keep an old Node.js from reaching the message about its version
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 
@@ -10,6 +11,12 @@ export const generated = join(root, '.generated');
 
 /** Returns the path of a file in node_modules. */
 export const tool = (path) => join(root, 'node_modules', path);
+
+/** Returns the sorted paths that match these glob patterns, relative to the repository and with forward slashes. */
+export function filesMatching(patterns) {
+  const paths = fs.globSync(patterns, { cwd: root, exclude: ['**/node_modules'] });
+  return paths.map((path) => path.replaceAll('\\', '/')).sort();
+}
 
 export const node = (...args) => run(process.execPath, args);
 

@@ -3,7 +3,7 @@ module.exports = {
   swcrc: false,
   sourceMaps: true,
   jsc: {
-    target: 'es2022',
+    target: 'esnext',
     parser: { syntax: 'typescript', decorators: true },
     transform: { legacyDecorator: true, decoratorMetadata: true },
     keepClassNames: true,

@@ -1,9 +1,11 @@
 // Shows where the time of a test run goes.
+import { mkdirSync, writeFileSync } from 'node:fs';
 import { cpus } from 'node:os';
-import { relative } from 'node:path';
-import { root } from './run.mjs';
+import { join, relative } from 'node:path';
+import { generated, root } from './run.mjs';
 
 const SLOWEST_FILES = 20;
+const DURATIONS_FILE = join(generated, 'test-durations.json');
 
 /** Returns a function that gives the time since this call, and the CPU time that the machine has used meanwhile, both in ms. */
 export function startMeasuring() {
@@ -17,14 +19,17 @@ function cpuTime() {
   return cpus().reduce((sum, { times }) => sum + times.user + times.nice + times.sys + times.irq, 0);
 }
 
-/** Prints the slowest of Jest's test files, and the measurements of the phases. */
-export function printDurations(phases, files) {
-  const durations = files.map(({ name, startTime, endTime }) => ({ name, duration: endTime - startTime }));
-  durations.sort((a, b) => b.duration - a.duration);
+/** Saves the duration of each of Jest's test files. Prints the slowest files, and the measurements of the phases. */
+export function reportDurations(phases, files) {
+  const durations = files.map(({ name, startTime, endTime }) => [relative(root, name), endTime - startTime]);
+  durations.sort(([, a], [, b]) => b - a);
 
-  console.log(`\nThe ${SLOWEST_FILES} slowest test files:`);
-  for (const { name, duration } of durations.slice(0, SLOWEST_FILES)) {
-    console.log(`${seconds(duration).padStart(8)}  ${relative(root, name)}`);
+  mkdirSync(generated, { recursive: true });
+  writeFileSync(DURATIONS_FILE, `${JSON.stringify(Object.fromEntries(durations), undefined, 2)}\n`);
+
+  console.log(`\nThe ${SLOWEST_FILES} slowest test files (${relative(root, DURATIONS_FILE)} lists all):`);
+  for (const [name, duration] of durations.slice(0, SLOWEST_FILES)) {
+    console.log(`${seconds(duration).padStart(8)}  ${name}`);
   }
 
   console.log('\nThe phases:');

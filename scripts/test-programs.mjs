@@ -13,7 +13,7 @@ const MISSING_ZOOKEEPER_DRIVER = {
 /** Loads the installers on demand, because they import packages that the unit tests do not install. */
 function loadInstallers() {
   require('./typescript.cjs');
-  return require('../test/support/servers/missing-programs');
+  return require('../test/support/servers/missing-programs.ts');
 }
 
 /** Installs the programs of `npm run test:all`. Returns those that are still missing. */

@@ -27,7 +27,11 @@ jobs:
 
   tests:
     runs-on: ubuntu-24.04
-    timeout-minutes: 60
+    timeout-minutes: 30
+    strategy:
+      fail-fast: false
+      matrix:
+        shard: [1, 2, 3, 4]
     steps:
       - uses: actions/checkout@v5
         with:
@@ -38,4 +42,7 @@ jobs:
       - uses: mamba-org/setup-micromamba@v3
         with:
           init-shell: none # the tests only need the program in PATH
-      - run: sudo --preserve-env env "PATH=$PATH" .ci/run --tests # the partition and mount tests need root
+      # The partition and mount tests need root.
+      - run: sudo --preserve-env env "PATH=$PATH" .ci/run --tests --shard="$SHARD"
+        env:
+          SHARD: ${{ matrix.shard }}/${{ strategy.job-total }}

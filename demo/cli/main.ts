@@ -1,5 +1,5 @@
 // `npm run demo`: sells the seats of an event to too many buyers, without and with locks, and compares the results.
-import { constants } from 'node:os';
+import { convertProcessSignalToExitCode } from 'node:util';
 import { keepsLedger } from '../shop/strategies';
 import { type Statistics, computeStatistics } from './statistics';
 import { type Flags, HELP, parseFlags, UsageError } from './parse-flags';
@@ -24,7 +24,7 @@ async function main(args: readonly string[]): Promise<number> {
   }
   const interruption = new AbortController();
   for (const name of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) {
-    process.once(name, () => interruption.abort(new Interrupted(128 + constants.signals[name])));
+    process.once(name, () => interruption.abort(new Interrupted(convertProcessSignalToExitCode(name))));
   }
   return demonstrate(flags, interruption.signal);
 }

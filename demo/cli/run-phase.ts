@@ -73,28 +73,33 @@ export const PICTURE_TICKS = 4;
 export async function runPhase(phase: Phase): Promise<PhaseResult> {
   const { backend, lockUrl, seats } = phase;
   if (!isDatabase(backend)) return run(phase);
+
+  await using cleanup = new AsyncDisposableStack();
   const dataSource = await openDatabase(backend, lockUrl);
-  try {
-    await dropTables(dataSource);
-    await createTables(dataSource, { [EVENT]: { name: 'The event', seats } });
-    return await run(phase, dataSource);
-  } finally {
-    // Ignore cleanup errors: if the database is unavailable, the outage has already been reported.
-    await dropTables(dataSource).catch(() => {});
-    await dataSource.destroy();
-  }
+  cleanup.defer(() => dataSource.destroy());
+  // Ignore errors: if the database is unavailable, the outage has already been reported.
+  cleanup.defer(() => dropTables(dataSource).catch(() => {}));
+
+  await dropTables(dataSource);
+  await createTables(dataSource, { [EVENT]: { name: 'The event', seats } });
+  return await run(phase, dataSource);
 }
 
 async function run(phase: Phase, dataSource?: DataSource): Promise<PhaseResult> {
   const failure = new AbortController();
   const signal = AbortSignal.any([phase.signal, failure.signal]);
+
+  await using cleanup = new AsyncDisposableStack();
   const children = new ChildProcesses({ failed: (reason) => failure.abort(reason) });
+  cleanup.defer(() => children.stop());
   const client = new HttpClient(signal);
-  let auditor: StockAuditor | undefined;
+  cleanup.defer(() => client.close());
+
   try {
     phase.progress.update(`${title(phase)}: starting the inventory and the app (${phase.processes} × node) …`);
     const inventory = await children.start('inventory.process.js', { args: [EVENT, String(phase.seats)] });
-    auditor = createAuditor(phase, inventory, client, dataSource);
+    const auditor = createAuditor(phase, inventory, client, dataSource);
+    cleanup.defer(() => auditor.close());
     const pods: string[] = [];
     const start = () => {
       pods.push(`pod ${pods.length + 1}`);
@@ -129,10 +134,6 @@ async function run(phase: Phase, dataSource?: DataSource): Promise<PhaseResult> 
     // If the demo was aborted, throw the abort reason, which is more informative than the error of the interrupted HTTP request.
     signal.throwIfAborted();
     throw error;
-  } finally {
-    client.close();
-    await children.stop();
-    await auditor?.close();
   }
 }
 

@@ -1,5 +1,6 @@
 import { once } from 'node:events';
 import { setImmediate as endOfTurn } from 'node:timers/promises';
+import { convertProcessSignalToExitCode } from 'node:util';
 import { spawn } from 'cross-spawn';
 import type { Lock } from '../core/lock';
 import { machineNow } from '../core/runtime/clock';
@@ -9,7 +10,7 @@ import { stdioFor } from './files';
 import { Canary } from './canary';
 import { DUPLICATE_WINDOW, type Guard } from './guard';
 import type { Log } from './output';
-import { exitCodeOf, IS_WINDOWS, signals } from './signals';
+import { IS_WINDOWS, signals } from './signals';
 import { hasTerminal, leaveTerminal } from './terminal';
 
 /** The user's command, which the CLI runs under the lock. */
@@ -37,52 +38,54 @@ export async function runCommand(
   // In a terminal, the command stays in the foreground, so that it can prompt for a password and receives Ctrl+C
   // directly. Otherwise it gets its own session, so that a signal reaches all its descendants at once.
   const detached = !IS_WINDOWS && !hasTerminal();
+
+  using cleanup = new DisposableStack();
   const deadline = new Deadline(lock, guard);
+  cleanup.defer(() => deadline.close());
+
   const terminate = (signal: NodeJS.Signals, reason: string): void =>
     deadline.terminateRemaining((processes) => {
       const text = `${reason} ${signal}, so these child processes are terminated: ${processes.join(', ')}`;
       if (processes.length > 0) log('terminated', text, { signal, processes });
     });
 
-  let canary: Canary | undefined;
-  try {
-    const runs = [process.env[RUNS], guard.run].filter(Boolean).join();
-    const env = { ...process.env, [RUNS]: runs, NESTLOCK_FENCING_TOKEN: String(lock.fencingToken) };
-    const stdio = stdioFor(['inherit', 'inherit', 'inherit']);
-    const child = spawn(file!, args, { stdio, detached, shell: isScript, env });
-    guard.send({ first: child.pid });
-    canary = detached || IS_WINDOWS ? undefined : new Canary(guard);
+  const runs = [process.env[RUNS], guard.run].filter(Boolean).join();
+  const env = { ...process.env, [RUNS]: runs, NESTLOCK_FENCING_TOKEN: String(lock.fencingToken) };
+  const stdio = stdioFor(['inherit', 'inherit', 'inherit']);
+  const child = spawn(file!, args, { stdio, detached, shell: isScript, env });
+  guard.send({ first: child.pid });
 
-    let interruptedAt = Infinity;
-    signals.onSignal = (name) => {
-      void forwardSignal(name, guard, canary);
-      if (name !== 'SIGINT') return;
+  const canary = detached || IS_WINDOWS ? undefined : new Canary(guard);
+  cleanup.defer(() => canary?.end());
 
-      // A script's background commands ignore SIGINT. While the command itself runs, it decides what Ctrl+C means.
-      interruptedAt = Math.min(interruptedAt, machineNow());
-      const hasExited = (child.exitCode ?? child.signalCode) !== null;
-      if (hasExited && machineNow() > interruptedAt + DUPLICATE_WINDOW) terminate(name, 'received another');
-    };
+  let interruptedAt = Infinity;
+  signals.onSignal = (name) => {
+    void forwardSignal(name, guard, canary);
+    if (name !== 'SIGINT') return;
 
-    const [code, signal] = (await once(child, 'exit')) as [number | null, NodeJS.Signals | null];
-    const mayHaveBeenKilled = signal === 'SIGKILL' || (IS_WINDOWS && code === 1);
-    if (mayHaveBeenKilled) deadline.onKill();
-    process.on('beforeExit', () => leaveTerminal(signal === 'SIGKILL'));
-
-    // Read before the next await, because a lock that is lost after the exit has not stopped the command.
-    const hasEndedByItself = signal === null && !deadline.stopped;
-    await collectLateSignals(canary);
-    if (hasEndedByItself && !signals.mayHaveEnded) return code!;
-
-    if (signal !== null && !signals.received.has(signal)) terminate(signal, 'the command died of');
-    await guard.allEnded(onRemaining);
-    if (deadline.stopped) throw deadline.stopped;
-    return code ?? exitCodeOf(signal!);
-  } finally {
-    deadline.close();
+    // A script's background commands ignore SIGINT. While the command itself runs, it decides what Ctrl+C means.
+    interruptedAt = Math.min(interruptedAt, machineNow());
+    const hasExited = (child.exitCode ?? child.signalCode) !== null;
+    if (hasExited && machineNow() > interruptedAt + DUPLICATE_WINDOW) terminate(name, 'received another');
+  };
+  cleanup.defer(() => {
     signals.onSignal = undefined;
-    canary?.end();
-  }
+  });
+
+  const [code, signal] = (await once(child, 'exit')) as [number | null, NodeJS.Signals | null];
+  const mayHaveBeenKilled = signal === 'SIGKILL' || (IS_WINDOWS && code === 1);
+  if (mayHaveBeenKilled) deadline.onKill();
+  process.on('beforeExit', () => leaveTerminal(signal === 'SIGKILL'));
+
+  // Read before the next await, because a lock that is lost after the exit has not stopped the command.
+  const hasEndedByItself = signal === null && !deadline.stopped;
+  await collectLateSignals(canary);
+  if (hasEndedByItself && !signals.mayHaveEnded) return code!;
+
+  if (signal !== null && !signals.received.has(signal)) terminate(signal, 'the command died of');
+  await guard.allEnded(onRemaining);
+  if (deadline.stopped) throw deadline.stopped;
+  return code ?? convertProcessSignalToExitCode(signal!);
 }
 
 /**

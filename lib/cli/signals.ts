@@ -1,4 +1,4 @@
-import { constants } from 'node:os';
+import { convertProcessSignalToExitCode } from 'node:util';
 
 /** Windows has no signals: it only emulates a few, and sending any of them kills the process. */
 export const IS_WINDOWS = process.platform === 'win32';
@@ -67,7 +67,7 @@ class Signals {
     }
 
     if (HARMLESS.includes(name)) return;
-    this.code = exitCodeOf(name);
+    this.code = convertProcessSignalToExitCode(name);
     this.#waiting.abort(new Error(`Stopped by ${name}`));
   };
 
@@ -93,7 +93,7 @@ class Signals {
    * A shell only breaks out of a loop if its child dies from the signal.
    */
   finish(code: number): void {
-    const hasEndedBySigint = code === exitCodeOf('SIGINT') && this.received.has('SIGINT');
+    const hasEndedBySigint = code === convertProcessSignalToExitCode('SIGINT') && this.received.has('SIGINT');
     if (!hasEndedBySigint || IS_WINDOWS) return;
 
     this.restoreDefaults();
@@ -103,8 +103,3 @@ class Signals {
 
 /** Created on first import, before the other modules load, to catch signals that arrive during startup. */
 export const signals = new Signals();
-
-/** Returns the exit code that shells report for a process that the signal terminated. */
-export function exitCodeOf(name: NodeJS.Signals): number {
-  return 128 + constants.signals[name];
-}

@@ -44,7 +44,7 @@ describe('SQLite', () => {
   const optionsFor = (path: string[]) => ({ file: join(folder, ...path), ...LONG_TIMEOUT_OPTIONS });
   const service = async (...path: string[]) => open(sqliteBackend(optionsFor(path)));
 
-  async function startOld(...path: string[]): Promise<LockService> {
+  async function startOnDefault(...path: string[]): Promise<LockService> {
     const old = await load(previous, 'nestlock/sqlite');
     const { locks } = await deploy(previous, old.sqliteBackend(optionsFor(path)));
     return locks;
@@ -53,7 +53,7 @@ describe('SQLite', () => {
   it('a file that was moved out of the release excludes the next release, and keeps its records', async () => {
     mkdirSync(join(folder, 'releases/1'), { recursive: true });
     symlinkSync(join(folder, 'releases/1'), join(folder, 'current'));
-    const before = await startOld('current', 'locks.db');
+    const before = await startOnDefault('current', 'locks.db');
     await runsOnce(before, 'invoices');
     await before.close();
 
@@ -83,18 +83,14 @@ whereMongoRuns(describe)('MongoDB', () => {
   const urlWith = (database: string): string => mongo().url.replace('/app', `/${database}`);
   const service = (options = {}) => open(mongoBackend({ url: urlWith(''), options }));
 
-  /** Starts the previous release, which accepts settings without a database. */
-  async function startOld(settings: MongoBackendOptions = { url: urlWith('') }): Promise<LockService> {
-    const old = await load(previous, 'nestlock/mongodb');
-    const { locks } = await deploy(previous, old.mongoBackend(settings));
-    return locks;
-  }
+  /** Starts an instance whose locks are in the driver's default database. */
+  const startOnDefault = (): Promise<LockService> => open(mongoBackend({ url: urlWith('test') }));
 
   it.each<[string, () => MongoBackendOptions]>([
     ['a URL', () => ({ url: urlWith('') })],
     ['a MongoClient', () => ({ connection: new MongoClient(urlWith('')) })],
   ])('the printed dbName beside %s keeps the locks and records of a running instance', async (key, settings) => {
-    const old = await startOld(settings());
+    const old = await startOnDefault();
     await runsOnce(old, key);
 
     const { message } = await errorOf(open(mongoBackend(settings())));
@@ -106,7 +102,7 @@ whereMongoRuns(describe)('MongoDB', () => {
   });
 
   it('a named database shares no record with an unrelated application', async () => {
-    const unrelated = await startOld();
+    const unrelated = await startOnDefault();
     await runsOnce(unrelated, 'invoices');
     const { message } = await errorOf(service());
     expect(message).toContain(`set it to the database of your application. ${STOP_ALL}`);
@@ -117,7 +113,7 @@ whereMongoRuns(describe)('MongoDB', () => {
   });
 
   it('the CLI joins an application that names no database', async () => {
-    const locks = await startOld();
+    const locks = await startOnDefault();
     const skip = (url: string) =>
       new Command(['run', 'seat', '--skip', '--', 'echo', 'ran'], { NESTLOCK_URL: url }).ended;
 

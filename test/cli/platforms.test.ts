@@ -1,4 +1,4 @@
-// Simulates Windows and macOS with stand-ins for their system programs. test/package/windows runs Node.js for Windows under Wine.
+// Simulates Windows and macOS with stand-ins for their system programs.
 import { mkdtempSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { program } from '../support/servers/program';

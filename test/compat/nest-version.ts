@@ -1,14 +1,13 @@
-// Makes `@nestjs/*` resolve to the major version that the script's first argument names. Import it before any other module.
-import Module from 'node:module';
+// Makes `@nestjs/*` resolve to the version that the script's first argument names. Import it before any other module.
+import { registerHooks } from 'node:module';
 
-const loader = Module as unknown as { _resolveFilename(name: string, ...rest: unknown[]): string };
-const { _resolveFilename: resolve } = loader;
-const major = process.argv[2];
+/** `12`, `11`, or `11.1.4`, which has its own `@nestjs/core` and the other packages of Nest 11. */
+const version = process.argv[2];
 
 function aliasOf(name: string): string {
   return name
-    .replace(/^@nestjs\/(common|core|platform-\w+)(?=\/|$)/, `nest${major}-$1`)
-    .replace(/^@nestjs\/(bullmq|schedule|typeorm)$/, 'nest11-$1'); // these versions also support Nest 10
+    .replace(/^@nestjs\/core(?=\/|$)/, `nest${version}-core`)
+    .replace(/^@nestjs\/(common|platform-\w+|bullmq|schedule|typeorm)(?=\/|$)/, 'nest11-$1');
 }
 
-if (major !== '12') loader._resolveFilename = (name, ...rest) => resolve.call(loader, aliasOf(name), ...rest);
+if (version !== '12') registerHooks({ resolve: (name, context, nextResolve) => nextResolve(aliasOf(name), context) });

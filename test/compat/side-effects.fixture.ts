@@ -1,5 +1,5 @@
 // Sends the same requests to several applications, and reports what each application and its clients can observe. The arguments are the
-// major version of Nest, and a `Mode`.
+// version of Nest, and a `Mode`.
 import './nest-version';
 import 'reflect-metadata';
 import { AsyncLocalStorage } from 'node:async_hooks';

@@ -9,14 +9,13 @@ import { reportOf } from '../support/processes/spawn';
 import type { Mode, Report } from './side-effects.fixture';
 
 const ENTER_WITH = /enterWith in (global interceptor|interceptor|pipe|handler): (after .*interceptor|operator|filter)$/;
-const FAILING_SSE = /\/events-that-throw: response$/;
 const SSE_AFTER_AWAIT = /\/events-(that-throw-late|with-header): response$/;
 /** A route without any global interceptor keeps these contexts where nestlock uses its guard. */
 const ENTER_WITH_BEHIND_GUARD = /enterWith in (global interceptor: (after .*interceptor|operator)|pipe: filter)$/;
 
 describe.each([
-  { nest: '10', flags: [], known: [ENTER_WITH, FAILING_SSE, SSE_AFTER_AWAIT] },
-  { nest: '11', flags: [], known: [ENTER_WITH, SSE_AFTER_AWAIT] },
+  { nest: '11.1.4', flags: [], known: [ENTER_WITH_BEHIND_GUARD] }, // the oldest supported version
+  { nest: '11', flags: [], known: [ENTER_WITH_BEHIND_GUARD] },
   { nest: '12', flags: [], known: [ENTER_WITH_BEHIND_GUARD] },
   // With this flag, the guard would leak a request into the next one of its connection, so routes keep the interceptor.
   { nest: '12', flags: ['--no-async-context-frame'], known: [ENTER_WITH, SSE_AFTER_AWAIT] },

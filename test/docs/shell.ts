@@ -19,7 +19,6 @@ const SHELL_COMMANDS = ['cat', 'curl', 'echo', 'export', 'node', 'seq', 'wait'];
 /** The packages that the guides install, besides nestlock's peer dependencies and Nest's own packages. */
 const OTHER_PACKAGES = [
   '@opentelemetry/api',
-  '@opentelemetry/context-async-hooks',
   '@opentelemetry/sdk-node',
   '@types/pg',
   'bullmq',

@@ -1,4 +1,5 @@
-import { type ContextManager, SpanStatusCode, metrics, trace } from '@opentelemetry/api';
+import { SpanStatusCode, context, metrics, trace } from '@opentelemetry/api';
+import { AsyncLocalStorageContextManager } from '@opentelemetry/context-async-hooks';
 import {
   AggregationTemporality,
   type DataPoint,
@@ -7,7 +8,7 @@ import {
   MeterProvider,
   PeriodicExportingMetricReader,
 } from '@opentelemetry/sdk-metrics';
-import { InMemorySpanExporter, NodeTracerProvider, SimpleSpanProcessor } from '@opentelemetry/sdk-trace-node';
+import { InMemorySpanExporter, SimpleSpanProcessor, TracerProvider } from '@opentelemetry/sdk-trace';
 import { DistributedLock, LockLostError, LockService, LockTimeoutError } from 'nestlock';
 import { TestLockBackend, attachLocks } from 'nestlock/testing';
 import diagnostics, { type TracingChannel } from 'node:diagnostics_channel';
@@ -23,10 +24,10 @@ const reader = new PeriodicExportingMetricReader({ exporter: metricExporter });
 
 /** A minimal fake of `NodeSDK`, because the real package would install 70 packages. */
 class NodeSDK {
-  constructor(private readonly options: { contextManager: ContextManager }) {}
-
   start(): void {
-    new NodeTracerProvider({ spanProcessors: [new SimpleSpanProcessor(traceExporter)] }).register(this.options);
+    const spanProcessors = [new SimpleSpanProcessor({ exporter: traceExporter })];
+    context.setGlobalContextManager(new AsyncLocalStorageContextManager().enable());
+    trace.setGlobalTracerProvider(new TracerProvider({ spanProcessors }));
     metrics.setGlobalMeterProvider(new MeterProvider({ readers: [reader] }));
   }
 }

@@ -1,10 +1,9 @@
 import { Controller, Get, Injectable, type NestInterceptor, UseInterceptors } from '@nestjs/common';
 import { APP_INTERCEPTOR, ApplicationConfig } from '@nestjs/core';
-import { Test } from '@nestjs/testing';
 import { DistributedLock, LockInterceptor, LockModule, LockService, memoryBackend } from 'nestlock';
 import { attachLocks } from 'nestlock/testing';
 import { from, of, raceWith } from 'rxjs';
-import { boot, closeLater, gate, lockModule, log, serve, withBackend } from './support';
+import { boot, gate, lockModule, log, serve, withBackend } from './support';
 
 const globalsOf = async (parts: Parameters<typeof boot>[0]) =>
   (await boot(parts)).get(ApplicationConfig).getGlobalInterceptors();
@@ -25,15 +24,6 @@ it('globalInterceptor: false registers none, also from a factory', async () => {
     withBackend({ instance: 'b', globalInterceptor: false }).locks,
   ];
   expect(await globalsOf({ imports })).toEqual([]);
-});
-
-it('a standalone application boots without an ApplicationConfig, which early versions of Nest 10 do not have', async () => {
-  const module = await Test.createTestingModule({ imports: [withBackend().locks] })
-    .overrideProvider(ApplicationConfig)
-    .useFactory({ factory: () => undefined })
-    .compile();
-  await closeLater(module).init();
-  await expect(module.get(LockService).run('k', () => 'ran')).resolves.toBe('ran');
 });
 
 it('globalInterceptor must be a boolean', () => {

@@ -13,7 +13,7 @@ interface Manifest {
   readonly peerDependenciesMeta?: Readonly<Record<string, { readonly optional?: boolean }>>;
 }
 
-/** Finds packages in test/node_modules. A name with a version, such as `pg@7`, resolves through its alias in test/package.json. */
+/** Finds packages in test/node_modules. A name with a version, such as `ioredis@5`, resolves through its alias in test/package.json. */
 export function installed(wanted: readonly string[]): Packages {
   const folders = wanted.map((each) => {
     const [, name, version] = /^(.+?)(@\d+)?$/.exec(each)!;

@@ -113,10 +113,6 @@ describe('the packed package', () => {
     });
     const filesMatching = (say: RegExp) => Object.keys(texts).filter((file) => say.test(texts[file]!));
 
-    it('that TypeScript before 5.3 can read, which users of Nest 10 have', () => {
-      expect(filesMatching(/resolution-mode/)).toEqual([]);
-    });
-
     it('that name no types of the drivers', () => {
       const names = [...Object.keys(DRIVERS), 'typeorm', 'mongoose', 'bson'].join('|');
       expect(filesMatching(new RegExp(`(from |import\\(|require\\(|types=)['"](${names})['"/]`))).toEqual([]);

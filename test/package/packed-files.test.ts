@@ -30,7 +30,7 @@ it.each([
   'dist/core/deleted-source.js',
   'docs/locks.db',
   'sample-app/src/main.ts',
-  'test/compat/releases/nestlock-0.4.4.tgz',
+  'test/compat/releases/nestlock-0.5.0.tgz',
 ])('reports the unexpected file %s', (path) => {
   expect(comparePackedFiles([...INTENDED, path], SOURCES)).toEqual({ unexpected: [path], missing: [] });
 });

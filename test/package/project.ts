@@ -24,7 +24,7 @@ export interface Project {
 
 export interface ProjectOptions {
   /** The major version of Nest. */
-  nest: '10' | '11' | '12';
+  nest: '11' | '12';
   /** Additional packages from `test/package.json`. `@nestjs/*` packages without a version get the major version in the option `nest`. */
   packages?: readonly string[];
   /** Whether to run `npm install`, as a user does. Otherwise, the packages are copied into an isolated layout like pnpm's. */

@@ -96,7 +96,7 @@ export class ReaderProject {
     await this.run(this.withManager(command));
   }
 
-  /** Saves a file of the documentation. On Nest 10 and 11, omits the `.js` from relative imports, as the pages advise. */
+  /** Saves a file of the documentation. On Nest 11, omits the `.js` from relative imports, as the pages advise. */
   async paste(name: string, text: string): Promise<void> {
     const source = this.nest === '12' ? text : text.replace(/(from '\.\/.*)\.js'/g, "$1'");
     await writeFile(join(this.folder, name), source);

@@ -28,7 +28,7 @@ afterAll(async () => {
 });
 
 const projects: [nest: string, manager: Manager][] = [['12', 'pnpm']];
-if (!IS_CI_RUN) projects.push(['10', 'npm']);
+if (!IS_CI_RUN) projects.push(['11', 'npm']);
 
 it.concurrent.each(projects)(
   'the README and the tutorial work in a new project of Nest %s with %s',

@@ -1,4 +1,4 @@
-import { mkdir, writeFile } from 'node:fs/promises';
+import { mkdir, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { root } from './npm';
 import { run, type Project } from './project';
@@ -12,7 +12,7 @@ export const RUNNERS = {
   '@swc/jest': [],
   vitest: ['vitest', 'vite'],
 };
-export type Runner = keyof typeof RUNNERS;
+type Runner = keyof typeof RUNNERS;
 
 /** Checks that each driver loads: startup fails if a backend cannot load its driver, but not if the server is unreachable. */
 const SPEC = `
@@ -53,7 +53,8 @@ it('locks in ioredis-mock', async () => {
 export function describeRunner(project: () => Project, runner: Runner): void {
   it(`boots each backend in ${runner}`, async () => {
     const { dir } = project();
-    await mkdir(join(dir, 'src'), { recursive: true });
+    await rm(join(dir, 'src'), { recursive: true, force: true }); // another runner's tests
+    await mkdir(join(dir, 'src'));
     await writeFile(join(dir, 'src/boot.spec.ts'), SPEC);
     if (runner === 'ts-jest') await writeFile(join(dir, 'src/mocked.spec.ts'), MOCKED_SPEC);
     if (runner === 'vitest') {

@@ -1,7 +1,7 @@
 // The invariants of held locks: mutual exclusion, fencing tokens, deadlines and signals.
 import type { Hold } from '../../lib/core/holding/hold';
 import type { Lock } from '../../lib/core/lock';
-import { type Call, type Calls, isShared, type Use } from './calls';
+import { type Call, type Calls, type Use } from './calls';
 import type { Instance, System } from './system';
 
 /** A guarantee that no other caller gets the key before the time `until`. */
@@ -52,7 +52,7 @@ export class Holders {
       if (!this.#isHeld(hold) || (hold.mode === 'shared' && !options['mode'] && !options.permits))
         this.calls.fail(call, 'start without the lock', hold.key);
       const admitsMore = hold.mode === 'shared' && this.#limits.get(hold)!.permits > permits;
-      if (admitsMore && !call.owner.options.isOld) this.calls.fail(call, 'start without a permit', hold.key);
+      if (admitsMore) this.calls.fail(call, 'start without a permit', hold.key);
       if (isNew) this.#onAcquired(use);
       this.calls.uses.add(use);
     }
@@ -174,7 +174,6 @@ export class Holders {
     const joined = [call, other.call].filter(({ spec }) => spec.options['reentrant']);
     if (joined.length === 0) return hold.mode === 'shared';
     if (joined.length === 1) return true;
-    if (call.owner.options.isOld) return joined.some(isShared); // the previous release orders only exclusive calls
 
     const areReaders = joined.every(({ spec }) => 'mode' in spec.options);
     const isPermit = hold.mode === 'shared' && this.#limits.get(hold)!.permits !== Infinity;

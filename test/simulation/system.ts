@@ -1,6 +1,5 @@
 import type { Hold } from '../../lib/core/holding/hold';
 import type { Jobs } from '../../lib/core/jobs/jobs';
-import type { LockCall } from '../../lib/core/lock-call';
 import type { LockService } from '../../lib/core/lock-service';
 import type { RetainedLocks } from '../../lib/core/sections/retained-locks';
 import type { CallRunner, coreOf, runnerOf } from '../../lib/core/service-core';
@@ -25,28 +24,18 @@ export class Instance extends Process {
   diedAt = Infinity;
   isClosed = false;
 
-  /** The entry point of the decorators. The previous release reads a call from the properties of its function. */
-  get runner(): Pick<CallRunner, 'run' | 'once'> {
-    const { locks, copy } = this;
-    if (!this.options.isOld) return copy.get<typeof runnerOf>('core/service-core', 'runnerOf')(locks);
-
-    const bodyOf = <T>(call: LockCall<T>): LockCall<T>['fn'] => Object.assign(call.fn, call);
-    return {
-      run: (call) => locks.run(call.key, bodyOf(call), call.options),
-      once: (call, remember) => locks.once(call.key as string, bodyOf(call), { ...call.options, remember }),
-    };
+  /** The entry point of the decorators. */
+  get runner(): CallRunner {
+    return this.copy.get<typeof runnerOf>('core/service-core', 'runnerOf')(this.locks);
   }
 
   get jobs(): Jobs {
-    const { locks, copy } = this;
-    if (this.options.isOld) return copy.get<WeakMap<object, Jobs>>('core/jobs/jobs', 'jobsOf').get(locks)!;
-    return copy.get<typeof coreOf>('core/service-core', 'coreOf')(locks)!.jobs;
+    return this.copy.get<typeof coreOf>('core/service-core', 'coreOf')(this.locks)!.jobs;
   }
 
   /** Starts `handle` as a request handler. Returns the locks that the request keeps, and the result of `handle`. */
   handleRequest<T>(handle: () => Promise<T>): [RetainedLocks, Promise<T>] {
-    const onEarlyRelease = (): void => undefined; // only the previous release takes this argument
-    const retained = new (this.copy.get('core/sections/retained-locks', 'RetainedLocks'))(onEarlyRelease);
+    const retained = new (this.copy.get('core/sections/retained-locks', 'RetainedLocks'))();
     return [retained, this.copy.get('core/sections/sections', 'runWithRetained')(retained, handle)];
   }
 }
@@ -121,8 +110,9 @@ export class System {
     this.current = Array.from({ length: processes }, (_, i) => this.#start(i === processes - 1 && program.isMixed));
   }
 
-  /** The longest time for which a short run of the job keeps its lock, in ms. */
+  /** The longest time for which a short run of the job keeps its lock, in ms. Only the previous release keeps it. */
   get keptAfterTick(): number {
+    if (!this.program.isMixed) return 0;
     return Math.min(Math.max(2_500, (this.program.job?.period ?? 0) / 2), 5_000);
   }
 
@@ -275,9 +265,7 @@ export class System {
       if (PROGRAMMING_ERROR.test(text)) world.fail('logged exception', text);
     };
     const Service = instance.copy.get<typeof LockService>('core/lock-service', 'LockService');
-    // Without this option, the previous release lets reentrant calls overlap.
-    const reentry = instance.options.isOld ? 'explicit' : undefined;
-    instance.locks = new Service({ ...settings, reentry, prefix: '', backend, warn });
+    instance.locks = new Service({ ...settings, prefix: '', backend, warn });
     instance.after(0, () => instance.locks.open());
     this.instances.push(instance);
     return instance;

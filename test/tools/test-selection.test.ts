@@ -47,14 +47,13 @@ describe('npm run test:ci', () => {
     expect(inPhases.sort()).toEqual(ci);
   });
 
-  it('runs the tests that the page of the guarantees cites, except five long ones', () => {
+  it('runs the tests that the page of the guarantees cites, except four long ones', () => {
     const page = readFileSync(join(root, 'docs/internals/guarantees.md'), 'utf8');
     const cited = new Set(page.match(/test\/[\w/-]+\.test\.ts/g));
     expect([...cited].filter((file) => !ci.includes(file)).sort()).toEqual([
       'test/backends/all/once.test.ts',
       'test/backends/all/tickets.test.ts',
       'test/compat/mixed-versions/jobs.test.ts',
-      'test/package/nest-10.test.ts',
       'test/package/nest-11.test.ts',
     ]);
   });

@@ -195,22 +195,3 @@ describe('a writer inside a reader that has joined an exclusive lock', () => {
     expect(value).toMatchObject([{ reason: { code: 'LOCK_TIMEOUT' } }, { status: 'fulfilled' }]);
   });
 });
-
-describe('the option "reentry"', () => {
-  const create = (options: object) => () => new LockService({ backend: new TestLockBackend(), ...options });
-
-  test('is accepted as "explicit", without a warning', () => {
-    const warn = jest.fn();
-    create({ reentry: 'explicit', warn })();
-    expect(warn).not.toHaveBeenCalled();
-  });
-
-  test('is refused as "infer", with the step that replaces it', () => {
-    expect(create({ reentry: 'infer' })).toThrow(/got "infer"\. Remove the option, and pass \{ reentrant: true \}/);
-  });
-
-  test('is not offered for a misplaced "reentrant"', () => {
-    expect(create({ reentrant: true })).toThrow('It is an option of run()');
-    expect(create({ reentrant: true })).not.toThrow('reentry');
-  });
-});

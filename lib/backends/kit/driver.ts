@@ -29,9 +29,9 @@ export function loadDriver<T>({ caller, name, versions, load, alternative = '', 
   const { version } = load('manifest', () => ({})) as { version?: string };
   const isUnsupported = version !== undefined && !versions.includes(version.split('.')[0]!);
   if (isUnsupported) {
+    const supported = new Intl.ListFormat('en-GB').format(versions);
     throw new LockConfigError(
-      `${user} works with ${name} ${versions.join(' and ')}, found ${version}. ` +
-        `Run: npm install ${name}@${versions.at(-1)}`,
+      `${user} works with ${name} ${supported}, found ${version}. ` + `Run: npm install ${name}@${versions.at(-1)}`,
     );
   }
 

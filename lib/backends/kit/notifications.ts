@@ -87,7 +87,9 @@ export class Notifications {
     try {
       const canTest = await this.#withTimeout(transport.listen(isRetry), noResponse);
       if (canTest && this.#test === test) {
-        const echo = new Promise<void>((resolve) => (this.#test!.onEcho = resolve));
+        const { promise: echo, resolve: onEcho } = Promise.withResolvers<void>();
+        this.#test.onEcho = onEcho;
+
         // A stalled store says nothing about notifications.
         await this.#withTimeout(transport.send(test.text), noResponse);
         if (this.#test !== test) return;
@@ -151,7 +153,8 @@ export class Notifications {
 
   #withTimeout<T>(answer: Promise<T>, late: () => NoResponseError): Promise<T> {
     // Aborting the test also cancels its timeout, which would otherwise keep the process alive.
-    const aborted = new Promise<never>((_, reject) => (this.#test!.abort = reject));
+    const { promise: aborted, reject: abort } = Promise.withResolvers<never>();
+    this.#test!.abort = abort;
     return this.timeouts.limit(this.transport.times.timeout, Promise.race([answer, aborted]), late);
   }
 

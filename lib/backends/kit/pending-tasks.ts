@@ -19,7 +19,9 @@ export class PendingTasks {
   /** Resolves when all tasks have finished, including tasks that were started in the meantime. */
   async done(): Promise<void> {
     while (!this.isEmpty) {
-      await new Promise<void>((resolve) => (this.#onIdle = resolve));
+      const { promise: idle, resolve } = Promise.withResolvers<void>();
+      this.#onIdle = resolve;
+      await idle;
       await nextTurn();
     }
   }

@@ -32,10 +32,8 @@ export class RequestQueue {
   run<T>(send: () => Promise<T>, isUrgent: boolean): Promise<T> {
     if (isUrgent || this.#running.size < this.size()) return withTimeout(this.context, this.#send(send));
 
-    let start!: () => void;
-    const request = new Promise<T>((resolve) => {
-      start = () => resolve(this.#send(send));
-    });
+    const { promise: request, resolve } = Promise.withResolvers<T>();
+    const start = (): void => resolve(this.#send(send));
     this.#waiting.add(start);
     this.#watchForStall();
 

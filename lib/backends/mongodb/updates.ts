@@ -44,10 +44,10 @@ export function having(row: string, ids: readonly string[]): Filter<LockDocument
  * has no pipelines.
  */
 export function modify(collection: LockCollection, filter: Filter<LockDocument>, pipeline: object[], upsert: boolean) {
-  const options = { upsert, returnDocument: 'after', projection: { shared: 0 }, includeResultMetadata: true } as const;
+  const options = { upsert, returnDocument: 'after', projection: { shared: 0 } } as const;
   return withPipeline(collection, async (locks) => {
-    const result = await locks.findOneAndUpdate(filter, pipeline, options).catch(ignoreDuplicate);
-    return result?.value ?? null;
+    const found = await locks.findOneAndUpdate(filter, pipeline, options).catch(ignoreDuplicate);
+    return found ?? null;
   });
 }
 

@@ -122,12 +122,11 @@ function evictionWarning(policy: string): string {
 
 /** Checks the version and role of a server. `field` reads its INFO reply. @throws LockConfigError */
 function assertUsable(field: (name: string) => string | undefined, client: RedisClient): void {
-  const version = field('redis_version') ?? '6.2';
-  const [major = 0, minor = 0] = version.split('.').map(Number);
+  // Refuse only a server that lacks commands of the script, which is one before 6.2.
+  const version = field('redis_version');
+  const [major = Infinity, minor = 0] = version?.split('.').map(Number) ?? [];
   if (major < 6 || (major === 6 && minor < 2)) {
-    throw new LockConfigError(
-      `nestlock needs Redis 6.2 or newer, found ${field('redis_version')}. Upgrade the server.`,
-    );
+    throw new LockConfigError(`nestlock supports Redis 7 or newer, found ${version}. Upgrade the server.`);
   }
 
   if ((field('redis_mode') ?? field('server_mode')) === 'sentinel') {

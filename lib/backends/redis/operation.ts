@@ -1,5 +1,4 @@
 import { randomInt } from 'node:crypto';
-import { types } from 'node:util';
 import { systemClock } from '../../core/runtime/clock';
 import type { Timeout } from '../kit/timeouts';
 import { isAbandoned, isDriverTimeout, isPermanent, isTemporary, unavailable } from './connection/failures';
@@ -118,7 +117,7 @@ export class Operation implements Timeout {
   }
 
   onReply(value: unknown, wasResent: boolean): void {
-    if (types.isNativeError(value)) {
+    if (Error.isError(value)) {
       this.onError(value);
       return;
     }

@@ -1,20 +1,8 @@
 import { accessSync, constants, existsSync } from 'node:fs';
+import type { DatabaseSync } from 'node:sqlite';
 import { HAS_MACHINE_CLOCK, machineNow } from '../../core/runtime/clock';
 import { LockConfigError } from '../../core/errors';
 import { checkLocation } from './location';
-
-/** The part of `node:sqlite` that the backend uses. */
-export interface Database {
-  exec(sql: string): unknown;
-  prepare(sql: string): Statement;
-  close(): unknown;
-}
-
-export interface Statement {
-  get(...values: (string | number)[]): unknown;
-  all(...values: (string | number)[]): unknown[];
-  run(...values: (string | number)[]): { readonly changes: number | bigint };
-}
 
 /** SQLite's `application_id`, which marks the file as nestlock's. */
 const APPLICATION = 0x6e6c_6f63;
@@ -38,7 +26,7 @@ const TABLES = `
  *
  * @throws LockConfigError, SQLite's errors
  */
-export function openDatabase(path: string): Database {
+export function openDatabase(path: string): DatabaseSync {
   if (!HAS_MACHINE_CLOCK) {
     throw new LockConfigError(
       'The SQLite backend does not support Bun or Deno, whose processes share no monotonic clock. ' +
@@ -61,7 +49,7 @@ export function openDatabase(path: string): Database {
   }
 }
 
-function prepare(database: Database, file: string): void {
+function prepare(database: DatabaseSync, file: string): void {
   const read = (sql: string): unknown => Object.values(database.prepare(sql).get() as object)[0];
   const isNew = (): boolean => read('SELECT count(*) FROM sqlite_schema') === 0;
 
@@ -87,15 +75,12 @@ function prepare(database: Database, file: string): void {
   database.exec('COMMIT; PRAGMA synchronous = NORMAL; PRAGMA wal_autocheckpoint = 2000');
 }
 
-type Driver = new (path: string) => Database;
-
-function loadSqlite(): Driver {
+function loadSqlite(): typeof DatabaseSync {
   // Avoid `require`: some bundlers and versions of Jest do not know this module.
-  const sqlite = process.getBuiltinModule('node:sqlite') as { readonly DatabaseSync: Driver } | undefined;
+  const sqlite = process.getBuiltinModule('node:sqlite');
   if (sqlite) return sqlite.DatabaseSync;
 
   throw new LockConfigError(
-    `The SQLite backend needs node:sqlite, which is missing in this Node.js (${process.version}). ` +
-      'Use Node.js 26 or newer, without the flag --no-experimental-sqlite.',
+    'The SQLite backend needs node:sqlite. Start Node.js without the flag --no-experimental-sqlite.',
   );
 }

@@ -1,9 +1,10 @@
 import { type FSWatcher, statSync } from 'node:fs';
 import { open } from 'node:fs/promises';
+import type { DatabaseSync, StatementSync } from 'node:sqlite';
 import { machineNow, setImmediate, sleep, systemClock } from '../../core/runtime/clock';
 import { LockConfigError, LockLostError } from '../../core/errors';
 import { messageOf, unavailable } from '../kit/unavailable';
-import { type Database, openDatabase, type Statement } from './database';
+import { openDatabase } from './database';
 import { Entry, nameOf } from './entry';
 import { touch, tryTo, watchFile } from './wake-file';
 
@@ -71,8 +72,8 @@ export interface LockFileListener {
  * Batches concurrent operations (steps) into transactions.
  */
 export class LockFile {
-  #database: Database | undefined;
-  #statements = new Map<string, Statement>();
+  #database: DatabaseSync | undefined;
+  #statements = new Map<string, StatementSync>();
   #watcher: FSWatcher | undefined;
   /** The inode numbers of the open file and its shared-memory file, used to detect that either was replaced. */
   #id = '';
@@ -168,10 +169,8 @@ export class LockFile {
   }
 
   /** Returns a cached prepared statement, for use in a step. */
-  sql(text: string): Statement {
-    const statement = this.#statements.get(text) ?? this.#database!.prepare(text);
-    this.#statements.set(text, statement);
-    return statement;
+  sql(text: string): StatementSync {
+    return this.#statements.getOrInsertComputed(text, () => this.#database!.prepare(text));
   }
 
   async close(): Promise<void> {

@@ -247,9 +247,8 @@ export class SqliteStore implements LockStore {
     if (this.#waiting.size === 0) this.#alarm.stop(); // the scheduled poll belongs to an earlier wait
     this.#schedulePoll(entry.first?.id === holder);
 
-    const attempts = this.#waiting.get(key) ?? new Map<string, Attempt>();
+    const attempts = this.#waiting.getOrInsertComputed(key, () => new Map());
     attempts.set(holder, attempt);
-    this.#waiting.set(key, attempts);
   }
 
   /** Grants a free lock to the next waiters if they are in this process. Otherwise wakes the next waiter's process. */

@@ -78,8 +78,8 @@ export function tagOf(recipe: Recipe, { mode, permits }: Pick<Contender, 'mode' 
  */
 export function positionOf(own: string | undefined, names: readonly string[], recipe: Recipe): Position {
   if (own === undefined) return 'absent';
-  if (!POSITIONS.has(names)) POSITIONS.set(names, positionsIn(names, recipe));
-  return POSITIONS.get(names)!.get(own) ?? 'absent';
+  const positions = POSITIONS.getOrInsertComputed(names, () => positionsIn(names, recipe));
+  return positions.get(own) ?? 'absent';
 }
 
 /**
@@ -133,20 +133,13 @@ export function contendersIn(names: readonly string[]): Contenders {
 
 /** Returns a claim's node names, ordered by sequence number. There may be several if create responses were lost. */
 export function namesOf(id: string, names: readonly string[], recipe: Recipe): readonly string[] {
-  if (!BY_PREFIX.has(names)) BY_PREFIX.set(names, groupByPrefix(names, recipe));
-  const own = BY_PREFIX.get(names)!.get(prefixOf(id)) ?? [];
+  const byPrefix = BY_PREFIX.getOrInsertComputed(names, () => groupByPrefix(names, recipe));
+  const own = byPrefix.get(prefixOf(id)) ?? [];
   return [...own].sort((a, b) => parse(a, recipe).number - parse(b, recipe).number);
 }
 
 function groupByPrefix(names: readonly string[], recipe: Recipe): ReadonlyMap<string, readonly string[]> {
-  const groups = new Map<string, string[]>();
-  for (const name of names) {
-    const prefix = read(name, recipe)?.prefix ?? '';
-    const group = groups.get(prefix);
-    if (group) group.push(name);
-    else groups.set(prefix, [name]);
-  }
-  return groups;
+  return Map.groupBy(names, (name) => read(name, recipe)?.prefix ?? '');
 }
 
 /** Parses a node name. Returns `undefined` if the node belongs to another recipe, or is not a lock node. */

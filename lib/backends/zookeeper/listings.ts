@@ -29,8 +29,7 @@ interface Pending {
 export function sharedInBursts(list: (path: string) => Promise<Listing>): (path: string) => Promise<Listing> {
   const paths = new Map<string, Pending>();
   return (path) => {
-    const pending = paths.get(path) ?? { callers: 0 };
-    paths.set(path, pending);
+    const pending = paths.getOrInsert(path, { callers: 0 });
 
     const send = (): Promise<Listing> => {
       pending.last = list(path);

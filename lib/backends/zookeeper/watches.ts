@@ -21,9 +21,8 @@ export class Watches {
 
   /** Adds a callback for a node that is already watched on the server. Returns a function that removes the callback. */
   listen(path: string, callback: WatchCallback): () => void {
-    const callbacks = this.#callbacks.get(path) ?? new Set();
+    const callbacks = this.#callbacks.getOrInsertComputed(path, () => new Set());
     callbacks.add(callback);
-    this.#callbacks.set(path, callbacks);
 
     return () => {
       const wasListening = callbacks.delete(callback);

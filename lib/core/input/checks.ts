@@ -1,6 +1,6 @@
 import type { Clock } from '../runtime/clock';
 import { LockConfigError } from '../errors';
-import { adviceOn, offeredNames } from './option-names';
+import { adviceOn } from './option-names';
 import { visibleLines } from '../runtime/visible';
 
 /** Checks a value and converts it to its final form. @throws LockConfigError */
@@ -64,7 +64,7 @@ function ownOptions<T extends object>(given: T, known: object): T {
  */
 export function checkNames<T extends object>(caller: string, given: T, known: object): T {
   const fail = (what: string): never => {
-    throw new LockConfigError(`${what} Known: ${offeredNames(known).join(', ')}.`);
+    throw new LockConfigError(`${what} Known: ${Object.keys(known).join(', ')}.`);
   };
 
   const options = isObject(given) ? ownOptions(given, known) : {};

@@ -16,15 +16,10 @@ export function checkKey(key: unknown): string {
   if (key.length > MAX_KEY_LENGTH) {
     throw expected(`at most ${MAX_KEY_LENGTH} characters long`, `${key.length}`);
   }
-  if (LONE_SURROGATE.test(key)) throw expected('well-formed Unicode', 'half of a surrogate pair');
+  // Stores would turn every unpaired surrogate into the same character.
+  if (!key.isWellFormed()) throw expected('well-formed Unicode', 'half of a surrogate pair');
   return key;
 }
-
-/**
- * Matches an unpaired surrogate. Keys with one are rejected, since stores would turn every such surrogate into the
- * same character.
- */
-const LONE_SURROGATE = /\p{Surrogate}/u;
 
 /**
  * Returns the keys sorted and without duplicates. Acquiring keys in the same order everywhere prevents deadlocks.

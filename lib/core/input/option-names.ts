@@ -42,14 +42,9 @@ const ACCEPTED_BY: readonly (readonly [names: RegExp, owner: string])[] = [
   [/^(curator|root|sessionTimeout)$/, 'zookeeperBackend()'],
 ];
 
-/** Returns the option names that messages may offer. `reentry` is accepted, but has no effect. */
-export function offeredNames(known: object): readonly string[] {
-  return Object.keys(known).filter((name) => name !== 'reentry');
-}
-
 /** Returns a hint for an unknown option, or an empty string if there is none. */
 export function adviceOn(name: string, known: object): string {
-  const names = offeredNames(known);
+  const names = Object.keys(known);
   const other = suggestName(name, names);
   if (other !== undefined) return `Did you mean "${other}"?`;
   if (name === 'name' && 'backend' in known) return 'To name a module, pass "instance" next to the factory.';

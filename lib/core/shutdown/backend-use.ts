@@ -27,8 +27,7 @@ export class BackendUse {
   readonly #state: BackendState;
 
   constructor(private readonly backend: LockBackend) {
-    this.#state = backends.get(backend) ?? { users: new Set(), isClosed: false };
-    backends.set(backend, this.#state);
+    this.#state = backends.getOrInsert(backend, { users: new Set(), isClosed: false });
     this.join();
   }
 

@@ -32,13 +32,12 @@ export function idOf(object: unknown): number | undefined {
   const isObject = (typeof object === 'object' && object !== null) || typeof object === 'function';
   if (!isObject) return undefined;
 
-  let id = ids.get(object);
-  if (id === undefined) {
-    lastId++;
-    id = lastId;
-    ids.set(object, id);
-  }
-  return id;
+  return ids.getOrInsertComputed(object, nextId);
+}
+
+function nextId(): number {
+  lastId++;
+  return lastId;
 }
 
 /**

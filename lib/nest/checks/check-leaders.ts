@@ -25,8 +25,7 @@ export function* checkLeaders(
         yield `@Leader cannot run ${where}: its class is transient or request-scoped. Move the method to another class.`;
       }
 
-      const other = methodsByKey.get(key) ?? where;
-      methodsByKey.set(key, other);
+      const other = methodsByKey.getOrInsert(key, where);
       if (other === where) continue;
 
       yield (

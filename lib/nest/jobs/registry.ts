@@ -2,11 +2,10 @@
 // can be missing or return anything.
 import { types } from 'node:util';
 
-/** The public API of `CronJob`. `cron` 4 has renamed `running` to `isActive`. */
+/** The public API of `CronJob`. */
 export interface CronJob {
   readonly cronTime?: { readonly source: unknown };
   readonly isActive?: boolean;
-  readonly running?: boolean;
   readonly isCallbackRunning?: boolean;
   readonly waitForCompletion?: boolean;
   lastDate?(): Date | null;

@@ -108,8 +108,8 @@ function startedJobsOf(registry: Provider, cron: CronOptions): CronJob[] {
   for (const [name, job] of cronJobsOf(registry)) {
     // The scheduler gives an unnamed job a random name, so only its expression identifies it.
     const isCandidate = cron.name ? name === cron.name : !cron.disabled;
-    const isStarted = job.isActive ?? job.running;
-    if (isCandidate && isStarted && job.cronTime?.source === cron.cronTime) found.push(job);
+    const isStopped = job.isActive === false;
+    if (isCandidate && !isStopped && job.cronTime?.source === cron.cronTime) found.push(job);
   }
   return found;
 }

@@ -12,22 +12,16 @@ const cache = new WeakMap<object, Map<PropertyKey, boolean>>();
  */
 export function isCalledByNest(instance: object, property: PropertyKey): boolean {
   const prototype = Object.getPrototypeOf(instance) as object; // not instance.constructor, which a Proxy may have bound
-  let classCache = cache.get(prototype);
-  if (!classCache) {
-    classCache = new Map<PropertyKey, boolean>();
-    cache.set(prototype, classCache);
-  }
+  const classCache = cache.getOrInsertComputed(prototype, () => new Map());
 
-  const cached = classCache.get(property);
-  if (cached !== undefined) return cached;
-
-  // Read from the prototype, since a test may have put a spy on the instance.
-  const method: unknown = Reflect.get(prototype, property);
-  const result =
-    hasMetadata(method, 'eventListener', 'schedulerType', 'workerEvent', 'queueEvent') ||
-    (property === 'handle' && hasMetadata(prototype.constructor, 'eventsHandler'));
-  classCache.set(property, result);
-  return result;
+  return classCache.getOrInsertComputed(property, () => {
+    // Read from the prototype, since a test may have put a spy on the instance.
+    const method: unknown = Reflect.get(prototype, property);
+    return (
+      hasMetadata(method, 'eventListener', 'schedulerType', 'workerEvent', 'queueEvent') ||
+      (property === 'handle' && hasMetadata(prototype.constructor, 'eventsHandler'))
+    );
+  });
 }
 
 /** Checks whether the function is a job of `@Cron` or `@Interval`. */

@@ -60,9 +60,7 @@ export function logAlreadyDone({ where, instance }: LockedMethod, key: string, l
 
 /** Records the key, and returns whether it had been logged before. */
 function checkAndMarkLogged(key: string, locks: Locks): boolean {
-  const keys = loggedKeys.get(locks) ?? new Set<string>();
-  loggedKeys.set(locks, keys);
-
+  const keys = loggedKeys.getOrInsertComputed(locks, () => new Set());
   if (keys.has(key)) return true;
 
   if (keys.size >= MAX_LOGGED_KEYS) {

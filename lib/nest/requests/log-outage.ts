@@ -18,8 +18,7 @@ const alarm = new Alarm(systemClock).unref();
 /** Logs `text` at once if its cause is new in this interval, and otherwise counts it. */
 export function logOutage(source: object, cause: string, text: string): void {
   if (outages.size === 0) alarm.set(INTERVAL, flushOutages);
-  const outage = outages.get(source) ?? { causes: new Set<string>(), count: 0 };
-  outages.set(source, outage);
+  const outage = outages.getOrInsertComputed(source, () => ({ causes: new Set(), count: 0 }));
 
   const shouldLog = outage.causes.size < MAX_CAUSES && !outage.causes.has(cause);
   if (shouldLog) {

@@ -75,7 +75,10 @@ export class CaseContext extends TimedExpectations {
   /** Opens the backend, and closes it after the case. */
   async open(backend: LockBackend): Promise<LockBackend> {
     this.#backends.push(backend);
-    await this.settle((async () => backend.open?.())(), 'open()');
+    await this.settle(
+      Promise.try(() => backend.open?.()),
+      'open()',
+    );
     return backend;
   }
 

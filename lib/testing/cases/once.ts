@@ -91,15 +91,13 @@ export const onceCases: readonly CaseDefinition[] = [
 
       const [a, b] = await warmedUpServices(t);
       const remember = t.renewedTtl / 2; // the second call must start within this period
-      let finish!: () => void;
-      const begun = new Promise<void>((begin) => {
-        const work = (): Promise<void> =>
-          new Promise((resolve) => {
-            finish = resolve;
-            begin();
-          });
-        void a!.once(t.key, work, { remember });
-      });
+      const { promise: begun, resolve: begin } = Promise.withResolvers<void>();
+      const { promise: finished, resolve: finish } = Promise.withResolvers<void>();
+      const work = (): Promise<void> => {
+        begin();
+        return finished;
+      };
+      void a!.once(t.key, work, { remember });
       await t.settle(begun, 'the first call to begin');
 
       const waiting = b!.once(t.key, () => assert.fail('expected the work not to be repeated'), { remember });

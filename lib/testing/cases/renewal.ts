@@ -180,10 +180,10 @@ export const renewalCases: readonly CaseDefinition[] = [
       await t.renewing(async (ttl) => {
         const a = await t.service({ ttl });
         let held: Lock | undefined;
-        let end = (): void => undefined;
+        const { promise: ended, resolve: end } = Promise.withResolvers<void>();
         const body = (lock: Lock): Promise<void> => {
           held = lock;
-          return new Promise((resolve) => (end = resolve));
+          return ended;
         };
 
         const section = t.background(a.run(t.key, body));

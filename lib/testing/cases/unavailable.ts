@@ -22,7 +22,7 @@ export const unavailableCases: readonly CaseDefinition[] = [
       const backend = await t.harness.unreachable();
       if (!backend.open) return;
       const warning = await t.settle(backend.open(), 'open()');
-      await t.settleQuietly([(async () => backend.close?.())()]);
+      await t.settleQuietly([Promise.try(() => backend.close?.())]);
       assert.equal(typeof warning, 'string', `expected open() to resolve with a warning, got ${String(warning)}`);
     },
   },

@@ -118,8 +118,8 @@ it('keeps a lock in a SQLite file until its ttl has passed, even after its proce
   const place = await STORES.sqlite.start();
   const choice = STORES.sqlite.connect(place, TERMS);
   const script = `
-    const backend = require('../../support/processes/backend-choice').makeBackend(${JSON.stringify(choice)});
-    require('../../../lib/lock-store').lockStore(backend).acquire('k', 'x', ${LONG}).then(() => process.exit());`;
+    const backend = require('../../support/processes/backend-choice.ts').makeBackend(${JSON.stringify(choice)});
+    require('../../../lib/lock-store/index.ts').lockStore(backend).acquire('k', 'x', ${LONG}).then(() => process.exit());`;
   execFileSync(process.execPath, ['--require', '../../../scripts/typescript.cjs', '-e', script], { cwd: __dirname });
   const store = lockStore(makeBackend(choice));
   const result = await store.acquire('k', 'y', LONG);

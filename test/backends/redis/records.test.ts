@@ -39,6 +39,17 @@ test.each(['{nestlock:k}:done', '{nestlock:k}::done'])('the stored record %s cou
   expect(await locks.once('k', () => undefined, { remember: '7d' })).toEqual({ ran: false });
 });
 
+test('a new record has one key, and replaces a stored record under the other name', async () => {
+  const locks = await serviceOn(redis.server.url);
+  const deliver = async (): Promise<boolean> => (await locks.once('k', () => undefined, { remember: '1h' })).ran;
+  const twoHoursAgo = (Date.now() - 7_200_000) * 1_000;
+  await redis.server.command('set', '{nestlock:k}:done', twoHoursAgo, 'EX', 3_600);
+
+  expect(await deliver()).toBe(true);
+  expect(await deliver()).toBe(false);
+  expect(await redis.server.command('keys', '*done')).toEqual(['{nestlock:k}::done']);
+});
+
 test('released locks leave nothing that outlasts an hour', async () => {
   const locks = await serviceOn(redis.server.url);
   await locks.run('exclusive', () => undefined);

@@ -32,7 +32,7 @@ function serviceOn(backend: LockBackend, warnings: string[] = []): LockService {
 }
 
 test.each(['ioredis', 'node-redis'])(
-  'after a failover of Redis 6.2, whose scripts word READONLY differently, locks work again: %s',
+  'after a failover of a server whose scripts word READONLY differently, as in KeyDB, locks work again: %s',
   async (driver) => {
     const [first, second] = [await start(), await start()];
     let { port } = first;

@@ -1,4 +1,3 @@
-import { spawnSync } from 'node:child_process';
 import { inspect } from 'node:util';
 import { Redis, type RedisOptions as ClientOptions } from 'ioredis';
 import { Redis as Redis5 } from 'ioredis5';
@@ -6,15 +5,11 @@ import { Redis as Valkey } from 'iovalkey';
 import { createSentinel } from 'redis';
 import type { RedisBackendOptions } from '../../../lib/backends/redis';
 import type { LockService } from '../../../lib/core/lock-service';
-import { findProgram } from '../../support/servers/program';
 import { type RedisServer, startRedis } from '../../support/servers/redis';
 import { until } from '../../support/servers/until';
 import { serviceOn, timed } from './support';
 
 const NAME = 'parted';
-const IS_REDIS_6 = / v=6\./.test(
-  spawnSync(findProgram('redis-server') ?? 'redis-server', ['--version']).stdout?.toString(),
-);
 
 /** Two independent primaries, as in a network partition: `before` is the old primary, and `after` is the new one. */
 let before: RedisServer;
@@ -129,7 +124,7 @@ describe.each(Object.entries(ways))('sentinels that are parted from each other: 
   if (isNodeRedis) return; // node-redis needs subcommands that the sentinels refuse in the next test
 
   it('if they do not tell how new it is, the one that most of them name counts', async () => {
-    // Forbid SENTINEL as a whole and allow two of its subcommands, because Redis 6.2 cannot forbid a single subcommand.
+    // Allow only two subcommands of SENTINEL.
     const conf = ['user default on nopass ~* &* +@all -sentinel +sentinel|get-master-addr-by-name +sentinel|sentinels'];
     await sentinelOf(before, 7, conf);
     await sentinelOf(after, 6, conf);
@@ -177,8 +172,7 @@ it('sentinels have their own credentials, and a wrong password fails the boot wi
   }
 });
 
-// Redis 6.2 lets scripts write despite "min-replicas-to-write", so the client gets no NOREPLICAS error.
-(IS_REDIS_6 ? it.skip : it).each(['options', 'a client of node-redis'])(
+it.each(['options', 'a client of node-redis'])(
   'a primary without replicas is left if it was replaced: %s',
   async (way) => {
     const sentinel = await sentinelOf(before, 1);

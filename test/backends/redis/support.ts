@@ -160,6 +160,6 @@ export async function connectionsTo(server: RedisServer): Promise<string[]> {
   for (const type of ['normal', 'pubsub']) {
     lines.push(...((await server.command('client', 'list', 'type', type)) as string).split('\n'));
   }
-  // Recognize the connection that runs this CLIENT LIST by its non-zero `argv-mem`, because Redis 6.2 does not report subcommands.
+  // Recognize the connection that runs this CLIENT LIST by its non-zero `argv-mem`.
   return lines.filter((line) => line !== '' && !/ argv-mem=[1-9].* cmd=client\b/.test(line));
 }

@@ -1,7 +1,7 @@
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { createPool, type PoolOptions } from 'mysql2/promise';
-import { Client, Pool } from 'pg';
+import { Pool } from 'pg';
 import { mysqlBackend } from '../../../lib/backends/sql/mysql';
 import type { Lock } from '../../../lib/core/lock';
 import { LockService } from '../../../lib/core/lock-service';
@@ -214,17 +214,6 @@ describe.each(DATABASES)('$name: the pool of the application', (database) => {
 
 describe('PostgreSQL: the pool of the application', () => {
   const on = useDatabase(DATABASES[0]!);
-
-  it('may have clients without "unref", as before pg 8.7', async () => {
-    const { pool } = on().pool(1) as { pool: { Client: typeof Client } };
-    pool.Client = class extends Client {};
-    Object.defineProperty(pool.Client.prototype, 'unref', { value: undefined });
-    const locks = await on().service({ pool });
-    for (let i = 0; i < 2; i++) {
-      await locks.run('k', () => undefined);
-      await sleep(200); // until the connection is back in the pool
-    }
-  });
 
   it('may be a wrapper that hides its options', async () => {
     const pool = new Pool({ connectionString: on().server.url });

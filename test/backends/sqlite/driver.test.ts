@@ -24,5 +24,7 @@ it.each(['bun', 'deno'])('refuses %s before it creates the file', (runtime) => {
 
 it('names the cause if Node.js has no node:sqlite', () => {
   jest.spyOn(process, 'getBuiltinModule').mockReturnValue(undefined);
-  expect(() => loadOn({}).openDatabase(newFile())).toThrow(/needs node:sqlite.*Use Node\.js 26 or newer/);
+  expect(() => loadOn({}).openDatabase(newFile())).toThrow(
+    /needs node:sqlite.*without the flag --no-experimental-sqlite/,
+  );
 });

@@ -1,14 +1,9 @@
-import type { ContextManager } from '@opentelemetry/api';
 import type { MetricReader } from '@opentelemetry/sdk-metrics';
-import type { SpanExporter } from '@opentelemetry/sdk-trace-node';
+import type { SpanExporter } from '@opentelemetry/sdk-trace';
 
 /** A stub of the class in `@opentelemetry/sdk-node`. */
 export declare class NodeSDK {
-  constructor(options: {
-    contextManager: ContextManager;
-    traceExporter: SpanExporter;
-    metricReaders: readonly MetricReader[];
-  });
+  constructor(options: { traceExporter: SpanExporter; metricReaders: readonly MetricReader[] });
   start(): void;
 }
 export declare const traceExporter: SpanExporter;

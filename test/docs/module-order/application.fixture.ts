@@ -20,8 +20,8 @@ export interface Arrangement {
   readonly appModule: string;
   /** Replaces `TypeOrmModule` with the application's own database module. */
   readonly hasOwnDatabase?: boolean;
-  /** The place of a named module, beside the default module. The work uses the locks of both. */
-  readonly namedModule?: 'before' | 'after';
+  /** Adds a named module before the default module. The work uses the locks of both. */
+  readonly hasNamedModule?: boolean;
   /** The place of a global module that uses locks. */
   readonly globalModule: 'root' | 'first' | 'last';
   /** Adds a leader that publishes to the queue, and says whether its `onModuleDestroy` waits for that work. */
@@ -57,7 +57,7 @@ class Work {
   }
 
   @DistributedLock('query', { waitTimeout: '1m' })
-  @DistributedLock('ledger', { waitTimeout: '1m', instance: arrangement.namedModule && 'ledger' })
+  @DistributedLock('ledger', { waitTimeout: '1m', instance: arrangement.hasNamedModule ? 'ledger' : undefined })
   async query(): Promise<string> {
     await this.dataSource.query('SELECT 1');
     return 'succeeded';
@@ -150,14 +150,8 @@ const importsOf = (module: object) => (Reflect.getMetadata('imports', module) ??
 const indexOf = (imports: Imports, module: Type) =>
   imports.findIndex((each) => 'module' in each && each.module === module);
 
-/**
- * Adds a named module to the list that contains the default module. On Nest 10, that is the list of an inner module.
- */
-function addNamedModule(root: Type, place: 'before' | 'after'): void {
-  const lists = [root, ...importsOf(root)].map(importsOf);
-  const imports = lists.find((list) => indexOf(list, LockModule) !== -1)!;
-  const index = indexOf(imports, LockModule) + (place === 'after' ? 1 : 0);
-
+function addNamedModule(imports: Imports): void {
+  const index = indexOf(imports, LockModule);
   const backend = nestlockRedis.redisBackend({ url: process.env['REDIS_URL']!, commandTimeout: '1m' });
   void imports.splice(index, 0, LockModule.forRoot({ instance: 'ledger', backend, shutdownTimeout: '5m' }));
 }
@@ -169,12 +163,12 @@ function exportsOf(code: string): Record<string, Type> {
   return exported;
 }
 
-function createRootModule({ appModule, hasOwnDatabase, namedModule, globalModule }: Arrangement): Type {
+function createRootModule({ appModule, hasOwnDatabase, hasNamedModule, globalModule }: Arrangement): Type {
   const root = exportsOf(appModule)['AppModule']!;
   const imports = importsOf(root);
 
   if (hasOwnDatabase) imports[indexOf(imports, TypeOrmModule)] = DatabaseModule;
-  if (namedModule) addNamedModule(root, namedModule);
+  if (hasNamedModule) addNamedModule(imports);
   if (!appModule.includes('ScheduleModule')) imports.push(ScheduleModule.forRoot());
   imports.push(InvoicesModule);
 

@@ -10,11 +10,10 @@ const SUCCESS: Results = { queue: 'succeeded', cron: 'succeeded', leader: 'succe
 const DATABASE_CLOSED = { cron: expect.stringContaining('Driver not Connected') };
 
 /**
- * Compiles the root module for a version of Nest, with the test server's address and longer timeouts for busy machines.
+ * Compiles the root module with the test server's address and longer timeouts for busy machines.
  */
-function compileAppModule(nest: string): string {
-  const text = nest === '10' ? 'class LockingModule' : '// 1. The database';
-  return codeOf(example('graceful-shutdown', text), {
+function compileAppModule(): string {
+  return codeOf(example('graceful-shutdown', '// 1. The database'), {
     "'redis://localhost:6379'": `{ url: '${redis.url}', commandTimeout: '1m' }`,
     "'25s'": "'5m'",
     "host: 'localhost', port: 6379": `host: '${redis.host}', port: ${redis.port}`,
@@ -22,30 +21,25 @@ function compileAppModule(nest: string): string {
 }
 
 function shutDown(nest: string, changes: Partial<Arrangement> = {}): Promise<Results> {
-  const arrangement: Arrangement = { appModule: compileAppModule(nest), globalModule: 'last', ...changes };
+  const arrangement: Arrangement = { appModule: compileAppModule(), globalModule: 'last', ...changes };
   const args = [nest, JSON.stringify(arrangement)];
   const env = { DATABASE_URL: postgres.url, REDIS_URL: redis.url };
   return reportOf(spawnScript(join(__dirname, 'application.fixture.ts'), args, env));
 }
 
-describe.each(['10', '11', '12'])('on Nest %s', (nest) => {
+describe.each(['11', '12'])('on Nest %s', (nest) => {
   it('running work keeps its locks and its DataSource', async () => {
     expect(await shutDown(nest)).toEqual(SUCCESS);
   });
 
   it("running work keeps the locks of a named module, and the application's own database module", async () => {
-    const namedModule = nest === '10' ? 'after' : 'before';
-    expect(await shutDown(nest, { namedModule, hasOwnDatabase: true })).toEqual(SUCCESS);
+    expect(await shutDown(nest, { hasNamedModule: true, hasOwnDatabase: true })).toEqual(SUCCESS);
   });
 
   it('a leader can add a job to a queue if onModuleDestroy awaits stop()', async () => {
     const results = await shutDown(nest, { outbox: { isAwaited: true } });
     expect(results).toEqual({ ...SUCCESS, outbox: 'succeeded' });
   });
-});
-
-it('on Nest 10, the order for later versions closes the DataSource too early', async () => {
-  expect(await shutDown('10', { appModule: compileAppModule('12') })).toMatchObject(DATABASE_CLOSED);
 });
 
 it('on Nest 12, the module order alone does not let a leader add a job to a queue', async () => {

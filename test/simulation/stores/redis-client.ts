@@ -21,7 +21,7 @@ interface Command {
   readonly reject: (error: Error) => void;
 }
 
-/** The part of ioredis that the backend uses: ordered commands, reconnection, and resending. */
+/** The part of ioredis that the backend uses: ordered commands, an offline queue, and reconnection. */
 export class RedisClient extends EventEmitter {
   status = 'wait';
   readonly options = {};
@@ -165,18 +165,12 @@ export class RedisClient extends EventEmitter {
     this.owner.connections.delete(socket.close);
   }
 
-  /**
-   * Handles a closed connection. Unanswered commands are rejected, because the backend sets `maxRetriesPerRequest` to 0. The previous
-   * release does that only with `grace`, so its commands are otherwise resent after reconnecting.
-   */
+  /** Handles a closed connection. Unanswered commands are rejected, because the backend sets `maxRetriesPerRequest` to 0. */
   #onClosed(reconnects: boolean): void {
     [this.#socket, this.status] = [undefined, reconnects ? 'reconnecting' : 'end'];
-    const resends = this.owner.options.isOld && this.store.settings.grace === undefined;
-    if (!reconnects || !resends) {
-      const name = reconnects ? 'MaxRetriesPerRequestError' : 'Error';
-      for (const { reject } of this.#unanswered) reject(Object.assign(new Error('Connection is closed.'), { name }));
-      this.#unanswered.clear();
-    }
+    const name = reconnects ? 'MaxRetriesPerRequestError' : 'Error';
+    for (const { reject } of this.#unanswered) reject(Object.assign(new Error('Connection is closed.'), { name }));
+    this.#unanswered.clear();
     this.emit('close');
     const delay = Math.min(50 * ++this.#attempts, 1_000) + this.owner.fraction() * 50;
     if (reconnects) this.owner.after(delay, () => this.status === 'end' || this.connect());

@@ -51,9 +51,7 @@ async function join(nodes: readonly RedisServer[]): Promise<void> {
   const primaries = nodes.slice(0, NODES);
   for (const [i, node] of nodes.entries()) {
     await node.command('cluster', 'set-config-epoch', i + 1);
-    // List every slot for ADDSLOTS, because Redis 6.2 has no ADDSLOTSRANGE command.
-    const slots = Array.from({ length: start(i + 1) - start(i) }, (_, n) => start(i) + n);
-    if (primaries.includes(node)) await node.command('cluster', 'addslots', ...slots);
+    if (primaries.includes(node)) await node.command('cluster', 'addslotsrange', start(i), start(i + 1) - 1);
     await node.command('cluster', 'meet', nodes[0]!.host, nodes[0]!.port);
   }
   await Promise.all(nodes.map((node) => until('a node that knows all', async () => knowsAllNodes(node, nodes))));

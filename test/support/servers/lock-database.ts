@@ -1,13 +1,13 @@
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { type Database, openDatabase } from '../../../lib/backends/sqlite/database';
+import { openDatabase } from '../../../lib/backends/sqlite/database';
 
 /** A database file for `sqliteBackend`. `pause()` blocks it, like a process that was suspended during a write transaction. */
 export class LockDatabase {
   readonly folder = mkdtempSync(join(tmpdir(), 'nestlock-sqlite-'));
   readonly url = join(this.folder, 'locks.db');
-  readonly #database: Database = openDatabase(this.url);
+  readonly #database = openDatabase(this.url);
 
   /** @throws if another process still writes after `wait` ms. The wait blocks the event loop */
   pause(wait = 10_000): void {

@@ -1,7 +1,7 @@
 import { execFileSync } from 'node:child_process';
 import { appendFileSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { Client, Pool, type QueryResultRow } from 'pg';
+import { Pool, type QueryResultRow } from 'pg';
 import { movableClock } from './clock';
 import type { Host } from './network';
 import { newDatabase } from './new-database';
@@ -61,15 +61,6 @@ export async function anyPostgres(): Promise<{ readonly url: string; stop(): Pro
   return url ? { url, stop: () => Promise.resolve() } : startPostgres();
 }
 
-/**
- * Returns the default password encryption of this server version. Old servers are tested with `pg` 8.0, which computes SCRAM synchronously.
- * With the hundreds of connections of a conformance test, that would block the event loop for seconds.
- */
-function authOf(binary: string): string {
-  const major = Number(/\d+/.exec(execFileSync(binary, ['--version'], { encoding: 'utf8' }))![0]);
-  return major < 14 ? 'md5' : 'scram-sha-256';
-}
-
 export class PostgresServer extends ServerWithClock {
   /** The connection URL of a superuser account. */
   readonly url: string;
@@ -95,7 +86,7 @@ export class PostgresServer extends ServerWithClock {
           const password = join(folder, 'password');
           writeFileSync(password, PASSWORD);
           const args = [
-            ...['--pgdata', join(folder, 'data'), '--username', USER, '--pwfile', password, '--auth', authOf(binary)],
+            ...['--pgdata', join(folder, 'data'), '--username', USER, '--pwfile', password, '--auth', 'scram-sha-256'],
             ...['--locale', 'C.UTF-8', '--encoding', 'UTF8', '--no-sync'],
           ];
           const data = join(folder, 'data');
@@ -122,9 +113,7 @@ export class PostgresServer extends ServerWithClock {
     this.url = `postgres://${USER}:${PASSWORD}@${this.host}:${port}/postgres`;
     // Reach a server in another network namespace through the Unix socket in its folder.
     const connectionString = on ? `${this.url}?host=${this.folder}` : this.url;
-    // Enable `allowExitOnIdle` only if the client has `unref`. The option fails before pg 8.7, which added that method.
-    const allowExitOnIdle = 'unref' in Client.prototype;
-    this.pool = new Pool({ connectionString, max: 50, idleTimeoutMillis: 200, allowExitOnIdle });
+    this.pool = new Pool({ connectionString, max: 50, idleTimeoutMillis: 200, allowExitOnIdle: true });
     // Ignore the error events of the pool and its clients, because a test may kill the server at any moment.
     this.pool.on('error', () => {});
     this.pool.on('connect', (client) => client.on('error', () => {}));

@@ -152,12 +152,9 @@ describe('exclusion', () => {
       expect(overlapsWith({ kind: 'cut', member: 'A', from: 0, to: 1_000 })).toBe(1);
     });
 
-    it('may be violated by a holder that is cut off, a new process, or the last release', () => {
+    it('may be violated by a holder that is cut off, or by a new process', () => {
       expect(overlapsWith({ kind: 'cut', member: 'A', from: 5_000, to: 8_000 })).toBe(0);
       expect(verdictOn(overlap, { ...promises, disturbances: [crash] }).overlaps).toBe(0);
-
-      const sections = sectionsOf([running, ...overlap].flatMap(entriesOf));
-      expect(check(sections, [crash], { ...PROMISES, ...promises }, new Set(['B'])).overlaps).toBe(0);
     });
   });
 

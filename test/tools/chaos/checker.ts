@@ -87,13 +87,7 @@ const STARVATION_CALLS = 20;
 /** How often one process may overtake a waiter. More than once, because a process that takes its turn may already be queued for another. */
 const MAX_PASSES = 2;
 
-/** @param onRelease - the members that use the last release */
-export function check(
-  sections: readonly Section[],
-  disturbances: readonly Disturbance[],
-  promises: Promises,
-  onRelease: ReadonlySet<string> = new Set(),
-): Verdict {
+export function check(sections: readonly Section[], disturbances: readonly Disturbance[], promises: Promises): Verdict {
   const { ttl, frees = 'in time', excludes = true, isFair = true } = promises;
   const claims = claimsOf(sections, disturbances, frees);
   const violations: string[] = [];
@@ -101,7 +95,7 @@ export function check(
   const extended = withAftereffects(disturbances, ttl, GRACE);
 
   const found = excludes ? [...claims.values()].flatMap(overlapsAmong) : [];
-  const history = { sections, disturbances, onRelease, ttl, dataLosses: dataLossesAmong(disturbances, promises) };
+  const history = { sections, disturbances, ttl, dataLosses: dataLossesAmong(disturbances, promises) };
   const known = found.filter((overlap) => {
     if (promises.restoresLocks) return mayMissRestoring(overlap, history);
     return mayOverlap(overlap, disturbances, extended, promises);

@@ -11,8 +11,6 @@ export interface RunHistory {
   readonly disturbances: readonly Disturbance[];
   /** The server faults that have lost the locks. */
   readonly dataLosses: readonly Disturbance[];
-  /** The members that use the last release, which neither restores its locks nor delays new ones. */
-  readonly onRelease: ReadonlySet<string>;
   /** How long a lease from before a loss can still be handed to the callers of its process, in ms. */
   readonly ttl: number;
 }
@@ -22,7 +20,7 @@ export interface RunHistory {
  * its lock in time, or the second holder's process had not known the old server.
  */
 export function mayMissRestoring({ first, second }: Overlap, history: RunHistory): boolean {
-  const { sections, disturbances, dataLosses, onRelease, ttl } = history;
+  const { sections, disturbances, dataLosses, ttl } = history;
   const holder = first.section.asked.member;
   const successor = second.section.asked.member;
   const successorStartedAt = sections.find(({ asked }) => asked.member === successor)!.asked.at;
@@ -30,7 +28,6 @@ export function mayMissRestoring({ first, second }: Overlap, history: RunHistory
 
   const losses = dataLosses.filter(({ from, to }) => from < second.from && to + ttl > first.from);
   return losses.some((loss) => {
-    if (onRelease.has(holder) || onRelease.has(successor)) return true;
     if (successorStartedAt > loss.from) return true;
 
     const restoring = { from: loss.from - RECONNECTION, to: second.from };

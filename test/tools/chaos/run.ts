@@ -84,8 +84,7 @@ export async function run(options: RunOptions): Promise<Report> {
     for (const entry of entries) if (entry.what === 'stood') stalls.push({ kind: STALL, ...entry });
     const wasQuiet = stalls.every(({ to }) => to < now() - CLEANUP_TIMEOUT_AFTER_STALL);
     const left = await leftoversOf(deployment, wasQuiet ? CLEANUP_TIMEOUT : CLEANUP_TIMEOUT_AFTER_STALL);
-    const onRelease = new Set(releaseSections.map(({ asked }) => asked.member));
-    const verdict = check(sections, [...disturbances, ...stalls], deployment.promises, onRelease);
+    const verdict = check(sections, [...disturbances, ...stalls], deployment.promises);
     const lostFenced = registers.lost('fenced');
     const violations = [
       ...verdict.violations,

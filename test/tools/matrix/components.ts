@@ -42,11 +42,8 @@ export const DRIVERS: Readonly<Record<Driver, DriverPackage>> = PACKAGES;
 
 /** A component whose version a row can choose. */
 export type Installable = 'Node.js' | 'Nest' | Server | Driver;
-/**
- * ZooKeeper and Wine come from apt, `node:sqlite` is part of Node.js, and `@nestjs/schedule` is installed with Nest.
- * test/package/windows/wine.ts installs Node.js for Windows.
- */
-export type Component = Installable | '@nestjs/schedule' | 'ZooKeeper' | 'node:sqlite' | 'Wine' | 'Node.js for Windows';
+/** ZooKeeper comes from apt, `node:sqlite` is part of Node.js, and `@nestjs/schedule` is installed with Nest. */
+export type Component = Installable | '@nestjs/schedule' | 'ZooKeeper' | 'node:sqlite';
 
 export type Versions = Partial<Record<Component, string>>;
 

@@ -8,7 +8,6 @@ import { startRabbitMq } from '../../support/servers/rabbitmq';
 import { startRedis } from '../../support/servers/redis';
 import { startZooKeeper } from '../../support/servers/zookeeper';
 import { type Component, importName, isDriver, type Versions } from './components';
-import { Wine } from '../../package/windows/wine';
 
 const numberIn = (text: string): string => /\d+(\.\d+)+/.exec(text)![0];
 
@@ -57,13 +56,6 @@ async function probe(component: Component): Promise<Versions> {
       }));
     case 'RabbitMQ':
       return ask(startRabbitMq(), async (server) => ({ RabbitMQ: /RabbitMQ (\d[\d.]+)/.exec(server.log())![1]! }));
-    case 'Wine':
-      return ask(Wine.start(), async (wine) => ({
-        Wine: numberIn(await wine.output(['--version'])),
-        'Node.js for Windows': numberIn(await wine.output(['node', '--version'])),
-      }));
-    case 'Node.js for Windows':
-      return {}; // the `Wine` case reports this version
     case 'ZooKeeper':
       return ask(startZooKeeper(), async (server) => ({ ZooKeeper: numberIn(await server.fourLetter('srvr')) }));
   }

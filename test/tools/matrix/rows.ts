@@ -84,7 +84,6 @@ const SHARED_LEASES: Suite = {
   uses: [...SQL_POOLS.uses, ...MONGODB.uses],
   files: ['backends/kit/shared-statements'],
 };
-/** These tests need MongoDB 4.4 or later, because they use Mongoose, whose own driver requires that version. */
 const MONGODB_CLIENTS: Suite = { uses: MONGODB.uses, files: ['backends/mongodb/connections'] };
 const MONGODB_FAILOVER: Suite = { uses: MONGODB.uses, files: ['backends/mongodb/failover'] };
 
@@ -111,16 +110,16 @@ export const ROWS: readonly Row[] = [
     name: 'oldest',
     versions: {
       'Node.js': '26.0.0',
-      Redis: '6.2.5',
-      PostgreSQL: '10.6',
+      Redis: '7.0.11',
+      PostgreSQL: '14.23',
       MySQL: '8.0.19',
-      MongoDB: '4.2.10', // the first version that supports the `hello` command
+      MongoDB: '7.0.34',
       ioredis: '5.0.0',
       'node-redis 5': '5.1.1', // nestlock cannot copy a Cluster client of an earlier version
       iovalkey: '0.1.0',
-      pg: '8.0.3', // earlier versions cannot connect on Node.js 14 or later
+      pg: '8.7.0', // the first version that supports `allowExitOnIdle`
       mysql2: '3.0.0',
-      mongodb: '5.1.0', // 5.0 has an unhandled rejection when a change stream is closed
+      mongodb: '6.0.0',
       zookeeper: '7.4.2', // 7.3 does not compile for Node.js 26
     },
     suites: [
@@ -132,6 +131,7 @@ export const ROWS: readonly Row[] = [
       bothDatabases('backends/sql/late-statements/rollback'),
       SHARED_LEASES,
       MONGODB,
+      MONGODB_CLIENTS,
       MONGODB_FAILOVER,
       ZOOKEEPER,
       SQLITE,
@@ -141,17 +141,6 @@ export const ROWS: readonly Row[] = [
     name: 'oldest-valkey',
     versions: { Valkey: '9.0.3' },
     suites: [redis('Valkey')],
-  },
-  {
-    name: 'mongodb-5',
-    // Passing a `Db` is supported from driver 5.7: in 5.5, a `Db` does not expose its client.
-    versions: { MongoDB: '5.0.3', mongodb: '5.7.0' },
-    suites: [MONGODB_CLIENTS],
-  },
-  {
-    name: 'mongodb-6',
-    versions: { MongoDB: '6.0.16', mongodb: '6.0.0' },
-    suites: [MONGODB, MONGODB_CLIENTS],
   },
   {
     name: 'newest',
@@ -245,10 +234,5 @@ export const ROWS: readonly Row[] = [
     name: 'git',
     versions: {},
     suites: [{ uses: ['node:sqlite'], files: ['package/git/install'] }],
-  },
-  {
-    name: 'windows',
-    versions: {},
-    suites: [{ uses: ['Wine', 'Node.js for Windows'], files: ['package/windows/wine'] }],
   },
 ];

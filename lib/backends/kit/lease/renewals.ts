@@ -63,13 +63,7 @@ export async function renew(
 }
 
 function byRowAndTtl(grants: readonly LeaseGrant[]): LeaseGrant[][] {
-  const groups = new Map<string, LeaseGrant[]>();
-  for (const grant of grants) {
-    const name = `${grant.claim.ttl} ${grant.claim.row}`;
-    const group = groups.get(name);
-    if (group) group.push(grant);
-    else groups.set(name, [grant]);
-  }
+  const groups = Map.groupBy(grants, ({ claim }) => `${claim.ttl} ${claim.row}`);
   return [...groups.values()];
 }
 

@@ -26,7 +26,7 @@ type KnownError = readonly [text: RegExp, reaction: Reaction, advice: Advice];
 
 /**
  * The errors that nestlock recognises, with advice. The first match wins. The messages come from `src/server.c`,
- * `src/script.c` and `src/cluster.c` of Redis 6.2 to 8, and from ioredis and node-redis. Redis 6.2 and KeyDB put
+ * `src/script.c` and `src/cluster.c` of Redis, and from ioredis and node-redis. Some servers, such as KeyDB, put
  * `@user_script: 22: -` before the error of a command in a script, so a pattern must not begin with `^` if the script
  * can cause the error.
  */
@@ -96,7 +96,7 @@ const KNOWN_ERRORS: readonly KnownError[] = [
       'restore the replicas, or connect to the new primary',
   ],
   [/max number of clients/i, 'retry', 'Redis accepts no further connection: raise "maxclients"'],
-  [UNKNOWN_COMMAND, 'fail', 'nestlock needs Redis 6.2 or newer, with Lua scripts'],
+  [UNKNOWN_COMMAND, 'fail', 'nestlock supports Redis 7 or newer, with Lua scripts'],
 ];
 
 /** Applies to an error of SELECT, for which each provider has its own words. */

@@ -104,12 +104,12 @@ export class Membership implements FailoverGate {
   #round: Round | undefined;
   #hasWarned = false;
   #isChecked = false;
-  #onChecked!: (warning?: string) => void;
+  readonly #check = Promise.withResolvers<string | undefined>();
   #stopWaitingForExit: (() => void) | undefined;
   /** The error of the last attempt to join the registry or send a heartbeat, if that attempt failed. */
   error: unknown;
   /** Resolves when the process has joined the registry for the first time, or with a warning if it cannot. */
-  readonly checked = new Promise<string | undefined>((resolve) => (this.#onChecked = resolve));
+  readonly checked = this.#check.promise;
 
   constructor(
     private readonly client: OwnRedisClient,
@@ -375,7 +375,7 @@ export class Membership implements FailoverGate {
   #report(warning?: string): void {
     if (warning !== undefined && this.#isChecked) emitWarning('GRACE', warning);
     this.#isChecked = true;
-    this.#onChecked(warning);
+    this.#check.resolve(warning);
   }
 
   #enter(stage: 'contested' | 'joined' | 'open', isReconfirmed = false): void {

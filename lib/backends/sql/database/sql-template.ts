@@ -24,15 +24,15 @@ const UNFINISHED_COMMENT = /\s-- .*$/;
  * leading space in the value.
  */
 export function sql(template: TemplateStringsArray, ...values: readonly Value[]): string {
-  let parts = foldedParts.get(template);
-  if (!parts) {
-    parts = template.map((part, i) => fold(part, { isFirst: i === 0, isLast: i === template.length - 1 }));
-    foldedParts.set(template, parts);
-  }
+  const parts = foldedParts.getOrInsertComputed(template, foldAll);
 
   let text = parts[0]!;
   for (let i = 0; i < values.length; i++) text += `${values[i]}${parts[i + 1]}`;
   return text;
+}
+
+function foldAll(template: TemplateStringsArray): readonly string[] {
+  return template.map((part, i) => fold(part, { isFirst: i === 0, isLast: i === template.length - 1 }));
 }
 
 function fold(part: string, { isFirst, isLast }: { isFirst: boolean; isLast: boolean }): string {

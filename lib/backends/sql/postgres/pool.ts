@@ -12,10 +12,7 @@ import { diagnosePostgres, hasState, isRefusal, State } from './errors';
 import { END_OF_WAIT, inHex } from './sql';
 import { urlForPg } from './url';
 
-interface ClientClass {
-  new (options: object): object;
-  readonly prototype: { unref?(): void };
-}
+type ClientClass = new (options: object) => object;
 
 interface Pool extends PostgresPool {
   readonly options?: { readonly max?: number; readonly password?: unknown; readonly onConnect?: unknown };
@@ -60,7 +57,7 @@ export class PostgresPools implements PoolDriver<Pool> {
       new Pool({
         application_name: 'nestlock',
         connectionTimeoutMillis: commandTimeout,
-        allowExitOnIdle: hasUnref(Client),
+        allowExitOnIdle: true,
         ...(strategy !== 'lease' && { max: poolSizeFor(this.settings) }),
         ...options,
         ...(url !== undefined && { connectionString: urlForPg(url) }),
@@ -91,7 +88,7 @@ export class PostgresPools implements PoolDriver<Pool> {
       Client,
       connectionTimeoutMillis,
       max: poolSizeFor(this.settings, options.max),
-      allowExitOnIdle: hasUnref(application().Client),
+      allowExitOnIdle: true,
       onConnect: options.onConnect, // the application's hook that initialises connections
     });
 
@@ -209,21 +206,13 @@ function rejectOptionsBeside(url: string, options: object, Client: ClientClass):
  * version of nestlock.
  */
 function nameOf(sql: string): string {
-  let name = names.get(sql);
-  if (!name) {
+  return names.getOrInsertComputed(sql, () => {
     const hash = createHash('sha1').update(sql).digest('hex');
-    name = `nestlock ${hash}`;
-    names.set(sql, name);
-  }
-  return name;
+    return `nestlock ${hash}`;
+  });
 }
 
 const names = new Map<string, string>();
-
-/** Returns whether pg supports `allowExitOnIdle`. Before pg 8.7, clients have no `unref`, and the pool would fail. */
-function hasUnref({ prototype }: ClientClass): boolean {
-  return prototype.unref !== undefined;
-}
 
 function ignoreIdleErrors(pool: Pool): Pool {
   pool.on('error', () => undefined); // an idle connection failed, and the pool replaces it

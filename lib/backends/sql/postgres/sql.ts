@@ -18,14 +18,11 @@ export function epochMicros(time: string): string {
  */
 export const BY_INDEX = 'SET LOCAL enable_seqscan = off; SET LOCAL enable_bitmapscan = off;';
 
-/** Disables JIT compilation for the transaction. `SET` would fail in PostgreSQL 10, which lacks the setting. */
-const WITHOUT_JIT = "SELECT set_config('jit', 'off', true) WHERE current_setting('jit', true) = 'on';";
-
 /**
  * `BY_INDEX` for a range of keys. If the index has another collation than "C", the planner must scan all rows anyway.
  * Before PostgreSQL 18, it gives that plan so high a cost that the server would spend hundreds of ms on compiling it.
  */
-export const RANGE_BY_INDEX = `${BY_INDEX} ${WITHOUT_JIT}`;
+export const RANGE_BY_INDEX = `${BY_INDEX} SET LOCAL jit = off;`;
 
 /**
  * How long a batch waits for a row that another transaction has locked, in ms.

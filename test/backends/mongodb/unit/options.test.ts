@@ -13,6 +13,13 @@ function clientFor(target: string | object, options?: object) {
   return [link.client, link.db()!] as const;
 }
 
+test("the application's client is refused if its driver is older than version 6", () => {
+  const client = new MongoClient(URL);
+  const options = { ...client.options, metadata: { driver: { name: 'nodejs', version: '5.9.2' } } };
+  Object.defineProperty(client, 'options', { value: options });
+  expect(() => clientFor(client)).toThrow('needs mongodb 6 or newer, but the connection uses 5.9.2');
+});
+
 describe('invalid arguments', () => {
   test.each<[string, unknown, RegExp]>([
     ['an unset variable', undefined, /"url" to be a URL such as "mongodb:\/\/localhost\/app".*undefined/],

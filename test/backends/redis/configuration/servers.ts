@@ -64,7 +64,7 @@ export function servers(): void {
     const old = await startOldRedis(version);
     try {
       await expect(bootWith(old.url)).rejects.toThrow(
-        `nestlock needs Redis 6.2 or newer, found ${version}. Upgrade the server.`,
+        `nestlock supports Redis 7 or newer, found ${version}. Upgrade the server.`,
       );
     } finally {
       old.close();

@@ -130,7 +130,7 @@ export async function keysIn(node: RedisServer): Promise<string[]> {
 /** Lists the client connections, except for those of other servers and the one that sends this query. */
 export async function connectionsTo(node: RedisServer): Promise<string[]> {
   const lines = ((await node.command('client', 'list')) as string).split('\n');
-  // Recognize the connection that runs this CLIENT LIST by its non-zero `argv-mem`, because Redis 6.2 does not report subcommands.
+  // Recognize the connection that runs this CLIENT LIST by its non-zero `argv-mem`.
   return lines.filter(
     (line) => line !== '' && !/ argv-mem=[1-9].* cmd=client\b| name=sentinel-| flags=[MS] /.test(line),
   );

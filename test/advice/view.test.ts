@@ -1,30 +1,28 @@
-// Follows the changelog's steps for the view that the previous release has left in PostgreSQL.
+// Follows the manual's steps for the view that nestlock 0.4.4 and earlier may have left in PostgreSQL.
 import type { LockService } from 'nestlock';
-import { urlWith } from '../../backends/sql/configuration/databases';
-import { DATABASES, type Options } from '../../backends/sql/databases';
-import { repeatAfterLockTimeout, runScript } from '../../backends/sql/repairs';
-import { closeLater, useDatabase } from '../../backends/sql/support';
-import { load } from '../../compat/load';
-import { closeAll, join } from '../../compat/service';
-import { previous } from '../../compat/versions';
-import { blockToRun } from '../../docs/pages';
-import { runsOnce } from '../support';
+import { postgresTable } from 'nestlock/postgres';
+import { urlWith } from '../backends/sql/configuration/databases';
+import { DATABASES, type Options } from '../backends/sql/databases';
+import { repeatAfterLockTimeout, runScript } from '../backends/sql/repairs';
+import { useDatabase } from '../backends/sql/support';
+import { blockToRun } from '../docs/pages';
+import { runsOnce } from './support';
 
 const at = useDatabase(DATABASES[0]!);
-const drop = blockToRun('CHANGELOG.md', 'drop the view').text;
+const drop = blockToRun('docs/sql.md', 'drop the view').text;
 
 const start = (options: Options): Promise<LockService> => at().service(options, { ttl: '10m' });
 const tokenOf = (locks: LockService): Promise<bigint> => locks.run('account', (lock) => lock.fencingToken);
 const viewsIn = (): Promise<unknown[]> => at().query("SELECT schemaname FROM pg_views WHERE viewname = 'nestlock'");
 
-async function startOld(strategy: 'lease' | 'transaction', table?: string): Promise<LockService> {
-  const { postgresBackend } = await load(previous, 'nestlock/postgres');
-  closeLater(closeAll);
-  const { locks } = await join(
-    previous,
-    postgresBackend({ url: at().server.url, commandTimeout: '1m', strategy, table }),
+/** Creates the table, its view and the second sequence as those releases did, and starts a service that uses the view. */
+async function startOnView(strategy: 'lease' | 'transaction', table = 'nestlock'): Promise<LockService> {
+  await at().query(
+    postgresTable(`nestlock.${table}`),
+    `CREATE VIEW public."${table}" AS TABLE nestlock."${table}"`,
+    `CREATE SEQUENCE public."${table}_fence"`,
   );
-  return locks;
+  return start({ strategy, table });
 }
 
 async function expectIncreasingTokens(services: readonly LockService[], after = 0n): Promise<bigint> {
@@ -43,18 +41,18 @@ beforeEach(async () => {
   await at().query('CREATE SCHEMA drizzle'); // makes nestlock choose its own schema
 });
 
-it('tokens increase beside the previous release and, after the drop, with any spelling of "table"', async () => {
+it('tokens increase through the view and, after the drop, with any spelling of "table"', async () => {
   const strategy = 'transaction';
-  const old = await startOld(strategy);
-  await runsOnce(old, 'invoice');
+  const first = await startOnView(strategy);
+  await runsOnce(first, 'invoice');
   expect(await viewsIn()).toEqual([{ schemaname: 'public' }]);
 
   const withSchema = await start({ strategy, table: 'nestlock.nestlock' });
   await tokenOf(withSchema);
   const api = await start({ strategy });
-  const last = await expectIncreasingTokens([old, api, old, api]);
+  const last = await expectIncreasingTokens([first, api, first, api]);
 
-  await old.close();
+  await first.close();
   await repeatAfterLockTimeout(at().server.url, drop);
 
   await expectIncreasingTokens([withSchema, api, withSchema, api], last);
@@ -64,10 +62,10 @@ it('tokens increase beside the previous release and, after the drop, with any sp
 
 it('the statements work for a table whose name has capitals', async () => {
   const strategy = 'transaction';
-  const old = await startOld(strategy, 'AppLocks');
+  const first = await startOnView(strategy, 'AppLocks');
   const api = await start({ strategy, table: 'AppLocks' });
-  const last = await expectIncreasingTokens([old, api]);
-  await old.close();
+  const last = await expectIncreasingTokens([first, api]);
+  await first.close();
 
   const renamed = drop
     .replace(/\.nestlock(_fence)?/g, '."AppLocks$1"')
@@ -78,24 +76,10 @@ it('the statements work for a table whose name has capitals', async () => {
   await expectIncreasingTokens([withSchema, api, withSchema], last);
 });
 
-it('a rollback after the drop shares the table and its sequence', async () => {
-  const strategy = 'transaction';
-  const old = await startOld(strategy);
-  const last = await tokenOf(old);
-  await old.close();
-  await repeatAfterLockTimeout(at().server.url, drop);
-
-  const upgraded = await start({ strategy });
-  const rolledBack = await startOld(strategy);
-
-  await expectIncreasingTokens([upgraded, rolledBack, upgraded, rolledBack], last);
-  expect(await viewsIn()).toEqual([]);
-});
-
 it('a lease of another database user stays held during the drop', async () => {
-  const old = await startOld('lease');
-  await runsOnce(old, 'invoice');
-  await old.close();
+  const first = await startOnView('lease');
+  await runsOnce(first, 'invoice');
+  await first.close();
   await at().query(
     "CREATE ROLE worker LOGIN PASSWORD 'secret'",
     'GRANT SELECT, INSERT, UPDATE, DELETE ON public.nestlock TO worker',
@@ -119,9 +103,9 @@ it('a lease of another database user stays held during the drop', async () => {
 });
 
 it('the drop gives up behind a held transaction lock, instead of blocking all other locks', async () => {
-  const old = await startOld('transaction');
-  await tokenOf(old);
-  await old.close();
+  const first = await startOnView('transaction');
+  await tokenOf(first);
+  await first.close();
   const api = await start({ strategy: 'transaction' });
 
   await api.run('report', async () => {
