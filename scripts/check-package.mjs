@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { ensureBuilt } from './build.mjs';
 import { ensureInstalled } from './ensure-installed.mjs';
 import { comparePackedFiles } from './packed-files.cjs';
-import { filesMatching, node, npm, root, tool } from './run.mjs';
+import { filesMatching, node, npm, tool } from './run.mjs';
 
 const folder = mkdtempSync(join(tmpdir(), 'nestlock-pack-'));
 process.on('exit', () => rmSync(folder, { recursive: true, force: true }));

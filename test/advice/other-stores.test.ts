@@ -17,9 +17,6 @@ import {
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Command } from '../cli/command';
-import { load } from '../compat/load';
-import { closeAll, join as deploy } from '../compat/service';
-import { previous } from '../compat/versions';
 import { errorOf } from '../nest/support';
 import { LONG_TIMEOUT_OPTIONS } from '../support/processes/backend-choice';
 import { startMongo } from '../support/servers/mongodb';
@@ -28,8 +25,6 @@ import { startZooKeeper } from '../support/servers/zookeeper';
 import { evaluate, expectExclusion, open, printed, runsOnce, useServer } from './support';
 
 const STOP_ALL = 'Stop all instances before you move the locks. The records of "once" stay in the old place.';
-
-afterEach(closeAll);
 
 function moveFile(from: string, to: string): void {
   for (const suffix of ['', '-wal', '-shm']) {
@@ -44,16 +39,10 @@ describe('SQLite', () => {
   const optionsFor = (path: string[]) => ({ file: join(folder, ...path), ...LONG_TIMEOUT_OPTIONS });
   const service = async (...path: string[]) => open(sqliteBackend(optionsFor(path)));
 
-  async function startOnDefault(...path: string[]): Promise<LockService> {
-    const old = await load(previous, 'nestlock/sqlite');
-    const { locks } = await deploy(previous, old.sqliteBackend(optionsFor(path)));
-    return locks;
-  }
-
   it('a file that was moved out of the release excludes the next release, and keeps its records', async () => {
     mkdirSync(join(folder, 'releases/1'), { recursive: true });
     symlinkSync(join(folder, 'releases/1'), join(folder, 'current'));
-    const before = await startOnDefault('current', 'locks.db');
+    const before = await open(sqliteBackend({ ...optionsFor(['current', 'locks.db']), locationWarning: false }));
     await runsOnce(before, 'invoices');
     await before.close();
 

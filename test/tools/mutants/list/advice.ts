@@ -80,6 +80,6 @@ export const advice: readonly Mutant[] = [
     file: 'nest/checks/same-objects.ts',
     from: 'Boolean(hasFilledKeys) && ',
     to: '',
-    suspects: ['advice/upgrade/decorators.test.ts'],
+    suspects: ['advice/decorators.test.ts'],
   },
 ];

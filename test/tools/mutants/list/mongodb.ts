@@ -18,6 +18,14 @@ export const mongodb: readonly Mutant[] = [
     suspects: ['backends/mongodb/unit/options.test.ts'],
   },
   {
+    name: 'mongodb-accepts-old-client',
+    breaks: 'The startup refuses a client of driver 5, whose results nestlock would misread.',
+    file: 'backends/mongodb/client.ts',
+    from: '  rejectOldDriver(client);',
+    to: '',
+    suspects: ['backends/mongodb/unit/options.test.ts'],
+  },
+  {
     name: 'mongodb-renews-late',
     breaks: 'With the default ttl, a holder keeps its lease through an outage of 24 s.',
     file: 'backends/mongodb/mongodb.backend.ts',

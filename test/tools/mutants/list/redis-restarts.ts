@@ -70,7 +70,8 @@ export const redisRestarts: readonly Mutant[] = [
     ['cluster-repeats-old-releases', 'A dead Cluster node causes no flood of releases.', 'backends/redis/background-releases.ts', '!this.batcher.hasSeveralSlots', 'true'],
   ]),
   ...suspecting('records', [
-    ['record-has-one-key', 'A record survives the clearing of a cache.', 'backends/redis/lua/dispatch.ts', "redis.call('SET', KEYS[key + 1], int(began), 'PX', int(ttl))", ''],
+    ['record-has-cache-key', 'A record survives the clearing of a cache.', 'backends/redis/keys.ts', '`${lock}::done`', '`${lock}:done2`'],
+    ['stored-record-hides-new-one', 'A new record replaces a stored one.', 'backends/redis/lua/dispatch.ts', "redis.call('DEL', KEYS[key])\n      return 1", 'return 1'],
     ['forget-leaves-second-key', 'forget() deletes both keys of a record.', 'backends/redis/lua/dispatch.ts', "'DEL', KEYS[key], KEYS[key + 1]", "'DEL', KEYS[key]"],
     ['fence-lasts-a-day', 'A released lock leaves nothing that outlasts an hour.', 'backends/redis/keys.ts', 'FENCE_SECONDS = 3_600', 'FENCE_SECONDS = 86_400'],
   ]),

@@ -222,8 +222,8 @@ export const sqlIntegration: readonly Mutant[] = [
     name: 'altered-table-postgres-jit',
     breaks: 'PostgreSQL does not compile the statements that scan a table with another collation.',
     file: 'backends/sql/postgres/sql.ts',
-    from: "set_config('jit', 'off', true)",
-    to: 'true',
+    from: 'jit = off',
+    to: 'jit = on',
     suspects: ['backends/sql/postgres/collation.test.ts'],
   },
   {
