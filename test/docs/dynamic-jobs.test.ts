@@ -2,7 +2,7 @@
 import { ScheduleModule, SchedulerRegistry } from '@nestjs/schedule';
 import { boot } from '../nest/support';
 import { until } from '../support/servers/until';
-import { load, locked, printed, provided } from './examples';
+import { load, locked, printed, provided, service } from './examples';
 import { example } from './pages';
 import { expectAllToHaveRun } from './run';
 
@@ -49,12 +49,14 @@ it.each([
   const { SyncJob } = await load(example('dynamic-jobs', 'SyncJob'), replace);
   const start = () => boot({ imports: [ScheduleModule.forRoot(), locked()], providers: [SyncJob] });
   const instances = [await start(), await start()];
+  const operator = service();
   const now = jest.spyOn(Date, 'now');
 
   for (const hour of hours) {
     now.mockReturnValue(Date.UTC(2027, 2, 28) + hour * HOUR);
     for (const app of instances) {
       await app.get(SyncJob).sync('north');
+      await operator.free('sync:north'); // a short run keeps its lock for five seconds
     }
   }
 

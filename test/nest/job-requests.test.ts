@@ -74,7 +74,8 @@ async function start(options: Partial<LockModuleOptions> = {}) {
 
 const EXPORTED = { status: 200, text: 'exported' };
 
-it('each request runs the job directly after its tick, even with waitTimeout: 0', async () => {
+// A short run keeps its lock only with real timers.
+it('each request runs the job while its finished tick keeps the lock, even with waitTimeout: 0', async () => {
   const { url, fire, job } = await start({ waitTimeout: 0 });
   fire();
   await until(() => events.length > 0);

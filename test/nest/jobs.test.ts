@@ -168,6 +168,8 @@ describe('a scheduled method with @DistributedLock', () => {
     [{ waitTimeout: '10s' }, DAILY],
     [{ waitTimeout: Infinity }, DAILY],
     [{ once: '57s' }, MINUTELY],
+    [{ once: '1d' }, Cron('0 0 1 1 *')], // `cron` finds no tick that is more than eight years ahead
+    [{ once: '1h' }, Cron('0 0,12 29 2 *')],
     [{}, Timeout(60_000)],
   ])('starts without a warning: %p', async (options, schedule) => {
     await start(schedule, lock(options));

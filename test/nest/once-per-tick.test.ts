@@ -5,7 +5,7 @@ import { DistributedLock, LockModule, LockService, LockUnavailableError, memoryB
 import { Observable, of } from 'rxjs';
 import { advanceTo, DAILY, DAY, fail, fleet, holdNextRun, MINUTE, SECOND, TICK } from './job-fleet';
 import { arrange, boot, contended, errorOf, gate, log, POSITIONS, serve, SpyBackend } from './support';
-import { settle, thrownBy, withBackend } from './support';
+import { settle, thrownBy, until, withBackend } from './support';
 
 describe('with the scheduler', () => {
   it.each(POSITIONS)('runs each tick once on three instances, with the decorator %s', async (position) => {
@@ -271,6 +271,15 @@ describe('the lock', () => {
     const { backend, locks } = withBackend({ instance: 'jobs' });
     await (await boot({ imports: [locks], providers: [Job] })).get(Job).send();
     expect(backend.acquired('report:eu')).toHaveLength(1);
+  });
+
+  it('is released at once if the store fails to shorten it', async () => {
+    jest.useRealTimers();
+    const backend = memoryBackend();
+    const [a] = await fleet(Interval(MINUTE), { ttl: '1h' }, backend).instances();
+    jest.spyOn(backend, 'resume').mockRejectedValue(new LockUnavailableError('timeout'));
+    expect(await a.send()).toBe('sent');
+    await until(async () => (await a.locks.inspect('report')).holders.length === 0);
   });
 
   it('is not needed with a mock of LockService', async () => {

@@ -110,9 +110,8 @@ export class System {
     this.current = Array.from({ length: processes }, (_, i) => this.#start(i === processes - 1 && program.isMixed));
   }
 
-  /** The longest time for which a short run of the job keeps its lock, in ms. Only the previous release keeps it. */
+  /** The longest time for which a short run of the job keeps its lock, in ms. */
   get keptAfterTick(): number {
-    if (!this.program.isMixed) return 0;
     return Math.min(Math.max(2_500, (this.program.job?.period ?? 0) / 2), 5_000);
   }
 

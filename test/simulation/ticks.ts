@@ -133,7 +133,7 @@ export class Ticks {
   /** How long after a fault the lock and the connections may still be unusable, in ms. */
   get #recovery(): number {
     const { system } = this;
-    if (system.isCalm) return system.keptAfterTick + system.slack;
+    if (system.isCalm) return 5_000 + system.slack; // a short run keeps its lock
     const delays = system.durationOf('pause', 'suspend', 'freeze', 'clock-back');
     return 2 * system.longest + 4 * system.store.commandTimeout + 20_000 + delays;
   }

@@ -7,8 +7,11 @@ import { LockConfigError, LockTimeoutError } from '../errors';
 import type { Hold } from '../holding/hold';
 import type { JobEvent } from '../holding/events';
 import { OnceCall, type OnceRecords } from '../once/once-call';
-import { type Clock, MAX_TIMER_MS, scheduleNow } from '../runtime/clock';
+import { type Clock, isFake, MAX_TIMER_MS, scheduleNow } from '../runtime/clock';
 import { isoTime, isWatched, MAX_SKEW, type Tick, tickAfter } from './tick';
+
+/** The longest time for which a short run keeps its lock, in ms. */
+export const MAX_MIN_HOLD = 5_000;
 
 /**
  * The shortest time for which a marker outlasts the next tick, in ms. It covers the three requests of a call that has
@@ -62,6 +65,7 @@ export class TickCall extends OnceCall implements TickRecord {
     memory: OnceRecords,
     private readonly tick: Tick,
     clock: Clock,
+    private readonly isTest: boolean,
   ) {
     const evidence = tick.schedule && isWatched(tick) ? Math.max(tick.catchUp ?? 0, EVIDENCE_RETENTION) : 0;
     super(memory, tick.next - tick.time + evidence, clock);
@@ -100,11 +104,25 @@ export class TickCall extends OnceCall implements TickRecord {
 
     this.#hasWritten = !this.memory.isTransactional;
     await super.rememberUnder(hold, holding!, this.clock);
+    this.#keepLock(hold);
     return false;
   }
 
   override async rememberUnder(...args: Parameters<OnceCall['rememberUnder']>): Promise<void> {
     if (this.tick.takeover) await super.rememberUnder(...args);
+  }
+
+  /**
+   * Keeps the job's lock after a short run, at most until halfway to the next tick. If Redis restarts without its
+   * latest writes, the process restores its locks, but not the record. Only the lock then keeps an instance that fires
+   * late from repeating the tick.
+   */
+  #keepLock(hold: Hold): void {
+    // In a test, the next call may follow at once.
+    if (isFake(setTimeout) || this.isTest) return;
+
+    const halfway = (this.tick.time + this.tick.next) / 2;
+    hold.keepFor(Math.min(MAX_MIN_HOLD, halfway - scheduleNow()));
   }
 
   /** Notes why the job does not run. Returns `true`, the result of `isDone`. */

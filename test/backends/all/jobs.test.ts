@@ -32,7 +32,7 @@ describe.each(Object.entries<Store>(STORES).filter(([, store]) => !store.isSkipp
   beforeEach(() => (first = Math.floor(Date.now() / GAP) * GAP));
   afterEach(() => jest.restoreAllMocks());
 
-  /** Returns the time `delay` ms after a cron tick. A late call waits less for the record of another instance. */
+  /** Returns the time `delay` ms after a cron tick. The default is so late that the lock stays held for only 0.1 s after the run. */
   const timeOf = (tick: number, delay = 4_900): number => first + tick * GAP + delay;
   const setTime = (time: number): unknown => jest.spyOn(Date, 'now').mockReturnValue(time);
 
@@ -76,18 +76,6 @@ describe.each(Object.entries<Store>(STORES).filter(([, store]) => !store.isSkipp
       all[runner] = await start();
       await released();
       setTime(timeOf(tick, 9_000));
-      expect(await b.jobs.cron(nothing)).toBeUndefined();
-    }
-  });
-
-  it('a short run releases its lock at once, and no late instance repeats its tick', async () => {
-    const { a, b } = await fleet();
-    setTime(timeOf(0, 0));
-    expect(await a.jobs.cron(nothing)).toBe(true);
-    expect(await b.locks.tryRun('cron', nothing)).toMatchObject({ ran: true });
-
-    for (const delay of [0, 100, 1_000, 4_900, 5_100, 9_000]) {
-      setTime(timeOf(0, delay));
       expect(await b.jobs.cron(nothing)).toBeUndefined();
     }
   });
@@ -160,7 +148,7 @@ describe.each(Object.entries<Store>(STORES).filter(([, store]) => !store.isSkipp
     expect(await b.jobs.cron(nothing)).toBeUndefined();
   });
 
-  it('shares its ticks with instances that still use once', async () => {
+  it('shares its record with once()', async () => {
     const { a, b, released } = await fleet();
     const earlier = async () => (await b.locks.once('cron', nothing, { remember: '1h' })).ran;
     expect(await earlier()).toBe(true);
@@ -170,5 +158,16 @@ describe.each(Object.entries<Store>(STORES).filter(([, store]) => !store.isSkipp
     expect(await a.jobs.cron(nothing)).toBe(true);
     await released();
     expect(await earlier()).toBe(false);
+  });
+
+  if (isTransaction) return;
+
+  it('keeps the lock after a short run', async () => {
+    const { a, b } = await fleet();
+    setTime(timeOf(0, 4_000));
+    const start = performance.now();
+    expect(await a.jobs.cron(nothing)).toBe(true);
+    await b.locks.run('cron', nothing, { waitTimeout: '30s' });
+    expect(performance.now() - start).toBeGreaterThan(950);
   });
 });
