@@ -1,7 +1,7 @@
 // Makes `@nestjs/*` resolve to the version that the script's first argument names. Import it before any other module.
 import { registerHooks } from 'node:module';
 
-/** `12`, `11`, or `11.1.4`, which has its own `@nestjs/core` and the other packages of Nest 11. */
+/** `12`, `11`, or `11.1.25`, which has its own `@nestjs/core` and the other packages of Nest 11. */
 const version = process.argv[2];
 
 function aliasOf(name: string): string {

@@ -4,17 +4,17 @@ import './nest-version';
 import 'reflect-metadata';
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { once } from 'node:events';
-import { type IncomingMessage, request, type Server } from 'node:http';
+import { type ClientRequest, type IncomingMessage, request, type Server } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { text } from 'node:stream/consumers';
 import { setImmediate, setTimeout as sleep } from 'node:timers/promises';
 import type { ArgumentsHost, CanActivate, NestInterceptor, PipeTransform, Type } from '@nestjs/common';
-import { Controller, Get, Header, Module, NotFoundException, Query, Redirect, Res, Sse } from '@nestjs/common';
+import { Controller, Get, Header, Module, NotFoundException, Query, Redirect, Req, Res, Sse } from '@nestjs/common';
 import { StreamableFile, UseFilters, UseGuards, UseInterceptors } from '@nestjs/common';
 import { BaseExceptionFilter, NestFactory } from '@nestjs/core';
 import { ExpressAdapter } from '@nestjs/platform-express';
 import { FastifyAdapter } from '@nestjs/platform-fastify';
-import { concatMap, defer, EMPTY, of, tap, throwError, timer } from 'rxjs';
+import { concatMap, defer, EMPTY, NEVER, type Observable, of, tap, throwError, timer } from 'rxjs';
 import { DistributedLock, LockModule, LockService, memoryBackend } from '../../lib';
 
 /** Whether the applications lack `LockModule`, only import it, or also lock their traced handlers. */
@@ -27,7 +27,9 @@ const mode = process.argv[3] as Mode;
 const report: Report = {};
 const tenants = new AsyncLocalStorage<string>();
 let current = { name: '', source: '' };
-let isHeld: () => Promise<boolean>;
+let isHeld: (key: string) => Promise<boolean>;
+let abandonedRequest: ClientRequest;
+let onAbandoned: () => void;
 
 /** Records the async context of a phase, and continues with `next`. If this phase is the request's source, sets the context first. */
 function visit<T>(phase: string, next: () => T): T {
@@ -139,6 +141,18 @@ class Keys {
   @DistributedLock('{req.method}') async key() {
     return 'found';
   }
+  /** Returns a locked stream only after its client has disconnected. */
+  @Sse('abandoned') async abandoned(@Req() { socket }: IncomingMessage) {
+    const closed = new Promise((resolve) => socket.once('close', resolve)); // `once()` would reject on a reset
+    abandonedRequest.destroy();
+    await closed;
+    await setImmediate();
+    void setImmediate().then(onAbandoned);
+    return this.endless();
+  }
+  @DistributedLock('endless', { returns: 'observable' }) endless(): Observable<never> {
+    return NEVER;
+  }
   @Get('commit') @DistributedLock('commit') async commit() {}
 }
 
@@ -146,7 +160,7 @@ class Keys {
 const committing: NestInterceptor = {
   intercept: (context, next) =>
     context.getHandler().name === 'commit'
-      ? next.handle().pipe(concatMap(() => setImmediate().then(isHeld)))
+      ? next.handle().pipe(concatMap(() => setImmediate().then(() => isHeld('commit'))))
       : next.handle(),
 };
 
@@ -166,6 +180,17 @@ async function get(server: Server, path: string): Promise<unknown> {
   return { status: response.statusCode, headers, body: await text(response) };
 }
 
+/** Requests a stream whose route disconnects the client. Resolves when Nest has received the route's Observable. */
+function abandonStream(server: Server): Promise<void> {
+  const { port } = server.address() as AddressInfo;
+  const { promise, resolve } = Promise.withResolvers<void>();
+  onAbandoned = resolve;
+
+  abandonedRequest = request({ host: '127.0.0.1', port, path: '/keys/abandoned', agent: false }).end();
+  abandonedRequest.on('error', () => undefined);
+  return promise;
+}
+
 async function observe(platform: 'express' | 'fastify', globals: keyof typeof GLOBALS): Promise<void> {
   const enhancers = [UseGuards(guard('guard')), UseInterceptors(interceptor('interceptor'))];
   const hasLocks = mode !== 'without';
@@ -179,7 +204,7 @@ async function observe(platform: 'express' | 'fastify', globals: keyof typeof GL
   app.use((_request: unknown, _response: unknown, next: () => void) => visit('middleware', next));
   app.useGlobalGuards(...GLOBALS[globals].guards).useGlobalInterceptors(...GLOBALS[globals].interceptors);
   await app.listen(0, '127.0.0.1');
-  isHeld = async () => (await app.get(LockService).inspect('commit')).holders.length > 0;
+  isHeld = async (key) => (await app.get(LockService).inspect(key)).holders.length > 0;
   const server = app.getHttpServer();
   const listeners = server.eventNames().map((event) => [event, server.listeners(event).map(({ name }) => name)]);
   report[`${platform}, ${globals}: listeners`] = listeners;
@@ -193,6 +218,10 @@ async function observe(platform: 'express' | 'fastify', globals: keyof typeof GL
   const routes = 'nothing empty failing thenable file redirect manual events events-that-throw missing'.split(' ');
   for (const route of [...routes, 'events-that-throw-late', 'events-with-header']) await ask(route);
   if (mode === 'locked') for (const route of ['promise', 'observable', 'commit']) await ask(`keys/${route}`);
+  if (mode === 'locked') {
+    await abandonStream(server);
+    report[`${platform}, ${globals}: an abandoned stream holds its lock`] = await isHeld('endless');
+  }
   await app.close();
 }
 

@@ -14,7 +14,7 @@ const SSE_AFTER_AWAIT = /\/events-(that-throw-late|with-header): response$/;
 const ENTER_WITH_BEHIND_GUARD = /enterWith in (global interceptor: (after .*interceptor|operator)|pipe: filter)$/;
 
 describe.each([
-  { nest: '11.1.4', flags: [], known: [ENTER_WITH_BEHIND_GUARD] }, // the oldest supported version
+  { nest: '11.1.25', flags: [], known: [ENTER_WITH_BEHIND_GUARD] }, // the oldest supported version
   { nest: '11', flags: [], known: [ENTER_WITH_BEHIND_GUARD] },
   { nest: '12', flags: [], known: [ENTER_WITH_BEHIND_GUARD] },
   // With this flag, the guard would leak a request into the next one of its connection, so routes keep the interceptor.
@@ -70,6 +70,13 @@ describe.each([
 
   it('a {req.…} key works in an unlocked handler and in its Observable, with and without global guards and interceptors', () => {
     expect(bodiesOf(/\/keys\/(promise|observable): response$/)).toEqual(Array(16).fill('found'));
+  });
+
+  it("a service's Observable keeps no lock if the client of an unlocked @Sse route has disconnected early", () => {
+    const observations = Object.entries(locked!).filter(([name]) =>
+      name.endsWith('an abandoned stream holds its lock'),
+    );
+    expect(observations.map(([, isHeld]) => isHeld)).toEqual(Array(8).fill(false));
   });
 
   it('a lock covers the global interceptors', () => {

@@ -215,6 +215,12 @@ describe.each(DATABASES)('$name: the pool of the application', (database) => {
 describe('PostgreSQL: the pool of the application', () => {
   const on = useDatabase(DATABASES[0]!);
 
+  it('is refused at startup if its clients lack "unref", as before pg 8.7', async () => {
+    const { pool } = on().pool(1) as { pool: { Client: unknown } };
+    pool.Client = class {};
+    await expect(on().service({ pool })).rejects.toThrow('nestlock needs pg 8.7 or newer');
+  });
+
   it('may be a wrapper that hides its options', async () => {
     const pool = new Pool({ connectionString: on().server.url });
     closeLater(() => pool.end());

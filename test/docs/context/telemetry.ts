@@ -1,4 +1,4 @@
-import type { MetricReader } from '@opentelemetry/sdk-metrics';
+import type { MetricReader } from '@opentelemetry/sdk-metrics' with { 'resolution-mode': 'import' }; // one class for ESM and CommonJS projects
 import type { SpanExporter } from '@opentelemetry/sdk-trace';
 
 /** A stub of the class in `@opentelemetry/sdk-node`. */

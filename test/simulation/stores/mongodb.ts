@@ -61,10 +61,15 @@ export class MongoStore extends Database<Document> {
       this.request(owner, [name, args.flat()[0]], (now) => run(now, ...plain(args, now)));
     const cursor = (...args: Parameters<typeof send>) => ({ toArray: () => send(...args) });
     const updateOne = (...args: unknown[]) => send('update', args, (_, ...[a, b, c]) => this.#update(a, b, c));
+    const findOneAndUpdate = async (filter: unknown, pipeline: unknown, options: { includeResultMetadata?: true }) => {
+      const result = await updateOne(filter, pipeline, options);
+      return options.includeResultMetadata ? result : (result.value ?? null); // the previous release sets this option
+    };
     const isMatched = ({ updateOne: one }: Document) => (this.#update(one.filter, one.update) as any).matchedCount;
     const collection = {
       createIndex: () => send('createIndex', [], () => null),
-      ...{ updateOne, findOneAndUpdate: updateOne },
+      updateOne,
+      findOneAndUpdate,
       bulkWrite: (all: unknown[]) =>
         send('bulkWrite', [all], (_, list) => ({ matchedCount: list.filter(isMatched).length })),
       findOne: ({ _id }: Document) => send('findOne', [_id], () => this.rows.get(_id) ?? null),

@@ -1,4 +1,5 @@
 import { createHash } from 'node:crypto';
+import { LockConfigError } from '../../../core/errors';
 import { driverClassOf, loadDriver } from '../../kit/driver';
 import { rejectOverriddenOptions } from '../../kit/sources';
 import type { Connection, Result, StatementDetails } from '../database/database';
@@ -12,7 +13,10 @@ import { diagnosePostgres, hasState, isRefusal, State } from './errors';
 import { END_OF_WAIT, inHex } from './sql';
 import { urlForPg } from './url';
 
-type ClientClass = new (options: object) => object;
+interface ClientClass {
+  new (options: object): object;
+  readonly prototype: object;
+}
 
 interface Pool extends PostgresPool {
   readonly options?: { readonly max?: number; readonly password?: unknown; readonly onConnect?: unknown };
@@ -51,6 +55,7 @@ export class PostgresPools implements PoolDriver<Pool> {
   createPool(): Pool {
     const { url, options, commandTimeout, strategy } = this.settings;
     const { Pool, Client } = loadPg();
+    rejectOldDriver(Client);
     if (url !== undefined) rejectOptionsBeside(url, options, Client);
 
     return ignoreIdleErrors(
@@ -68,6 +73,8 @@ export class PostgresPools implements PoolDriver<Pool> {
   createPoolLike(application: () => Pool): Pool | undefined {
     const { options } = application();
     if (!options) return undefined;
+    rejectOldDriver(application().Client);
+
     const { commandTimeout: connectionTimeoutMillis, strategy } = this.settings;
 
     /**
@@ -213,6 +220,11 @@ function nameOf(sql: string): string {
 }
 
 const names = new Map<string, string>();
+
+/** Rejects a client without `unref`, with which an idle pool would crash the process. @throws LockConfigError */
+function rejectOldDriver({ prototype }: ClientClass): void {
+  if (!('unref' in prototype)) throw new LockConfigError('nestlock needs pg 8.7 or newer. Run: npm install pg@8');
+}
 
 function ignoreIdleErrors(pool: Pool): Pool {
   pool.on('error', () => undefined); // an idle connection failed, and the pool replaces it
