@@ -1,9 +1,10 @@
 // For `node --require`: runs the TypeScript sources without a build.
 const { existsSync } = require('node:fs');
-const { registerHooks } = require('node:module');
+const { enableCompileCache, registerHooks } = require('node:module');
 const { fileURLToPath } = require('node:url');
 const { compiled } = require('./compile.cjs');
 
+enableCompileCache(); // the tests start hundreds of processes that load the same modules
 registerHooks({ resolve, load });
 
 /** Completes the relative imports of the sources, which name no extension. */
