@@ -122,7 +122,7 @@ function evictionWarning(policy: string): string {
 
 /** Checks the version and role of a server. `field` reads its INFO reply. @throws LockConfigError */
 function assertUsable(field: (name: string) => string | undefined, client: RedisClient): void {
-  // Refuse only a server that lacks commands of the script, which is one before 6.2.
+  // A server is refused only if it cannot work, not because it is untested.
   const version = field('redis_version');
   const [major = Infinity, minor = 0] = version?.split('.').map(Number) ?? [];
   if (major < 6 || (major === 6 && minor < 2)) {

@@ -70,7 +70,7 @@ const NEST_FILES = readdirSync(join(__dirname, '../../nest'))
 
 const NEST: Suite = {
   uses: ['Nest', '@nestjs/schedule', 'zookeeper'], // nest/log loads ZooKeeper's driver
-  files: [...NEST_FILES, 'docs/module-order/module-order'],
+  files: [...NEST_FILES, 'compat/side-effects', 'docs/module-order/module-order'],
 };
 
 const MONGODB: Suite = {
