@@ -20,6 +20,8 @@ interface OrmTransaction {
   readonly finished?: string;
   /** TypeORM: the connection of the transaction. A released connection means that the transaction has ended. */
   readonly queryRunner?: { readonly isReleased?: boolean; readonly isTransactionActive?: boolean };
+  /** TypeORM: the same, if the query runner itself serves as the transaction. */
+  readonly isReleased?: boolean;
   /** Exists on the pooled clients of `pg` and `mysql2`, and on the entity manager of TypeORM. */
   release?(): unknown;
 }
@@ -58,7 +60,8 @@ export function isReused(transaction: unknown): boolean {
  * Checks whether the ORM reports the transaction as ended. The async context can still refer to an ended transaction.
  */
 export function hasEnded(transaction: unknown): boolean {
-  const { isCompleted, isCommitted, isRolledBack, finished, sequelize, queryRunner } = rootOf(transaction) ?? {};
+  const root = rootOf(transaction) ?? {};
+  const { isCompleted, isCommitted, isRolledBack, finished, sequelize, queryRunner = root } = root;
   if (typeof isCompleted === 'function') return isCompleted();
   if (isCommitted === true || isRolledBack === true) return true;
 

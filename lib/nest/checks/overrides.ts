@@ -2,7 +2,7 @@ import 'reflect-metadata';
 import type { ModulesContainer } from '@nestjs/core';
 import type { LockServiceRef } from '../container/lock-service-ref';
 import { getServiceRefKey, LOCKED_BY } from '../container/lock.tokens';
-import { classesWith, nameOf, parent } from '../container/provided-instances';
+import { classesWith, isTestingModule, nameOf, parent } from '../container/provided-instances';
 import { locksOn } from '../methods/method-locks';
 
 const FOR_METHOD =
@@ -16,8 +16,7 @@ const FOR_JOB =
 /** Yields a message for each method that overrides a locked method, and would run without a lock. */
 export function* findUnlockedOverrides(modules: ModulesContainer, ref: LockServiceRef): Generator<string> {
   // In a module of `@nestjs/testing`, such a method is a fake or a spy.
-  const isTest = [...modules.values()].some(({ name }) => name === 'RootTestModule');
-  if (isTest) return;
+  if (isTestingModule(modules)) return;
 
   for (const prototype of classesWith(modules, ref)) {
     for (const { property, subclass, base } of unlockedOverrides(prototype, getServiceRefKey(ref.instance))) {

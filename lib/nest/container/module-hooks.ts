@@ -12,6 +12,12 @@ export function addHookProvider(module: ContainerModule, hooks: object): void {
   Object.assign(module.providers.get(provide)!, { hierarchyLevel: Infinity });
 }
 
+/** Calls `listener` when Nest has created the module's providers, unless it has already done so. */
+export function afterProvidersOf(module: ContainerModule, listener: () => void): void {
+  // Nest creates the guards and other enhancers of a module after its providers. No handler uses this one.
+  module.addInjectable({ provide: Symbol('nestlock: hook'), useFactory: listener }, 'guard');
+}
+
 /** Calls `listener` after `onApplicationBootstrap` of the module's class, which follows the hooks of its providers. */
 export function afterBootstrapOf(module: ContainerModule, listener: () => void): void {
   // Nest calls no hook of a module class that injects a request-scoped provider.

@@ -1,7 +1,9 @@
 // A decorator above the lock, such as `@Transactional()`, may commit after the locked method has returned. The method's
 // result is therefore passed on early, and its critical section is kept open until each such decorator has finished.
 import { contextOf } from '../../core/sections/contexts';
-import { isObject, mayBeSavepoint } from '../../core/transactions/clients';
+import { isObject } from '../../core/transactions/clients';
+import { currentJoins, type Join } from '../../core/transactions/joins';
+import { mayBeSavepoint } from '../../core/transactions/open-transactions';
 import type { Keeper, KeptSection } from './kept-section';
 import type { LockedMethod, MethodCall } from './locked-method';
 
@@ -33,6 +35,7 @@ export class OuterCall implements Keeper {
   readonly #reached = new Set<LockedMethod>();
   /** The releases of the sections that have ended early, as a success. */
   readonly #releases: Promise<unknown>[] = [];
+  readonly #earlierJoins = currentJoins();
   #caller = storage.getStore();
 
   constructor(
@@ -51,6 +54,20 @@ export class OuterCall implements Keeper {
       if (!outer.hasEnded) found.push(outer);
     }
     return found;
+  }
+
+  /** Returns the outermost running decorator above the lock. */
+  static above(method: LockedMethod): OuterCall | undefined {
+    return OuterCall.around().findLast(({ decorator }) => decorator.locks.includes(method));
+  }
+
+  /** Returns the joins with which the decorators above the lock have entered a transaction. */
+  static joinsAbove(method: LockedMethod): readonly Join[] {
+    const joins = currentJoins();
+    if (joins.length === 0) return joins;
+
+    const outermost = OuterCall.above(method);
+    return outermost ? joins.filter((join) => !outermost.#earlierJoins.includes(join)) : [];
   }
 
   /** Calls the locked method. The calls that it makes do not belong to its decorators. */
