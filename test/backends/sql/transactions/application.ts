@@ -1,8 +1,8 @@
-import { AsyncLocalStorage } from 'node:async_hooks';
 import type { LockService } from '../../../../lib/core/lock-service';
 import type { Transactions } from '../../../../lib/core/options';
 import type { Database, Row, UserConnection, UserPool } from '../databases';
 import { type Fixture, transactionOn } from '../support';
+import { ownContext } from './own-context';
 
 /** An application that keeps its transaction in an `AsyncLocalStorage` of its own. */
 export interface Application {
@@ -18,17 +18,11 @@ export interface Application {
 /** @param size - the size of the pool for the application's transactions */
 export async function startApplication(at: Fixture, database: Database, size: number): Promise<Application> {
   const pool = at.pool(size);
-  const current = new AsyncLocalStorage<UserConnection>();
-  const requiresNew: Application['requiresNew'] = async (work) => {
+  const { transactions, begin } = ownContext(async (callback) => {
     const connection = await pool.connect();
-    return transactionOn(connection, database.begin, () => current.run(connection, work));
-  };
-  const transactions: Transactions = {
-    get tx() {
-      return current.getStore();
-    },
-    withTransaction: async (work) => (current.getStore() ? work() : requiresNew(work)),
-  };
+    return transactionOn(connection, database.begin, () => callback(connection));
+  });
   const locks = await at.service({ strategy: 'transaction' }, { transactions });
-  return { pool, transactions, locks, requiresNew, query: (sql) => current.getStore()!.query(sql) };
+  const query: Application['query'] = (sql) => (transactions.tx as UserConnection).query(sql);
+  return { pool, transactions, locks, requiresNew: begin, query };
 }

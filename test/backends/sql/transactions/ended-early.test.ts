@@ -1,11 +1,9 @@
 // With the option `transactions`, a call reports no success if its transaction has ended before its critical section.
-import { AsyncLocalStorage } from 'node:async_hooks';
 import { Readable } from 'node:stream';
 import type { PoolClient } from 'pg';
 import type { EntityManager } from 'typeorm';
 import { statementsIn } from '../../../../lib/backends/sql/within/application-transaction';
 import type { LockService } from '../../../../lib/core/lock-service';
-import type { Transactions } from '../../../../lib/core/options';
 import { installOrms } from '../../../support/orms/install';
 import { ORMS } from '../../../support/orms/orms';
 import { until } from '../../../support/servers/until';
@@ -13,6 +11,7 @@ import { DATABASES } from '../databases';
 import { prepareDeadlock, VICTIM } from '../deadlock';
 import { openDataSource } from '../late-statements/support';
 import { closeLater, gate, insert, transactionOn, useDatabase } from '../support';
+import { ownContext } from './own-context';
 import { LIBRARIES } from './libraries';
 
 const ENDED = { code: 'LOCK_TRANSACTION', outcome: 'unknown', key: 'k' };
@@ -34,16 +33,9 @@ describe.each(DATABASES)('$name', (database) => {
     const orm = await ORMS[database.name]![name]!(url);
     closeLater(() => orm.close());
 
-    const current = new AsyncLocalStorage<unknown>();
-    const begin = <T>(work: () => Promise<T>): Promise<T> => orm.transaction((tx) => current.run(tx, work));
-    const transactions: Transactions = {
-      get tx() {
-        return current.getStore();
-      },
-      withTransaction: (work) => (current.getStore() ? work() : begin(work)),
-    };
+    const { transactions, begin } = ownContext((callback) => orm.transaction(callback));
     const locks = await on().service({ strategy: 'transaction', url }, { transactions });
-    const query = (sql: string) => statementsIn(current.getStore())(sql);
+    const query = (sql: string) => statementsIn(transactions.tx)(sql);
     return { locks, begin, query, transactions };
   }
 
@@ -176,18 +168,14 @@ describe.each(DATABASES)('$name', (database) => {
   });
 
   it('a call succeeds in a transaction that was begun with SQL on a query runner of TypeORM', async () => {
-    const runner = (await openDataSource(on())).createQueryRunner();
-    const current = new AsyncLocalStorage<unknown>();
-    const transactions: Transactions = {
-      get tx() {
-        return current.getStore();
-      },
-      withTransaction: (work) =>
-        transactionOn(runner as never, 'START TRANSACTION', () => current.run(runner.manager, work)),
-    };
+    const source = await openDataSource(on());
+    const { transactions } = ownContext((callback) => {
+      const runner = source.createQueryRunner();
+      return transactionOn(runner as never, 'START TRANSACTION', () => callback(runner.manager));
+    });
     const locks = await on().service({ strategy: 'transaction' }, { transactions });
 
-    await locks.run('k', () => runner.query(insert('raw')));
+    await locks.run('k', () => statementsIn(transactions.tx)(insert('raw')));
     expect(await on().written()).toEqual(['raw']);
   });
 

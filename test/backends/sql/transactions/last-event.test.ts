@@ -4,13 +4,13 @@ import { Injectable } from '@nestjs/common';
 import { EventEmitter2, EventEmitterModule, OnEvent } from '@nestjs/event-emitter';
 import { DistributedLock, LockModule, LockService } from 'nestlock';
 import { statementsIn } from '../../../../lib/backends/sql/within/application-transaction';
-import type { Transactions } from '../../../../lib/core/options';
 import { boot, log } from '../../../nest/support';
 import { installOrms } from '../../../support/orms/install';
 import { ORMS } from '../../../support/orms/orms';
 import { until } from '../../../support/servers/until';
 import { DATABASES } from '../databases';
 import { closeLater, useDatabase } from '../support';
+import { ownContext } from './own-context';
 
 const database = DATABASES[0]!;
 const at = useDatabase(database);
@@ -23,15 +23,8 @@ async function start(client: 'TypeORM' | 'pg') {
   const orm = await ORMS[database.name]![client]!(at().server.url);
   closeLater(() => orm.close());
 
-  const current = new AsyncLocalStorage<unknown>();
-  const begin = <T>(work: () => Promise<T>): Promise<T> => orm.transaction((tx) => current.run(tx, work));
-  const transactions: Transactions = {
-    get tx() {
-      return current.getStore();
-    },
-    withTransaction: (work) => (current.getStore() ? work() : begin(work)),
-  };
-  const query = (sql: string) => statementsIn(current.getStore())(sql);
+  const { transactions, begin } = ownContext((callback) => orm.transaction(callback));
+  const query = (sql: string) => statementsIn(transactions.tx)(sql);
   const transactionIds: unknown[] = [];
 
   async function add(): Promise<void> {
