@@ -46,8 +46,8 @@ const PRIMITIVES: readonly unknown[] = [String, Number, Boolean, Symbol, BigInt,
  * keeps the lock until its interceptors have finished, and a route until its streamed response has ended: see `scope`.
  *
  * Works in every class that Nest creates, above or below other decorators. The lock is kept until the decorators above
- * it, such as `@Transactional`, have finished. A call inside the caller's open transaction is refused: see
- * `allowInTransaction`. A scheduled job needs `@OncePerTick`.
+ * it, such as `@Transactional`, have finished. A call inside the caller's open transaction is refused, or waits for the
+ * commit: see `allowInTransaction`. A scheduled job needs `@OncePerTick`.
  *
  * A call rejects with the errors of `LockService.run`, with `LockKeyError` if a placeholder has no usable value, and
  * with `LockNotReadyError` if there is no `LockModule`.
