@@ -71,6 +71,20 @@ export async function mikroOrm(url: string): Promise<AmbientLibrary> {
   };
 }
 
+export async function sequelize7(url: string): Promise<AmbientLibrary> {
+  const { PostgresDialect } = load('@sequelize/postgres');
+  const sequelize = new (load('@sequelize/core').Sequelize)({ dialect: PostgresDialect, url, pool: { max: 10 } });
+  const transactional: AmbientLibrary['transactional'] = (work) => sequelize.transaction(() => work());
+
+  return {
+    providers: [{ provide: 'sequelize', useValue: sequelize }],
+    Transactional: around((call, args) => transactional(() => call(...args))),
+    transactional,
+    query: async (sql) => (await sequelize.query(sql))[0],
+    close: () => sequelize.close(),
+  };
+}
+
 /** The application's own decorator, whose transactions no provider reports. */
 export async function ownDecorator(url: string): Promise<AmbientLibrary> {
   const knex = load('knex')({ client: 'pg', connection: url });
