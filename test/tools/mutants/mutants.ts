@@ -1,6 +1,7 @@
 import { advice } from './list/advice';
 import { bursts } from './list/bursts';
 import { core } from './list/core';
+import { events } from './list/events';
 import { fleets } from './list/fleets';
 import { jobs } from './list/jobs';
 import { kit } from './list/kit';
@@ -42,6 +43,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...longInput,
   ...advice,
   ...openTransactions,
+  ...events,
   ...responses,
 ];
 

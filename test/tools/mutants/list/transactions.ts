@@ -37,8 +37,8 @@ export const transactions: readonly Mutant[] = [
     name: 'transactions-last-call-joins-pooled-client',
     breaks: 'An unawaited call for the same key does not run on a pooled client that its caller has used.',
     file: 'core/transactions/transaction-sections.ts',
-    from: 'isReused(current) && !call.isInside',
-    to: 'isReused(current)',
+    from: '!ended?.isStillOpen || (await ended.isStillOpen())',
+    to: '!ended?.isStillOpen',
     suspects: ['backends/sql/transactions/last-event.test.ts'],
   },
   {
