@@ -82,6 +82,12 @@ class Listeners {
     await work();
   }
 
+  @OnEvent('loud', { suppressErrors: false })
+  @DistributedLock('stock')
+  async loud(work: Work) {
+    await work();
+  }
+
   @OnEvent('once')
   @DistributedLock('stock', { once: '1h' })
   async once(work: Work) {
@@ -303,6 +309,16 @@ describe('a call that waits for the commit', () => {
     await errorOf(transaction(() => decline(() => sending(() => (error = errorOf(stock.reserve(jest.fn())))))));
 
     expect(await error).toMatchObject({ ...ROLLED_BACK, key: 'stock' });
+  });
+
+  it('logs a rollback if it is a listener whose error would terminate the process', async () => {
+    const work = jest.fn();
+    let emitted!: Promise<unknown>;
+    await errorOf(transaction(() => decline(() => sending(() => (emitted = emitter.emitAsync('loud', work))))));
+
+    await emitted;
+    expect(log.errors).toEqual([expect.stringMatching(/^Listeners\.loud has not handled an event\. .* rolled back/)]);
+    expect(work).not.toHaveBeenCalled();
   });
 
   it('does not run if the commit fails', async () => {
@@ -652,6 +668,31 @@ describe('with a library that sends statements after the end of its transaction'
   it('a method with REQUIRES_NEW above its lock runs', async () => {
     expect(await transaction(() => stock.independent(() => 'ran'))).toBe('ran');
   });
+});
+
+it('with the option "transactions", a listener does not wait for the transaction of its own decorator', async () => {
+  @Injectable()
+  class Ledger {
+    @OnEvent('paid')
+    @Transactional()
+    @DistributedLock('account')
+    async onPaid(work: Work) {
+      await work();
+    }
+  }
+  const { clock: stopped, backend: store } = withFakeClock();
+  const useFactory = (transactions: TransactionHost) => ({ backend: store, transactions });
+  const ledger = LockModule.forRootAsync({ inject: [TransactionHost], useFactory });
+  closeWithClock(stopped, () => close());
+  const app = await boot({
+    imports: [clsModule(new FakeDatabase()), ledger, EventEmitterModule.forRoot()],
+    providers: [Ledger],
+  });
+  close = () => app.close();
+  const work = jest.fn();
+
+  app.get(EventEmitter2).emit('paid', work);
+  await until(() => work.mock.calls.length > 0);
 });
 
 describe('with the async context of typeorm-transactional', () => {

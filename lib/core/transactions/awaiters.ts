@@ -9,7 +9,7 @@ export interface Awaiters {
   readonly transactions: readonly WatchedTransaction[];
   /** The transactions that await the call through `emitAsync()`. Nest only logs the error of such a call. */
   readonly throughEmitter: readonly WatchedTransaction[];
-  /** Whether the call is made for an event of `emit()` or of the CQRS event bus, whose sender cannot await it. */
+  /** Whether the call is made for an event of `emit()` or of the CQRS event bus, and no transaction awaits it. */
   readonly isDetached: boolean;
 }
 
@@ -39,7 +39,8 @@ export async function findAwaiters(): Promise<Awaiters> {
   // With `emitAsync()`, the frame of `Promise.all` follows that of the emitter.
   const outermost = frames.at(-1);
   const isEmitted = outermost !== undefined && isEmitter(outermost);
-  return { transactions, throughEmitter, isDetached: isEmitted || isOnEventBus };
+  const isDetached = transactions.length === 0 && (isEmitted || isOnEventBus);
+  return { transactions, throughEmitter, isDetached };
 }
 
 /** Checks for the function of @nestjs/event-emitter that awaits a listener. */

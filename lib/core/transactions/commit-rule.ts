@@ -15,7 +15,7 @@ import { until } from '../waiting/keyed-mutex';
 import { type Awaiters, findAwaiters } from './awaiters';
 import { type CallerTransactions, findCallerTransactions, willLeaveContext } from './caller-transactions';
 import { ambientTransactions, insideTransactionError, type TransactionReader } from './open-transactions';
-import type { WatchedTransaction } from './watched-transactions';
+import { outsideEndedTransactions, type WatchedTransaction } from './watched-transactions';
 
 type Start<T> = (call: RunCall<T>) => Promise<T>;
 
@@ -40,10 +40,7 @@ export class CommitRule {
    */
   run<T>(call: RunCall<T>, start: Start<T>): Promise<T> {
     const transactions = isExempt(call.options) ? undefined : this.transactionsOf(call.origin);
-    if (!transactions) return start(call);
-
-    const isAnswered = (key: string): boolean => this.#isAnsweredByHolder(key, call.options);
-    if (call.keys.every(isAnswered)) return start(call);
+    if (!transactions || this.#isAnsweredByHolders(call)) return start(call);
 
     // A shutdown may follow the commit at once, and must not drop the call that has waited for it.
     return this.engine.during(async () => start(await this.#admit(call, transactions)));
@@ -57,16 +54,16 @@ export class CommitRule {
    */
   join<T>(call: RunCall<T>, start: Start<T>): Promise<T> {
     const { keys, options, origin } = call;
-    const mayWait = origin.isListener && !options.allowInTransaction && !options.reentrant;
+    const mayWait = origin.isListener && !options.allowInTransaction;
     const transactions = mayWait ? this.transactionsOf(origin) : undefined;
-    if (!transactions?.canWait) return start(call);
+    if (!transactions?.canWait || this.#isAnsweredByHolders(call)) return start(call);
 
     return this.engine.during(async () => {
       const { isDetached } = await awaitersOf(transactions);
       if (!isDetached) return start(call);
 
       const terms = await this.#waitForEnd(keys[0]!, call, transactions);
-      return start({ ...call, ...terms });
+      return outsideEndedTransactions(() => start({ ...call, ...terms }));
     });
   }
 
@@ -88,8 +85,7 @@ export class CommitRule {
 
     return this.engine.during(async () => {
       const awaiters = await awaitersOf(transactions);
-      const mustWait = canWait && awaiters.isDetached && !isAwaitedByAny(transactions.watched, awaiters);
-      if (mustWait) return hold(await this.#waitForEnd(keys[0]!, terms, transactions));
+      if (canWait && awaiters.isDetached) return hold(await this.#waitForEnd(keys[0]!, terms, transactions));
 
       const holds = await hold(terms);
       const awaiting = awaitingRoots(transactions, awaiters);
@@ -98,10 +94,11 @@ export class CommitRule {
     });
   }
 
-  /** Checks whether the call joins a lock that outlasts the transaction, or finds it busy without waiting. */
-  #isAnsweredByHolder(key: string, { reentrant, waitTimeout }: ResolvedOptions): boolean {
-    if (currentRetained()?.has(this.engine, key)) return true;
-    return (reentrant || waitTimeout === 0) && this.sections.around(key) !== undefined;
+  /** Checks whether the call joins locks that outlast the transaction, or finds them busy without waiting. */
+  #isAnsweredByHolders({ keys, options }: RunCall<unknown>): boolean {
+    const doesNotQueue = options.reentrant || options.waitTimeout === 0;
+    const isRetained = (key: string): boolean => currentRetained()?.has(this.engine, key) === true;
+    return keys.every((key) => isRetained(key) || (doesNotQueue && this.sections.around(key) !== undefined));
   }
 
   /** Waits until the call may start, and returns it with its new terms. @throws the errors of `run` */
@@ -112,7 +109,7 @@ export class CommitRule {
 
     let call = given;
     let awaiters = await awaitersOf(transactions);
-    if (transactions.canWait && !isAwaitedByAny(transactions.watched, awaiters)) {
+    if (transactions.canWait && !transactions.watched.some((each) => awaiters.transactions.includes(each))) {
       const earlier = ambientTransactions(this.readers);
       const terms = await this.#waitForEnd(key, call, transactions);
       call = { ...call, ...terms, waitsForBacklog: !hasOwnLimit(origin) };
@@ -168,10 +165,6 @@ function isExempt({ allowInTransaction, mode }: ResolvedOptions): boolean {
 function awaitersOf({ watched, ending }: CallerTransactions): Promise<Awaiters> {
   for (const transaction of [...watched, ...ending]) transaction.mayHaveWaiters = true;
   return findAwaiters();
-}
-
-function isAwaitedByAny(transactions: readonly WatchedTransaction[], awaiters: Awaiters): boolean {
-  return transactions.some((each) => awaiters.transactions.includes(each));
 }
 
 /** Returns the transactions, without savepoints, that await a call and would outlast its lock. */

@@ -65,15 +65,23 @@ export class TransactionContext {
   async begin<T>(work: () => Promise<T>): Promise<T> {
     if (this.isChecked) return this.transactions.withTransaction(work);
 
-    let looksOpen: (() => Promise<boolean>) | undefined;
+    let check: (() => Promise<boolean>) | undefined;
     const result = await this.transactions.withTransaction(() => {
-      const rejectsLateStatements = libraryOf(this.current()) === 'prisma';
-      if (!rejectsLateStatements) looksOpen = this.follow();
+      check = this.#checkAfterCommit();
       return work();
     });
 
-    this.#keepsEndedTransaction = (await looksOpen?.()) === true;
+    if (check) this.#keepsEndedTransaction = await check();
     return result;
+  }
+
+  /** Returns `undefined` if the context has no transaction, as at startup in a context that needs a request. */
+  #checkAfterCommit(): (() => Promise<boolean>) | undefined {
+    const tx = this.current();
+    if (transactionId(tx) === undefined) return undefined;
+
+    const rejectsLateStatements = libraryOf(tx) === 'prisma';
+    return rejectsLateStatements ? async () => false : this.follow();
   }
 
   /** Checks that `tx`, as read inside a transaction, identifies that transaction. @throws LockConfigError */
@@ -84,7 +92,7 @@ export class TransactionContext {
     const isStable = id === transactionId(this.current());
     const isShared = id !== undefined && id === (await this.idOutsideTransactions());
     if (isShared || !isStable) throw new LockConfigError(AMBIGUOUS_TX);
-    this.#isTxValid = true;
+    this.#isTxValid = id !== undefined;
   }
 
   /** Rejects a context that is known to keep an ended transaction. @throws LockConfigError */

@@ -1,7 +1,8 @@
 // The options with which a call may skip its method: `once` and `onBusy`.
-import { LockShutdownError, LockTimeoutError } from '../../core/errors';
+import { LockShutdownError, LockTimeoutError, LockTransactionError } from '../../core/errors';
 import { checkKeys } from '../../core/input/key';
-import { isScheduled } from './called-by-nest';
+import { loggerOf } from '../container/nest-copies';
+import { isScheduled, rethrowsErrors } from './called-by-nest';
 import type { MethodCall } from './locked-method';
 import { logAlreadyDone, logSkipped, logSkippedBecause } from './log-skipped';
 
@@ -26,6 +27,12 @@ export function answerRefusal({ method, self, locks, key, request, onBusy }: Met
   const isJobAtShutdown = maySkip && error instanceof LockShutdownError && (job || isScheduled(self, property));
   if (isJobAtShutdown) {
     logSkippedBecause(where, 'the application is shutting down');
+    return undefined;
+  }
+
+  // Nothing awaits a listener that has waited for its sender's commit, so each rollback would terminate the process.
+  if (error instanceof LockTransactionError && rethrowsErrors(self, property)) {
+    loggerOf('DistributedLock').error(`${where} has not handled an event. ${error.message}`);
     return undefined;
   }
 

@@ -47,12 +47,10 @@ describe('in PostgreSQL', () => {
         withTransaction: transactional,
       }),
     ],
-  ])('%s is refused at startup, and at every call before its work', async (_, transactionsOf) => {
-    const transactions = transactionsOf(await open('typeorm-transactional'));
-    await expect(start(transactions)).rejects.toMatchObject(REFUSAL);
-
-    const locks = at().unopened({ strategy: 'transaction' }, { transactions });
+  ])('%s is refused at every call, before the work', async (_, transactionsOf) => {
+    const { locks } = await start(transactionsOf(await open('typeorm-transactional')));
     const work = jest.fn();
+
     const concurrent = ['a', 'b'].map((key) => expect(locks.run(key, work)).rejects.toMatchObject(REFUSAL));
     await Promise.all(concurrent);
     await expect(locks.run('a', work)).rejects.toMatchObject(REFUSAL);

@@ -232,17 +232,18 @@ describe('in MikroORM', () => {
 });
 
 describe('with the option "transactions", a locked listener', () => {
-  @Injectable()
-  class Ledger {
-    @OnEvent('paid')
-    @DistributedLock('account', { instance: 'ledger' })
-    async onPaid(work: Work) {
-      await work();
-    }
-  }
-
   async function startLedger() {
     const library = await account.open(nestjsCls);
+
+    @Injectable()
+    class Ledger {
+      @OnEvent('paid')
+      @DistributedLock('account', { instance: 'ledger' })
+      async onPaid(work: Work) {
+        await work();
+      }
+    }
+
     const backend = postgresBackend({ url: account.server.url, strategy: 'transaction', ...LONG_TIMEOUT_OPTIONS });
     const ledger = LockModule.forRootAsync({
       instance: 'ledger',
@@ -260,6 +261,20 @@ describe('with the option "transactions", a locked listener', () => {
     await Promise.all(Array.from({ length: ORDERS }, order));
     await balanceOf(ORDERS);
     expect(log.errors).toEqual([]);
+  });
+
+  it('receives the events of nested methods in order', async () => {
+    const { library, events } = await startLedger();
+    const seen: number[] = [];
+    const emit = async (position: number) => events.emit('paid', async () => seen.push(position));
+
+    await library.transactional(async () => {
+      await library.transactional(() => emit(1));
+      await emit(2);
+      await library.transactional(() => emit(3));
+    });
+    await until('all events', () => seen.length === 3);
+    expect(seen).toEqual([1, 2, 3]);
   });
 
   it('of emitAsync() joins the transaction', async () => {

@@ -106,6 +106,27 @@ describe('a context that keeps its transaction', () => {
   });
 });
 
+it.each([
+  ['nothing', undefined],
+  ['the ordinary client', { query: jest.fn() }],
+])('a context that needs a request, and returns %s without one, is accepted', async (_, fallback) => {
+  const begin = await open('TypeORM');
+  const request = new AsyncLocalStorage<{ tx?: unknown }>();
+  const transactions: Transactions = {
+    get tx() {
+      return request.getStore()?.tx ?? fallback;
+    },
+    withTransaction: (work) =>
+      begin((tx) => {
+        Object.assign(request.getStore() ?? {}, { tx });
+        return work();
+      }),
+  };
+  const locks = await at().service(STRATEGY, { transactions });
+
+  for (const key of ['a', 'b']) expect(await request.run({}, () => locks.run(key, () => 'ran'))).toBe('ran');
+});
+
 it('a silent database delays the startup, but does not prevent it', async () => {
   const begin = await open('pg');
   const answered = gate();
