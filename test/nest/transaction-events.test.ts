@@ -654,6 +654,15 @@ describe('with a library that sends statements after the end of its transaction'
     expect(log.errors).toEqual([expect.stringContaining('inside an open transaction')]);
   });
 
+  it('the event of a savepoint waits for the whole transaction', async () => {
+    const { runs, work } = recorder();
+    const { commit } = await open(() => within(Propagation.Nested, () => void emitter.emit('locked', work)));
+    expect(runs).toEqual([]);
+
+    await commit();
+    expect(runs).toEqual(AFTER_COMMIT);
+  });
+
   it.each([Propagation.Required, Propagation.Nested])(
     'a timer of a method with %s locks after the commit, outside the transaction',
     async (propagation) => {

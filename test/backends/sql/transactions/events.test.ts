@@ -166,7 +166,8 @@ describe('in MikroORM', () => {
     await library.transactional(async () => {
       events.emit('is locked', work);
       events.emit('calls a service', work);
-      await until('both listeners', () => work.mock.calls.length === 1 && log.errors.length === 1);
+      await settle();
+      expect(work).toHaveBeenCalledTimes(1);
     });
     expect(log.errors).toEqual([expect.stringContaining('inside an open transaction')]);
   });

@@ -35,11 +35,11 @@ export const transactions: readonly Mutant[] = [
   },
   {
     name: 'transactions-last-call-joins-pooled-client',
-    breaks: 'An unawaited call for the same key does not run on a pooled client that its caller has used.',
+    breaks: 'A call from an ended critical section does not join its transaction on a pooled client.',
     file: 'core/transactions/transaction-sections.ts',
     from: '!ended?.isStillOpen || (await ended.isStillOpen())',
     to: '!ended?.isStillOpen',
-    suspects: ['backends/sql/transactions/last-event.test.ts'],
+    suspects: ['backends/sql/transactions/own-context.test.ts'],
   },
   {
     name: 'late-write-follows-rollback',
