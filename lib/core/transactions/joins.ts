@@ -23,8 +23,11 @@ export function recordJoin(library: TransactionLibrary, repeat: Join['repeat'], 
   const transaction = innermostOf(library);
   if (!transaction) return call();
 
-  const others = currentJoins().filter((join) => join.transaction.library !== library);
-  return storage.run([{ transaction, repeat }, ...others], call);
+  const joins = [{ transaction, repeat }];
+  for (const join of currentJoins()) {
+    if (join.transaction.library !== library) joins.push(join);
+  }
+  return storage.run(joins, call);
 }
 
 /** Runs work, after repeating each of these joins whose transaction has ended, and has not been replaced. */

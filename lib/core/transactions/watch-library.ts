@@ -3,9 +3,10 @@
 import { inAllCopies } from '../runtime/copies';
 import { nextTurn } from '../runtime/next-turn';
 import { recordJoin } from './joins';
-import { type TransactionLibrary, WatchedTransaction } from './watched-transactions';
+import { type Leave, type TransactionLibrary, WatchedTransaction } from './watched-transactions';
 
 type Method = (...args: unknown[]) => unknown;
+type Methods = Record<string, Method>;
 
 const owners = inAllCopies('transaction owners', () => new WeakSet<object>());
 
@@ -16,58 +17,65 @@ export function watchLibrary(owner: object, name: string, library: TransactionLi
   owners.add(owner);
 
   // An inherited method is looked up for each call, because a test or a tracer may replace it later.
-  const source = Object.hasOwn(owner, name) ? { [name]: original } : (Object.getPrototypeOf(owner) as object);
+  const source = (Object.hasOwn(owner, name) ? { [name]: original } : Object.getPrototypeOf(owner)) as Methods;
 
-  const apply = (target: Method, self: unknown, args: unknown[]): unknown => {
-    const method = Reflect.get(source, name) as Method;
-    const index = args.findLastIndex((arg) => typeof arg === 'function');
+  function wrapper(this: unknown, ...args: unknown[]): unknown {
+    const method = source[name]!;
+    const index = args.findLastIndex(isFunction);
     const kind = index === -1 ? undefined : library.begins(args);
-    if (!kind) return method.apply(self, args);
+    if (!kind) return method.apply(this, args);
 
     if (kind === 'join') {
-      const repeat = (callback: Method): unknown => apply(target, self, args.with(index, callback));
-      return recordJoin(library, repeat, () => method.apply(self, args));
+      const repeat = (callback: Method): unknown => wrapper.apply(this, args.with(index, callback));
+      return recordJoin(library, repeat, () => method.apply(this, args));
     }
 
-    const begin = (callback: Method): unknown => method.apply(self, args.with(index, callback));
-    return beginWatched(library, kind === 'savepoint', begin, args[index] as Method);
-  };
+    const attempts = new Attempts(library, kind === 'savepoint');
+    args[index] = new Proxy(args[index] as Method, attempts);
+    return attempts.awaitEnd(method.apply(this, args));
+  }
 
-  // A Proxy keeps the name and the properties of a function, such as those of a test's spy.
-  const value = new Proxy(original as Method, { apply });
-  Reflect.defineProperty(owner, name, { value, writable: true, configurable: true });
+  // The wrapper inherits the properties of the method, such as those of a test's spy. A Proxy would be slower.
+  Object.setPrototypeOf(wrapper, original);
+  Reflect.defineProperty(owner, name, { value: wrapper, writable: true, configurable: true });
 }
 
-/** Begins a transaction or savepoint, and returns the result of the library. */
-function beginWatched(
-  library: TransactionLibrary,
-  isSavepoint: boolean,
-  begin: (callback: Method) => unknown,
-  callback: Method,
-): Promise<unknown> {
-  const leave = library.prepareLeave?.();
-  let attempt: WatchedTransaction | undefined;
+function isFunction(value: unknown): boolean {
+  return typeof value === 'function';
+}
 
-  // MongoDB's driver calls the callback again after a conflict.
-  const runAttempt = (work: Method, self: unknown, args: unknown[]): Promise<unknown> => {
-    attempt?.end('repeated');
-    attempt = new WatchedTransaction(library, library.clientOf(args), isSavepoint, leave);
-    return attempt.run(() => work.apply(self, args));
-  };
+/** The attempts of one transaction or savepoint. MongoDB's driver calls the callback again after a conflict. */
+class Attempts implements ProxyHandler<Method> {
+  readonly #leave: Leave | undefined;
+  #last: WatchedTransaction | undefined;
 
-  const awaitEnd = async (result: unknown): Promise<unknown> => {
+  constructor(
+    private readonly library: TransactionLibrary,
+    private readonly isSavepoint: boolean,
+  ) {
+    this.#leave = library.prepareLeave?.();
+  }
+
+  /** Runs an attempt. This makes the object a Proxy handler for the callback, which thus keeps its name. */
+  apply(callback: Method, _self: unknown, args: unknown[]): Promise<unknown> {
+    const { library, isSavepoint } = this;
+    this.#last?.end('repeated');
+    this.#last = new WatchedTransaction(library, library.clientOf(args), isSavepoint, this.#leave);
+    return this.#last.run(callback, args);
+  }
+
+  /** Waits for the commit or rollback, and returns the result of the library. */
+  async awaitEnd(result: unknown): Promise<unknown> {
     try {
       const value = await result;
-      attempt?.end('returned');
+      this.#last?.end('returned');
       return value;
     } catch (error) {
-      attempt?.end('threw');
+      this.#last?.end('threw');
       throw error;
     } finally {
       // Lets the waiting calls queue for their locks before the next call of the transaction's caller.
-      if (attempt?.mayHaveWaiters) await nextTurn();
+      if (this.#last?.mayHaveWaiters) await nextTurn();
     }
-  };
-
-  return awaitEnd(begin(new Proxy(callback, { apply: runAttempt })));
+  }
 }
