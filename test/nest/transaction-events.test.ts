@@ -22,7 +22,7 @@ const WAIT_TIMEOUT = 10_000;
 
 type Work = () => unknown;
 
-const Traced = around(async (call, args) => await call(...args));
+const Traced = around(async (call, args) => call(...args));
 
 class Message {
   constructor(readonly work: Work) {}
@@ -189,10 +189,10 @@ async function start(given = new FakeDatabase(), providers: ModuleMetadata['prov
   bus = app.get(EventBus);
 }
 
-const transaction = <T>(work: () => T | Promise<T>): Promise<T> => host.withTransaction(async () => await work());
+const transaction = <T>(work: () => T | Promise<T>): Promise<T> => host.withTransaction(async () => work());
 const nested = <T>(work: () => T | Promise<T>): Promise<T> => transaction(() => transaction(work));
 const within = <T>(propagation: Propagation, work: () => T | Promise<T>): Promise<T> =>
-  host.withTransaction(propagation, async () => await work());
+  host.withTransaction(propagation, async () => work());
 
 /** Returns work that records the transaction in which it runs, and the transactions that have ended by then. */
 function recorder() {

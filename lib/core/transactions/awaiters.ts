@@ -1,5 +1,5 @@
-// Reads from stack traces whether a transaction awaits a locked call. The answer only decides whether the call is refused
-// or delayed. docs/internals/guarantees.md lists the two class names below among the assumptions about Nest.
+// Reads from stack traces whether a transaction awaits a locked call. The answer only decides whether the call is
+// refused or delayed. docs/internals/guarantees.md lists the two class names below among the assumptions about Nest.
 import { awaiting, callers, type Frame } from '../sections/awaiting';
 import { CALLBACK, type WatchedTransaction, watchedTransactions } from './watched-transactions';
 

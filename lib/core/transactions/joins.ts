@@ -1,5 +1,5 @@
-// A method that joins a transaction expects to run in one. If it has waited for its lock until after the commit, the join
-// is repeated, and then begins a new transaction.
+// A method that joins a transaction expects to run in one. If it has waited for its lock until after the commit, the
+// join is repeated, and then begins a new transaction.
 import { contextOf } from '../sections/contexts';
 import { type TransactionLibrary, type WatchedTransaction, watchedTransactions } from './watched-transactions';
 

@@ -1,4 +1,4 @@
-// Reads the application's current transaction through the option `transactions`, and checks that the answer is reliable.
+// Reads the application's current transaction through the option `transactions`, and checks that it is reliable.
 import { LockConfigError } from '../errors';
 import type { Transactions } from '../options';
 import { manualPage } from '../runtime/manual';
@@ -49,7 +49,7 @@ export class TransactionContext {
     return rootContext.run(() => transactionId(this.current()));
   }
 
-  /** Returns a function that checks later whether the current async context still has its transaction, not yet ended. */
+  /** Returns a function that checks later whether the transaction of the current async context still looks open. */
   follow(): () => Promise<boolean> {
     const id = transactionId(this.current());
     const context = new CapturedContext();
@@ -61,7 +61,7 @@ export class TransactionContext {
     return () => context.run(isStillOpen);
   }
 
-  /** Runs work in a new transaction. The first one that commits shows whether the context keeps an ended transaction. */
+  /** Runs work in a new transaction. The first commit shows whether the context keeps an ended transaction. */
   async begin<T>(work: () => Promise<T>): Promise<T> {
     if (this.isChecked) return this.transactions.withTransaction(work);
 

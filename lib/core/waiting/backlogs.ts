@@ -1,5 +1,5 @@
-// An event that stops waiting for its lock is lost. Its `waitTimeout` therefore begins again whenever a call ahead of it
-// in this process gets the lock. A backlog then loses nothing, and a deadlock still ends.
+// An event that stops waiting for its lock is lost. Its `waitTimeout` therefore begins again whenever a call ahead of
+// it in this process gets the lock. A backlog then loses nothing, and a deadlock still ends.
 import type { LockCall } from '../lock-call';
 import type { Clock } from '../runtime/clock';
 import { enclosingCalls, isInSection } from '../sections/sections';
