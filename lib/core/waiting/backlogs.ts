@@ -2,7 +2,6 @@
 // it in this process gets the lock. A backlog then loses nothing, and a deadlock still ends.
 import type { LockCall } from '../lock-call';
 import type { Clock } from '../runtime/clock';
-import { enclosingCalls, isInSection } from '../sections/sections';
 
 /** The shortest time between two warnings, in ms. */
 const WARNING_INTERVAL = 10_000;
@@ -18,13 +17,13 @@ export class Backlogs {
   constructor(
     private readonly clock: Clock,
     private readonly warn: (message: string) => void,
+    private readonly isInListener: () => boolean,
   ) {}
 
   /** Checks whether the call is made for an event, and has not set its own limit. */
   appliesTo(origin: Origin): boolean {
     if (hasOwnLimit(origin)) return false;
-    if (origin.isListener || this.isInEventHandler()) return true;
-    return isInSection() && enclosingCalls().some(({ isListener }) => isListener);
+    return origin.isListener === true || this.isInEventHandler() || this.isInListener();
   }
 
   /** Reports a call that continues to wait after its `waitTimeout`. */

@@ -371,8 +371,8 @@ export const events: readonly Mutant[] = [
     name: 'backlog-drops-nested-call',
     breaks: "A locked listener's calls wait for a backlog.",
     file: 'core/waiting/backlogs.ts',
-    from: 'return isInSection() && ',
-    to: 'return false && ',
+    from: ' || this.isInListener()',
+    to: '',
     suspects: BACKLOG,
   },
   {
