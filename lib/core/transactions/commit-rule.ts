@@ -89,7 +89,7 @@ export class CommitRule {
 
       const holds = await hold(terms);
       const awaiting = awaitingRoots(transactions, awaiters);
-      for (const each of holds) each.onRelease = () => fail(awaiting, insideTransactionError(each.key));
+      for (const each of holds) each.onRelease(() => fail(awaiting, insideTransactionError(each.key)));
       return holds;
     });
   }

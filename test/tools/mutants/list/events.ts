@@ -195,7 +195,7 @@ export const events: readonly Mutant[] = [
     name: 'commit-rule-early-release-commits',
     breaks: 'A transaction fails if it releases its handle before the commit.',
     file: 'core/holding/hold.ts',
-    from: 'if (!this.#end) this.onRelease?.();',
+    from: 'if (!this.#end) this.#onRelease?.();',
     to: '',
     suspects: EVENTS,
   },
