@@ -3,6 +3,7 @@
 import 'reflect-metadata';
 
 export const NEST_METADATA = {
+  parameterTypes: 'design:paramtypes', // the declared types of a constructor's parameters, on the class
   injected: 'self:paramtypes', // @Inject on constructor parameters, on the class
   injectedProperties: 'self:properties_metadata', // @Inject on properties, on the class
   interceptors: '__interceptors__', // @UseInterceptors
@@ -33,6 +34,15 @@ export function hasMetadata(target: unknown, ...names: Name[]): boolean {
   return typeof target === 'function' && names.some((name) => Reflect.hasMetadata(NEST_METADATA[name], target));
 }
 
+/** Returns the interceptors of a method or class, outermost first. Each is a class or an instance. */
+export function interceptorsOf(owner: object): readonly unknown[] {
+  return (metadataOf(owner, 'interceptors') as unknown[] | undefined) ?? [];
+}
+
+export function setInterceptorsOf(owner: object, interceptors: readonly unknown[]): void {
+  Reflect.defineMetadata(NEST_METADATA.interceptors, interceptors, owner);
+}
+
 /** A method of a controller. */
 export interface Route {
   /** The prototype that has the method. */
@@ -40,8 +50,28 @@ export interface Route {
   readonly property: string | symbol;
 }
 
-/** Matches the keys of `@Res` and `@Next` in the metadata `parameters`, which have the form "<kind>:<position>". */
-const RESPONSE_PARAMETER = /^[12]:/;
+/** A parameter of a handler that has a decorator such as `@Param('id', ParseIntPipe)`. */
+export interface RouteParameter {
+  /** `'path'` for `@Param`, and `'response'` for `@Res` and `@Next`. */
+  readonly kind: 'path' | 'response' | undefined;
+  readonly index: number;
+  /** The first argument of the decorator, such as `'id'`. */
+  readonly data: unknown;
+  readonly pipes: readonly unknown[];
+}
+
+/** The keys of the metadata `parameters` have the form "<kind>:<position>". */
+const PARAMETER_KINDS: Record<string, RouteParameter['kind']> = { 1: 'response', 2: 'response', 5: 'path' };
+
+export function routeParametersOf({ target, property }: Route): RouteParameter[] {
+  const metadata: unknown = Reflect.getMetadata(NEST_METADATA.parameters, target.constructor, property);
+  const entries = Object.entries((metadata ?? {}) as Record<string, Partial<RouteParameter>>);
+
+  return entries.map(([key, { index, data, pipes = [] }]) => {
+    const kind = PARAMETER_KINDS[key.split(':')[0]!];
+    return { kind, index: index!, data, pipes };
+  });
+}
 
 /** Caches the results of `writesResponse`, since metadata lookups are slow. */
 const writers = new WeakMap<Route, boolean>();
@@ -49,9 +79,14 @@ const writers = new WeakMap<Route, boolean>();
 /** Checks whether Nest leaves the response to the route, because of `@Res()` or `@Next()` without `passthrough`. */
 export function writesResponse(route: Route): boolean {
   return writers.getOrInsertComputed(route, ({ target, property }) => {
-    const read = (name: Name): unknown => Reflect.getMetadata(NEST_METADATA[name], target.constructor, property);
-    const receivesResponse = Object.keys(read('parameters') ?? {}).some((key) => RESPONSE_PARAMETER.test(key));
+    const receivesResponse = routeParametersOf(route).some(({ kind }) => kind === 'response');
+    const isPassthrough = Reflect.getMetadata(NEST_METADATA.passthrough, target.constructor, property) === true;
     const isAnsweredByNest = hasMetadata(Reflect.get(target, property), 'redirect', 'render', 'sse');
-    return receivesResponse && read('passthrough') !== true && !isAnsweredByNest;
+    return receivesResponse && !isPassthrough && !isAnsweredByNest;
   });
+}
+
+/** Checks whether Nest responds only when the route's Observable has completed. Any other might never complete. */
+export function respondsOnCompletion(route: Route): boolean {
+  return !hasMetadata(Reflect.get(route.target, route.property), 'sse') && !writesResponse(route);
 }

@@ -91,6 +91,17 @@ const PROPERTY = /^[^!?|&()]+$/;
 /** Bracket notation in a placeholder: `[0]` or `['id']`. */
 const INDEX = /(?<=.)\[(['"]?)([\p{L}\p{N}_$-]+)\1\]/gu;
 
+/** Splits the text of a placeholder, such as `order?.items[0]`, into its names. */
+function segmentsOf(path: string): string[] {
+  const dottedPath = path.trim().replace(INDEX, '.$2').replaceAll('?.', '.');
+  return dottedPath.split('.');
+}
+
+/** Returns the names in each placeholder of a valid template: `[['order', 'id']]` for `'order:{order.id}'`. */
+export function placeholdersIn(template: string): string[][] {
+  return Array.from(template.matchAll(/\{([^{}]*)\}/g), ([, path]) => segmentsOf(path!));
+}
+
 /** Compiles `'order:{id}'`, `'order:{order.customer.id}'`, `'order:{0.id}'` or `'cart:{req.user.id}'`. */
 function compileTemplate(template: string, where: string, parameters: readonly Parameter[] | undefined): Template {
   const fail = (what: string): never => {
@@ -116,8 +127,7 @@ function compileTemplate(template: string, where: string, parameters: readonly P
     if (literal === undefined) fail('has a "{" without a "}".');
     if (more !== undefined) fail('has a "}" without a "{".');
 
-    const dottedPath = path.trim().replace(INDEX, '.$2').replaceAll('?.', '.');
-    const [root = '', ...properties] = dottedPath.split('.');
+    const [root = '', ...properties] = segmentsOf(path);
     const isPropertyPath = NAME.test(root) && properties.every((name) => PROPERTY.test(name));
     if (!isPropertyPath) {
       fail(

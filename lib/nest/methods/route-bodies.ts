@@ -23,6 +23,7 @@ export function keepForBody(
   if (!lock?.held || retained.hasEnded) return result;
 
   const body = response.find(result);
+  progress.methodResult = body ? body.result : result;
   if (!body) return result;
 
   response.supervise(body, holdsOf(lock), call.locks.clock!);

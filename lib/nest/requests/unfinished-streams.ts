@@ -1,0 +1,131 @@
+// Nest unsubscribes from a route whose client has disconnected. A locked Observable would then release its lock, while
+// a promise inside it continues. The unsubscription is therefore held back, as far out as possible:
+//
+// - The outermost `LockInterceptor` keeps the whole route subscribed, so that its timeouts still end a source that hangs.
+// - If the route has only the guard, the locked Observable itself stays subscribed to its source.
+import { type ExecutionContext, HttpException } from '@nestjs/common';
+import { Observable, type Observer, type Subscriber } from 'rxjs';
+import { Alarm } from '../../core/runtime/alarm';
+import { callerClock } from '../../core/runtime/clock';
+import { manualPage } from '../../core/runtime/manual';
+import { loggerOf } from '../container/nest-copies';
+import { respondsOnCompletion } from '../container/nest-metadata';
+import { routeOf } from '../container/routes';
+import { discardBody } from '../responses/returned-body';
+import { RequestContext } from './request-context';
+import { GuardedRequest } from './route-guard';
+
+/** How long an Observable may keep its lock after a disconnect before a warning is logged, in ms. */
+const SLOW_FINISH = 10_000;
+
+const OBSERVABLES_PAGE = manualPage('guide/handlers.md#observables');
+
+/** The locked Observables that are running for each unlocked route. Each promise resolves when its Observable ends. */
+const running = new WeakMap<RequestContext, Set<Promise<unknown>>>();
+
+/**
+ * Checks whether the client has disconnected from a route whose locked Observables must still finish.
+ * An Observable that writes the response itself might never complete, so it is cancelled.
+ */
+export function mustFinishStreams({ hasLeftUnanswered, execution }: RequestContext): boolean {
+  return hasLeftUnanswered && execution.getType() === 'http' && respondsOnCompletion(routeOf(execution));
+}
+
+/** Keeps an unlocked route subscribed after a disconnect, for as long as it has locked Observables running. */
+export function finishLockedStreams(request: RequestContext, result: Observable<unknown>): Observable<unknown> {
+  return new Observable((subscriber) => {
+    const subscription = result.subscribe(forwardOrDiscard(subscriber, request.execution));
+
+    return () => {
+      const streams = running.get(request);
+      const mustFinish = streams?.size && mustFinishStreams(request);
+      if (!mustFinish) return subscription.unsubscribe();
+
+      void awaitStreams(request.execution, streams).then(() => subscription.unsubscribe());
+    };
+  });
+}
+
+/**
+ * Calls `stop` when the subscriber of a locked Observable unsubscribes, unless the Observable must finish.
+ *
+ * @param ended - settles when the Observable has ended
+ */
+export function stopUnlessDisconnected(subscriber: Subscriber<unknown>, ended: Promise<void>, stop: () => void): void {
+  const request = RequestContext.current();
+  if (request instanceof GuardedRequest) return followWithoutInterceptor(request, subscriber, ended, stop);
+
+  subscriber.add(stop);
+  if (!request || request.handler) return;
+
+  const streams = running.getOrInsertComputed(request, () => new Set());
+  const remove = (): boolean => streams.delete(settled);
+  const settled = ended.then(remove, remove);
+  streams.add(settled);
+}
+
+/** Ignores an unsubscription in the very tick of the disconnect. Any later one is the application's, as by a timeout. */
+function followWithoutInterceptor(
+  request: RequestContext,
+  subscriber: Subscriber<unknown>,
+  ended: Promise<void>,
+  stop: () => void,
+): void {
+  const { goneSignal, execution } = request;
+  let hasLeftEarlier = goneSignal.aborted;
+  const onGone = (): void => {
+    void Promise.resolve().then(() => {
+      hasLeftEarlier = true;
+    });
+  };
+  goneSignal.addEventListener('abort', onGone);
+
+  subscriber.add(() => {
+    goneSignal.removeEventListener('abort', onGone);
+    if (hasLeftEarlier || !mustFinishStreams(request)) return stop();
+
+    const settled = ended.catch((error: unknown) => logUnsentError(execution, error));
+    void awaitStreams(execution, [settled]);
+  });
+}
+
+async function awaitStreams(execution: ExecutionContext, streams: Iterable<Promise<unknown>>): Promise<void> {
+  const warning = warnIfUnfinished(execution);
+  for (const stream of streams) await stream;
+  warning.stop();
+}
+
+/** Forwards to the subscriber. Once it has unsubscribed, closes the streams that it would have sent, and logs errors. */
+function forwardOrDiscard(subscriber: Subscriber<unknown>, execution: ExecutionContext): Observer<unknown> {
+  return {
+    next: (value) => (subscriber.closed ? discardBody(value) : subscriber.next(value)),
+    error: (error: unknown) => (subscriber.closed ? logUnsentError(execution, error) : subscriber.error(error)),
+    complete: () => subscriber.complete(),
+  };
+}
+
+/** Logs a warning unless the returned alarm is stopped soon. Never releases a lock, because a write may be running. */
+export function warnIfUnfinished(execution: ExecutionContext): Alarm {
+  const alarm = new Alarm(callerClock).unref();
+  alarm.set(SLOW_FINISH, () => {
+    loggerOf('DistributedLock').warn(
+      `A locked Observable of ${nameOf(execution)} keeps its lock, because it has not completed ` +
+        `${SLOW_FINISH / 1_000} s after its client disconnected. If it only waits, as a long poll does, ` +
+        `give it a timeout() inside the locked method. See ${OBSERVABLES_PAGE}.`,
+    );
+  });
+  return alarm;
+}
+
+/** Logs the error of an Observable that has outlasted its client. No exception filter receives that error. */
+export function logUnsentError(execution: ExecutionContext, error: unknown): void {
+  const isClientError = error instanceof HttpException && error.getStatus() < 500;
+  if (isClientError) return;
+
+  const text = `A locked Observable of ${nameOf(execution)} has failed after its client disconnected.`;
+  loggerOf('DistributedLock').error(text, error instanceof Error ? error.stack : error);
+}
+
+function nameOf(execution: ExecutionContext): string {
+  return `${execution.getClass().name}.${String(routeOf(execution).property)}`;
+}
