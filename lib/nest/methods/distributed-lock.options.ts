@@ -37,12 +37,12 @@ export interface DistributedLockOptions extends Omit<RunOptions, 'signal'> {
   /**
    * The extent of the lock when the method handles a request or message. Default: `'handler'`, but `'method'` for
    * `@Sse` handlers. Locks held by a database transaction support only `'method'`. When your own code calls the method,
-   * the lock covers only the method.
+   * the lock covers only the method. If the key names an entity that a pipe loads, the startup fails without `scope`.
    *
    * - `'method'`: acquired after the pipes, and released when the method has settled. If the request has a timeout,
    *   use this scope. Read the data, and begin and commit the transaction, inside the method.
    * - `'handler'`: acquired after the pipes, and released when the method has settled and the interceptors
-   *   have finished. If the method has returned or begun a response body of unknown length, that body must end too.
+   *   have finished. If the method has returned or begun a file, or a body of unknown length, that body must end too.
    * - `'request'`: like `'handler'`, but acquired after the guards, before the interceptors and pipes.
    *   The key may use `{req.…}`, but not the method's arguments.
    */
