@@ -1,8 +1,8 @@
 import { LockService } from 'nestlock';
 import { DataSource } from 'typeorm';
-import { serve } from '../nest/support';
+import { get, log, serve, until } from '../nest/support';
 import { load, locked, postgres, printed, service, toClose } from './examples';
-import { example } from './pages';
+import { blockToRun, example } from './pages';
 import { expectAllToHaveRun } from './run';
 
 it('two instances lose no update behind the transaction interceptor', async () => {
@@ -53,6 +53,39 @@ it("with scope: 'request', the pipe rejects another spelling of the id", async (
 
   expect((await addTrack('7')).status).toBe(201);
   expect((await addTrack('07')).status).toBe(404);
+});
+
+describe('a long poll', () => {
+  async function startPoll(replace = {}) {
+    const { CommandsController } = await load(blockToRun('docs/guide/handlers.md', 'long poll'), replace);
+    const { app, url } = await serve({ imports: [locked()], controllers: [CommandsController] });
+    const { commands } = app.get(CommandsController);
+    return { locks: app.get(LockService), commands, client: get(`${url}/devices/7/next-command`) };
+  }
+
+  it('receives the command for its device', async () => {
+    const { commands, client } = await startPoll();
+    await until(() => commands.observed);
+
+    commands.next({ device: '8', text: 'stop' });
+    commands.next({ device: '7', text: 'restart' });
+    expect(JSON.parse((await client.answer).text)).toEqual({ device: '7', text: 'restart' });
+  });
+
+  it('ends at its timeout', async () => {
+    const { client } = await startPoll({ '25_000': '10' });
+
+    expect(await client.answer).toMatchObject({ status: 200, text: '' });
+  });
+
+  it('releases its lock at a disconnect', async () => {
+    const { locks, commands, client } = await startPoll();
+    await until(() => commands.observed);
+
+    client.cut();
+    await until(async () => (await locks.inspect('poll:7')).holders.length === 0);
+    expect([...log.warnings, ...log.errors]).toEqual([]);
+  });
 });
 
 expectAllToHaveRun('handlers');

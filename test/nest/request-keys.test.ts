@@ -1,7 +1,9 @@
 import { Controller, type ExecutionContext, Get, Injectable, Param, Post, Req } from '@nestjs/common';
 import { DistributedLock, LockInterceptor, LockService } from 'nestlock';
+import { AsyncResource } from 'node:async_hooks';
 import { firstValueFrom, from } from 'rxjs';
-import { PLATFORMS, boot, errorOf, log, serve, settle, withBackend } from './support';
+import { around } from './fake-transactions';
+import { PLATFORMS, boot, errorOf, get, log, serve, settle, until, withBackend } from './support';
 
 @Injectable()
 class Carts {
@@ -129,4 +131,29 @@ it('{req.…} outside of a request is a LockKeyError that says where it works', 
   expect(error.code).toBe('LOCK_KEY');
   expect(error.message).toContain('was used outside an HTTP or GraphQL request');
   expect(backend.asked('cart:')).toHaveLength(0);
+});
+
+it('behind a queue that has another async context, AsyncResource.bind keeps the request of a route', async () => {
+  const queue: (() => Promise<void>)[] = [];
+  const Queued = around((call, args) => {
+    const run = AsyncResource.bind(() => call(...args));
+    return new Promise((resolve, reject) => queue.push(() => run().then(resolve, reject)));
+  });
+  @Controller()
+  class QueuedRoutes {
+    constructor(private readonly locks: LockService) {}
+
+    @Get(':id')
+    @Queued
+    @DistributedLock('order:{req.params.id}')
+    async ship() {
+      return this.locks.current()!.keys[0];
+    }
+  }
+  const { url } = await serve({ imports: [withBackend().locks], controllers: [QueuedRoutes] });
+
+  const answers = ['1', '2'].map(async (id) => (await get(`${url}/${id}`).answer).text);
+  await until(() => queue.length === 2);
+  for (const run of queue) await run();
+  expect(await Promise.all(answers)).toEqual(['order:1', 'order:2']);
 });

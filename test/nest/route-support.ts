@@ -3,7 +3,7 @@ import { DistributedLock, LockModule, LockService } from 'nestlock';
 import { FakeClock, TestLockBackend } from 'nestlock/testing';
 import { once } from 'node:events';
 import { type IncomingMessage, request, type Server, type ServerResponse } from 'node:http';
-import { closeLater, gate, type Platform, serve, settle, until } from './support';
+import { type BootOptions, closeLater, gate, type Platform, serve, settle, until } from './support';
 
 /** The default ttl of the applications in these tests, in ms. */
 export const TTL = 30_000;
@@ -73,13 +73,18 @@ export function controllerOf(
 }
 
 /** Serves the controllers with a fake clock. */
-export async function serveControllers(platform: Platform, controllers: Type[], providers: Type[] = []) {
+export async function serveControllers(
+  platform: Platform,
+  controllers: Type[],
+  providers: Type[] = [],
+  prepare: NonNullable<BootOptions['prepare']> = () => undefined,
+) {
   const { clock, backend, module } = withFakeClock();
   const served: { close?: () => Promise<void> } = {};
   closeWithClock(clock, () => served.close?.());
 
   const parts = { imports: [module], controllers, providers };
-  const { app, url } = await serve(parts, { platform });
+  const { app, url } = await serve(parts, { platform, prepare });
   const server = app.getHttpServer() as Server;
   served.close = () => {
     server.closeAllConnections();

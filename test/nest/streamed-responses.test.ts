@@ -160,6 +160,19 @@ describe.each(PLATFORMS)('on %s', (platform) => {
     });
   });
 
+  it('an async iterable releases the lock if the response emits no "close", as on AWS Lambda', async () => {
+    const handle = (reply: Reply): AsyncIterable<Buffer> => {
+      const response = rawOf(reply);
+      const emit = response.emit.bind(response);
+      response.emit = (event: string, ...args: unknown[]) => event !== 'close' && emit(event, ...args);
+      return { [Symbol.asyncIterator]: () => Readable.from([Buffer.from('page')])[Symbol.asyncIterator]() };
+    };
+    const { url, untilFree } = await serveRoute(platform, { parameter: Res({ passthrough: true }), handle });
+
+    expect((await get(url).answer).text).toBe('page');
+    await untilFree();
+  });
+
   it('a streamed Response keeps its status and headers', async () => {
     const init = { status: 201, headers: { 'x-turn': '7' } };
     const { url } = await serveRoute(platform, { handle: () => new Response('saved', init) });
@@ -213,6 +226,23 @@ describe.each(PLATFORMS)('on %s', (platform) => {
 
       mayReturn.open();
       await untilFree();
+    });
+
+    it('that precedes pipe(), no step of the source runs without the lock', async () => {
+      const mayReturn = gate();
+      const source = Readable.from(endless(Buffer.from('row')));
+      const { handle } = writing((response) => mayReturn.passed.then(() => source.pipe(response)));
+      const started = jest.fn(handle);
+      const { url, responses, untilFree } = await serveRoute(platform, { parameter: Res(), handle: started });
+
+      const client = get(url);
+      await until(() => started.mock.calls.length > 0);
+      client.cut();
+      await once(responses[0]!, 'close');
+
+      mayReturn.open();
+      await untilFree();
+      expect(source.closed).toBe(true);
     });
 
     it('a piped source that has another reader is not destroyed', async () => {

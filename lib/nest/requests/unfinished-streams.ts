@@ -58,10 +58,14 @@ export function stopUnlessDisconnected(subscriber: Subscriber<unknown>, ended: P
   subscriber.add(stop);
   if (!request || request.handler) return;
 
+  // The subscriber closes only after the release, when the route has received the completion or the error.
+  const { promise: closed, resolve } = Promise.withResolvers<void>();
   const streams = running.getOrInsertComputed(request, () => new Set());
-  const remove = (): boolean => streams.delete(settled);
-  const settled = ended.then(remove, remove);
-  streams.add(settled);
+  streams.add(closed);
+  subscriber.add(() => {
+    streams.delete(closed);
+    resolve();
+  });
 }
 
 /** Ignores an unsubscription in the very tick of the disconnect. Any later one is the application's, as by a timeout. */

@@ -14,6 +14,7 @@ import { openTransactions } from './list/open-transactions';
 import { redis } from './list/redis';
 import { redisRestarts } from './list/redis-restarts';
 import { responses } from './list/responses';
+import { routes } from './list/routes';
 import { simulated } from './list/simulated';
 import { sql } from './list/sql';
 import { sqlIntegration } from './list/sql-integration';
@@ -45,6 +46,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...openTransactions,
   ...events,
   ...responses,
+  ...routes,
 ];
 
 /**
