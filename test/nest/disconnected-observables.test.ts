@@ -19,7 +19,19 @@ import { DistributedLock, LockInterceptor, LockService } from 'nestlock';
 import { once } from 'node:events';
 import { createReadStream } from 'node:fs';
 import * as http2 from 'node:http2';
-import { concatMap, defer, lastValueFrom, map, NEVER, Observable, of, Subject, takeUntil } from 'rxjs';
+import {
+  concatMap,
+  defaultIfEmpty,
+  defer,
+  fromEvent,
+  lastValueFrom,
+  map,
+  NEVER,
+  Observable,
+  of,
+  Subject,
+  takeUntil,
+} from 'rxjs';
 import { around } from './fake-transactions';
 import { type Decorator, rawOf, type Reply } from './route-support';
 import {
@@ -300,7 +312,7 @@ describe.each(PLATFORMS)('on %s, after a disconnect', (platform) => {
       const { isHeld } = await disconnectWithFakeTimers();
       jest.advanceTimersByTime(10_000);
 
-      expect(log.warnings).toEqual([expect.stringMatching(`Routes.${path} keeps its lock.* timeout\\(\\)`)]);
+      expect(log.warnings).toEqual([expect.stringMatching(`Routes.${path} keeps its lock.* takeUntil\\(\\)`)]);
       expect(await isHeld()).toBe(true);
       work.complete();
     });
@@ -351,6 +363,57 @@ describe.each(PLATFORMS)('on %s, after a disconnect', (platform) => {
     expect(rest.observed).toBe(true);
     work.complete();
     await until(() => !rest.observed);
+  });
+
+  it("a route's next locked Observable never runs without its lock", async () => {
+    const second = new Subject();
+    const started = jest.fn(() => second);
+    @Controller()
+    class Chain {
+      constructor(private readonly jobs: Jobs) {}
+
+      @Get()
+      chain() {
+        return this.jobs.declared().pipe(concatMap(() => this.next()));
+      }
+
+      @DistributedLock('next')
+      next(): Observable<unknown> {
+        return started();
+      }
+    }
+    const { disconnect, untilFree } = await start(platform, moduleWith([Chain]));
+    await disconnect('');
+
+    work.next('done');
+    work.complete();
+    await untilFree();
+    expect(second.observed).toBe(started.mock.calls.length > 0);
+    second.complete();
+  });
+
+  it.each(['own-listener', 'take-until'])("behind the guard, the application's /%s still cancels", async (path) => {
+    @Controller()
+    class Polls {
+      constructor(private readonly moduleRef: ModuleRef) {}
+
+      @Get('own-listener')
+      async ownListener(@Res({ passthrough: true }) reply: Reply) {
+        const subscription = this.moduleRef.get(Jobs).declared().subscribe();
+        await new Promise((resolve) => rawOf(reply).on('close', () => resolve(subscription.unsubscribe())));
+      }
+
+      @Get('take-until')
+      takeUntil(@Res({ passthrough: true }) reply: Reply) {
+        const closed = fromEvent(rawOf(reply), 'close');
+        return this.moduleRef.get(Jobs).declared().pipe(takeUntil(closed), defaultIfEmpty(null));
+      }
+    }
+    const { disconnect, untilFree } = await start(platform, moduleWith([Polls]));
+    await disconnect(path);
+
+    await untilFree();
+    expect(work.observed).toBe(false);
   });
 
   describe.each(['the route', 'a service'])('the Observable of %s is cancelled', (owner) => {
@@ -411,7 +474,7 @@ describe('beside a service with a locked Observable', () => {
     expect(intercept).not.toHaveBeenCalled();
   });
 
-  it('an @Sse route keeps the guard, so that its error has a status', async () => {
+  it('an @Sse route keeps the guard', async () => {
     @Controller()
     class Events {
       constructor(readonly jobs: Jobs) {}

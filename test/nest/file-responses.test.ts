@@ -1,15 +1,18 @@
 // Tests that a locked route keeps its lock until its file has been read, because the next holder may overwrite the file.
 import fastifyStatic from '@fastify/static';
 import { Res, StreamableFile } from '@nestjs/common';
-import type { NestFastifyApplication } from '@nestjs/platform-fastify';
-import { DistributedLock } from 'nestlock';
+import { NestFactory } from '@nestjs/core';
+import { FastifyAdapter, type NestFastifyApplication } from '@nestjs/platform-fastify';
+import { DistributedLock, LockService } from 'nestlock';
+import { once } from 'node:events';
 import fs, { createReadStream, type ReadStream } from 'node:fs';
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import type { IncomingMessage } from 'node:http';
+import * as http2 from 'node:http2';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { controllerOf, open, type Reply, type RouteOptions, serveControllers, TTL, writing } from './route-support';
-import { gate, get, log, type Platform, PLATFORMS, until } from './support';
+import { closeLater, gate, get, lockModule, log, moduleOf, type Platform, PLATFORMS, until } from './support';
 
 /** A size that exceeds the buffers of a connection, so that the file is not read until the client reads. */
 const LARGE = 32 * 1024 * 1024;
@@ -140,6 +143,15 @@ describe.each(PLATFORMS)('on %s', (platform) => {
     },
   );
 
+  it('a disconnect releases the lock of a file that emits no "close"', async () => {
+    const handle = () => new StreamableFile(createReadStream(join(folder, 'large'), { emitClose: false }));
+    const { url, untilFree } = await serveFile(platform, { handle });
+    const response = await open(url);
+
+    response.destroy();
+    await untilFree();
+  });
+
   for (const method of methods) {
     it(`a missing file of ${method}() releases the lock`, async () => {
       const { url, untilFree } = await serveFile(platform, calling(method, 'missing'));
@@ -147,5 +159,21 @@ describe.each(PLATFORMS)('on %s', (platform) => {
       expect((await get(url).answer).status).toBe(404);
       await untilFree();
     });
+  }
+});
+
+it('over HTTP/2, HEAD releases the lock of a piped file', async () => {
+  const route = writing((response) => createReadStream(join(folder, 'large')).pipe(response));
+  const module = moduleOf({ imports: [lockModule({ shutdownTimeout: 0 })], controllers: [controllerOf(route)] });
+  const adapter = new FastifyAdapter({ http2: true } as object);
+  const app = closeLater(await NestFactory.create(module, adapter, { logger: false }));
+  await app.listen(0, '127.0.0.1');
+
+  const session = http2.connect((await app.getUrl()).replace('https', 'http'));
+  try {
+    await once(session.request({ ':method': 'HEAD' }), 'response');
+    await until(async () => (await app.get(LockService).inspect('k')).holders.length === 0);
+  } finally {
+    session.destroy();
   }
 });

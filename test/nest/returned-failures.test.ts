@@ -15,6 +15,7 @@ type Program = [title: string, handle: RouteOptions['handle'], interceptor?: Nes
 const FAILURES: Program[] = [
   ['a Response with status 503', failed],
   ['a Response with status 400 and no body', () => new Response(null, { status: 400 })],
+  ['Response.error()', () => Response.error()],
   ['an Error', () => new Error('The carrier is down')],
   ['a failed Response that an interceptor wraps', failed, mapping((data) => ({ data }))],
   ['a failed Response that an interceptor creates', () => 'down', mapping(failed)],

@@ -70,7 +70,7 @@ describe('a key that names an entity', () => {
 
     expect(error).toBeInstanceOf(LockConfigError);
     expect(error.message).toMatch(
-      /A pipe of Routes.add replaces the parameter "id" .* lock before .* scope: 'handler'/,
+      /A pipe of Routes.add produces the parameter "id" .* lock before .* scope: 'handler'/,
     );
   });
 

@@ -20,8 +20,14 @@ const SLOW_FINISH = 10_000;
 
 const OBSERVABLES_PAGE = manualPage('guide/handlers.md#observables');
 
-/** The locked Observables that are running for each unlocked route. Each promise resolves when its Observable ends. */
-const running = new WeakMap<RequestContext, Set<Promise<unknown>>>();
+/** The locked Observables that are running for an unlocked route. */
+interface RunningStreams {
+  count: number;
+  /** Called when the last one has closed. Set if the route waits for that. */
+  onIdle?: () => void;
+}
+
+const running = new WeakMap<RequestContext, RunningStreams>();
 
 /**
  * Checks whether the client has disconnected from a route whose locked Observables must still finish.
@@ -38,10 +44,15 @@ export function finishLockedStreams(request: RequestContext, result: Observable<
 
     return () => {
       const streams = running.get(request);
-      const mustFinish = streams?.size && mustFinishStreams(request);
+      const mustFinish = streams?.count && mustFinishStreams(request);
       if (!mustFinish) return subscription.unsubscribe();
 
-      void awaitStreams(request.execution, streams).then(() => subscription.unsubscribe());
+      // Unsubscribe synchronously. After any delay, the route's next locked Observable may have started.
+      const warning = warnIfUnfinished(request.execution);
+      streams.onIdle = () => {
+        warning.stop();
+        subscription.unsubscribe();
+      };
     };
   });
 }
@@ -59,16 +70,18 @@ export function stopUnlessDisconnected(subscriber: Subscriber<unknown>, ended: P
   if (!request || request.handler) return;
 
   // The subscriber closes only after the release, when the route has received the completion or the error.
-  const { promise: closed, resolve } = Promise.withResolvers<void>();
-  const streams = running.getOrInsertComputed(request, () => new Set());
-  streams.add(closed);
+  const streams = running.getOrInsert(request, { count: 0 });
+  streams.count++;
   subscriber.add(() => {
-    streams.delete(closed);
-    resolve();
+    streams.count--;
+    if (streams.count === 0) streams.onIdle?.();
   });
 }
 
-/** Ignores an unsubscription in the very tick of the disconnect. Any later one is the application's, as by a timeout. */
+/**
+ * Ignores Nest's unsubscription, which comes from the socket's "close" event. The application's own comes earlier, from a
+ * listener on the response, or in a later tick, as from a timeout.
+ */
 function followWithoutInterceptor(
   request: RequestContext,
   subscriber: Subscriber<unknown>,
@@ -86,17 +99,12 @@ function followWithoutInterceptor(
 
   subscriber.add(() => {
     goneSignal.removeEventListener('abort', onGone);
-    if (hasLeftEarlier || !mustFinishStreams(request)) return stop();
+    const isInListenerOfResponse = !request.isOpen && !goneSignal.aborted;
+    if (isInListenerOfResponse || hasLeftEarlier || !mustFinishStreams(request)) return stop();
 
-    const settled = ended.catch((error: unknown) => logUnsentError(execution, error));
-    void awaitStreams(execution, [settled]);
+    const warning = warnIfUnfinished(execution);
+    void ended.catch((error: unknown) => logUnsentError(execution, error)).then(() => warning.stop());
   });
-}
-
-async function awaitStreams(execution: ExecutionContext, streams: Iterable<Promise<unknown>>): Promise<void> {
-  const warning = warnIfUnfinished(execution);
-  for (const stream of streams) await stream;
-  warning.stop();
 }
 
 /** Forwards to the subscriber. Once it has unsubscribed, closes the streams that it would have sent, and logs errors. */
@@ -115,7 +123,7 @@ export function warnIfUnfinished(execution: ExecutionContext): Alarm {
     loggerOf('DistributedLock').warn(
       `A locked Observable of ${nameOf(execution)} keeps its lock, because it has not completed ` +
         `${SLOW_FINISH / 1_000} s after its client disconnected. If it only waits, as a long poll does, ` +
-        `give it a timeout() inside the locked method. See ${OBSERVABLES_PAGE}.`,
+        `end it at the disconnect with takeUntil(), or give it a shorter timeout(). See ${OBSERVABLES_PAGE}.`,
     );
   });
   return alarm;

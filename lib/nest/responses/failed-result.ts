@@ -2,7 +2,7 @@
 import { isWebResponse } from './open-body';
 
 /**
- * Checks for an `Error`, or a `Response` with a status of 400 or more.
+ * Checks for an `Error`, for `Response.error()`, or for a `Response` with a status of 400 or more.
  *
  * @param result - the result of the outermost interceptor
  * @param methodResult - the result of the method
@@ -17,5 +17,5 @@ export function isFailure(result: unknown, methodResult: unknown): boolean {
 }
 
 function isFailedResponse(value: unknown): value is Response {
-  return isWebResponse(value) && value.status >= 400;
+  return isWebResponse(value) && (value.status >= 400 || value.type === 'error');
 }

@@ -142,7 +142,7 @@ export const responses: readonly Mutant[] = [
     name: 'body-supervised-after-end',
     breaks: 'No warning is logged for a body that has ended.',
     file: 'nest/responses/streamed-response.ts',
-    from: '      for (const event of END_EVENTS) response.removeListener(event, cancel);\n',
+    from: '      for (const [emitter, event] of endings) emitter.removeListener(event, cancel);\n',
     to: '',
     suspects: ['nest/streamed-responses.test.ts'],
   },
