@@ -20,7 +20,9 @@ import { once } from 'node:events';
 import { createReadStream } from 'node:fs';
 import * as http2 from 'node:http2';
 import {
+  concat,
   concatMap,
+  merge,
   defaultIfEmpty,
   defer,
   fromEvent,
@@ -365,16 +367,21 @@ describe.each(PLATFORMS)('on %s, after a disconnect', (platform) => {
     await until(() => !rest.observed);
   });
 
-  it("a route's next locked Observable never runs without its lock", async () => {
+  it.each(['in-turn', 'in-parallel'])('the second locked Observable of /%s never loses its lock', async (path) => {
     const second = new Subject();
     const started = jest.fn(() => second);
     @Controller()
-    class Chain {
+    class Steps {
       constructor(private readonly jobs: Jobs) {}
 
-      @Get()
-      chain() {
-        return this.jobs.declared().pipe(concatMap(() => this.next()));
+      @Get('in-turn')
+      inTurn() {
+        return concat(this.jobs.declared(), this.next());
+      }
+
+      @Get('in-parallel')
+      inParallel() {
+        return merge(this.jobs.declared(), this.next());
       }
 
       @DistributedLock('next')
@@ -382,13 +389,14 @@ describe.each(PLATFORMS)('on %s, after a disconnect', (platform) => {
         return started();
       }
     }
-    const { disconnect, untilFree } = await start(platform, moduleWith([Chain]));
-    await disconnect('');
+    const { disconnect, untilFree } = await start(platform, moduleWith([Steps]));
+    await disconnect(path);
 
-    work.next('done');
     work.complete();
     await untilFree();
-    expect(second.observed).toBe(started.mock.calls.length > 0);
+    await settle();
+    const hasStarted = started.mock.calls.length > 0;
+    expect(second.observed).toBe(hasStarted);
     second.complete();
   });
 

@@ -99,8 +99,7 @@ function followWithoutInterceptor(
 
   subscriber.add(() => {
     goneSignal.removeEventListener('abort', onGone);
-    const isInListenerOfResponse = !request.isOpen && !goneSignal.aborted;
-    if (isInListenerOfResponse || hasLeftEarlier || !mustFinishStreams(request)) return stop();
+    if (request.isEmittingClose || hasLeftEarlier || !mustFinishStreams(request)) return stop();
 
     const warning = warnIfUnfinished(execution);
     void ended.catch((error: unknown) => logUnsentError(execution, error)).then(() => warning.stop());

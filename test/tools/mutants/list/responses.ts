@@ -46,7 +46,7 @@ export const responses: readonly Mutant[] = [
     name: 'body-node-step-not-awaited',
     breaks: 'After a disconnect, the lock waits for the current step of a Node stream.',
     file: 'nest/responses/returned-body.ts',
-    from: 'if (!(stream instanceof Readable)) finish(undefined);',
+    from: 'if (!(stream instanceof Readable) || isFile(stream)) finish(undefined);',
     to: 'finish(undefined);',
     suspects: ['nest/streamed-responses.test.ts'],
   },
