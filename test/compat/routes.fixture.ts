@@ -62,7 +62,7 @@ class Routes {
 
   @Get('webhook')
   @DistributedLock('webhook', { once: '1h' })
-  async webhook(): Promise<Response> {
+  async webhook(): Promise<Response | undefined> {
     deliveries++;
     return new Response(null, { status: deliveries === 1 ? 503 : 200 });
   }
@@ -158,7 +158,7 @@ async function main(): Promise<void> {
   folder = await mkdtemp(join(tmpdir(), 'nestlock-routes-'));
   try {
     const report = { express: await observe(ExpressAdapter), fastify: await observe(FastifyAdapter) };
-    process.send!(report, () => process.disconnect());
+    process.send!(report, () => process.disconnect!());
   } finally {
     await rm(folder, { recursive: true, force: true });
   }

@@ -22,12 +22,12 @@ import * as http2 from 'node:http2';
 import {
   concat,
   concatMap,
-  merge,
   defaultIfEmpty,
   defer,
   fromEvent,
   lastValueFrom,
   map,
+  merge,
   NEVER,
   Observable,
   of,
@@ -275,7 +275,9 @@ describe.each(PLATFORMS)('on %s, after a disconnect', (platform) => {
 
     work.error(new Error('The disk is full'));
     await untilFree();
-    expect(log.errors).toEqual([expect.stringMatching(`Routes.${path} has failed after its client disconnected`)]);
+    expect(log.errors).toEqual([
+      expect.stringMatching(`Routes.${path} has failed after its client .*: The disk is full`),
+    ]);
   });
 
   it("a client's error is not logged, as in Nest", async () => {

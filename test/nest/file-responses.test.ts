@@ -130,13 +130,12 @@ describe.each(PLATFORMS)('on %s', (platform) => {
         void mayRead.then(() => Reflect.apply(fs.read, fs, args));
       };
       const openFile = (): ReadStream => createReadStream(join(folder, 'small'), { fs: { ...fs, read } });
-      const { url, untilFree } = await serveFile(platform, form(openFile, 'report'.length));
+      const { url, isHeld } = await serveFile(platform, form(openFile, 'report'.length));
 
       try {
-        const response = await open(url);
-        response.resume();
-        await until(() => response.complete);
-        await untilFree();
+        const response = await fetch(url); // keeps its connection open
+        expect(await response.text()).toBe('report');
+        expect(await isHeld()).toBe(false);
       } finally {
         lastRead.open();
       }

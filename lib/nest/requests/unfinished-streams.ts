@@ -1,8 +1,9 @@
 // Nest unsubscribes from a route whose client has disconnected. A locked Observable would then release its lock, while
 // a promise inside it continues. The unsubscription is therefore held back, as far out as possible:
 //
-// - The outermost `LockInterceptor` keeps the whole route subscribed, so that its timeouts still end a source that hangs.
+// - The outermost `LockInterceptor` keeps the whole route subscribed, so that its timeouts end a source that hangs.
 // - If the route has only the guard, the locked Observable itself stays subscribed to its source.
+import { inspect } from 'node:util';
 import { type ExecutionContext, HttpException } from '@nestjs/common';
 import { Observable, type Observer, type Subscriber } from 'rxjs';
 import { Alarm } from '../../core/runtime/alarm';
@@ -37,10 +38,14 @@ export function mustFinishStreams({ hasLeftUnanswered, execution }: RequestConte
   return hasLeftUnanswered && execution.getType() === 'http' && respondsOnCompletion(routeOf(execution));
 }
 
-/** Keeps an unlocked route subscribed after a disconnect, for as long as it has locked Observables running. */
-export function finishLockedStreams(request: RequestContext, result: Observable<unknown>): Observable<unknown> {
+/**
+ * Subscribes to an unlocked route in the request's async context.
+ * After a disconnect, stays subscribed for as long as the route has locked Observables running.
+ */
+export function finishLockedStreams(request: RequestContext, handling: Observable<unknown>): Observable<unknown> {
   return new Observable((subscriber) => {
-    const subscription = result.subscribe(forwardOrDiscard(subscriber, request.execution));
+    const observer = forwardOrDiscard(subscriber, request.execution);
+    const subscription = request.run(() => handling.subscribe(observer));
 
     return () => {
       const streams = running.get(request);
@@ -79,8 +84,8 @@ export function stopUnlessDisconnected(subscriber: Subscriber<unknown>, ended: P
 }
 
 /**
- * Ignores Nest's unsubscription, which comes from the socket's "close" event. The application's own comes earlier, from a
- * listener on the response, or in a later tick, as from a timeout.
+ * Ignores Nest's unsubscription, which comes from the socket's "close" event. The application's own comes earlier,
+ * from a listener on the response, or in a later tick, as from a timeout.
  */
 function followWithoutInterceptor(
   request: RequestContext,
@@ -106,7 +111,7 @@ function followWithoutInterceptor(
   });
 }
 
-/** Forwards to the subscriber. Once it has unsubscribed, closes the streams that it would have sent, and logs errors. */
+/** Forwards to the subscriber. Once it has unsubscribed, closes the unsent streams, and logs errors. */
 function forwardOrDiscard(subscriber: Subscriber<unknown>, execution: ExecutionContext): Observer<unknown> {
   return {
     next: (value) => (subscriber.closed ? discardBody(value) : subscriber.next(value)),
@@ -133,8 +138,8 @@ export function logUnsentError(execution: ExecutionContext, error: unknown): voi
   const isClientError = error instanceof HttpException && error.getStatus() < 500;
   if (isClientError) return;
 
-  const text = `A locked Observable of ${nameOf(execution)} has failed after its client disconnected.`;
-  loggerOf('DistributedLock').error(text, error instanceof Error ? error.stack : error);
+  const text = `A locked Observable of ${nameOf(execution)} has failed after its client disconnected`;
+  loggerOf('DistributedLock', String).error(`${text}: ${inspect(error)}`);
 }
 
 function nameOf(execution: ExecutionContext): string {

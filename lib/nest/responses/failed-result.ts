@@ -1,4 +1,4 @@
-// A route can fail through its result alone. The status of that result reaches the response only after the interceptors.
+// A route can fail through its result alone. That result's status reaches the response only after the interceptors.
 import { isWebResponse } from './open-body';
 
 /**

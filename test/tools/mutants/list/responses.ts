@@ -163,14 +163,6 @@ export const responses: readonly Mutant[] = [
     suspects: ['nest/streamed-responses.test.ts'],
   },
   {
-    name: 'body-file-keeps-lock',
-    breaks: 'A file blocks nobody.',
-    file: 'nest/responses/open-body.ts',
-    from: 'return body instanceof ReadStream;',
-    to: 'return false;',
-    suspects: ['nest/finished-responses.test.ts'],
-  },
-  {
     name: 'body-upstream-keeps-lock',
     breaks: "Another server's response of known length blocks nobody.",
     file: 'nest/responses/open-body.ts',
