@@ -93,18 +93,11 @@ function followWithoutInterceptor(
   ended: Promise<void>,
   stop: () => void,
 ): void {
-  const { goneSignal, execution } = request;
-  let hasLeftEarlier = goneSignal.aborted;
-  const onGone = (): void => {
-    void Promise.resolve().then(() => {
-      hasLeftEarlier = true;
-    });
-  };
-  goneSignal.addEventListener('abort', onGone);
+  const { execution } = request;
+  const isInClosingTick = request.watchClosingTick();
 
   subscriber.add(() => {
-    goneSignal.removeEventListener('abort', onGone);
-    if (request.isEmittingClose || hasLeftEarlier || !mustFinishStreams(request)) return stop();
+    if (!isInClosingTick() || !mustFinishStreams(request)) return stop();
 
     const warning = warnIfUnfinished(execution);
     void ended.catch((error: unknown) => logUnsentError(execution, error)).then(() => warning.stop());
