@@ -1,4 +1,5 @@
 import { LockService } from 'nestlock';
+import type { ServerResponse } from 'node:http';
 import { DataSource } from 'typeorm';
 import { get, log, serve, until } from '../nest/support';
 import { load, locked, postgres, printed, service, toClose } from './examples';
@@ -60,7 +61,9 @@ describe('a long poll', () => {
     const { CommandsController } = await load(blockToRun('docs/guide/handlers.md', 'long poll'), replace);
     const { app, url } = await serve({ imports: [locked()], controllers: [CommandsController] });
     const { commands } = app.get(CommandsController);
-    return { locks: app.get(LockService), commands, client: get(`${url}/devices/7/next-command`) };
+    const responses: ServerResponse[] = [];
+    app.getHttpServer().on('request', (_: unknown, response: ServerResponse) => responses.push(response));
+    return { locks: app.get(LockService), commands, responses, client: get(`${url}/devices/7/next-command`) };
   }
 
   it('receives the command for its device', async () => {
@@ -76,6 +79,22 @@ describe('a long poll', () => {
     const { client } = await startPoll({ '25_000': '10' });
 
     expect(await client.answer).toMatchObject({ status: 200, text: '' });
+  });
+
+  it('releases its lock if the client has disconnected during an earlier step', async () => {
+    const step = `this.commands.pipe(take(1), switchMap(() => poll))`;
+    const { locks, commands, client, responses } = await startPoll({
+      'take, takeUntil': 'switchMap, take, takeUntil',
+      'return this.commands.pipe(': 'const poll = this.commands.pipe(',
+      'defaultIfEmpty(null),\n    );': `defaultIfEmpty(null),\n    );\n    return ${step};`,
+    });
+    await until(() => commands.observed);
+    client.cut();
+    await until(() => responses[0]!.destroyed);
+
+    commands.next({ device: '8', text: 'finish the step' });
+    await until(async () => (await locks.inspect('poll:7')).holders.length === 0);
+    expect(commands.observed).toBe(false);
   });
 
   it('releases its lock at a disconnect', async () => {

@@ -273,10 +273,10 @@ describe.each(PLATFORMS)('on %s, after a disconnect', (platform) => {
     const { disconnect, untilFree } = await start(platform);
     await disconnect(path);
 
-    work.error(new Error('The disk is full'));
+    work.error(Object.assign(new Error('The disk is full'), { headers: { authorization: 'secret' } }));
     await untilFree();
     expect(log.errors).toEqual([
-      expect.stringMatching(`Routes.${path} has failed after its client .*: The disk is full`),
+      expect.stringMatching(`Routes.${path} has failed after its client .*: The disk is full$`),
     ]);
   });
 
@@ -421,6 +421,24 @@ describe.each(PLATFORMS)('on %s, after a disconnect', (platform) => {
     }
     const { disconnect, untilFree } = await start(platform, moduleWith([Polls]));
     await disconnect(path);
+
+    await untilFree();
+    expect(work.observed).toBe(false);
+  });
+
+  it('an async route that subscribes by hand can unsubscribe when its request closes', async () => {
+    @Controller()
+    class Polls {
+      constructor(private readonly jobs: Jobs) {}
+
+      @Get()
+      async poll(@Res({ passthrough: true }) reply: Reply) {
+        const subscription = this.jobs.declared().subscribe();
+        await new Promise((resolve) => rawOf(reply).req.on('close', () => resolve(subscription.unsubscribe())));
+      }
+    }
+    const { disconnect, untilFree } = await start(platform, moduleWith([Polls]));
+    await disconnect('');
 
     await untilFree();
     expect(work.observed).toBe(false);

@@ -173,6 +173,16 @@ describe.each(PLATFORMS)('on %s', (platform) => {
     await untilFree();
   });
 
+  it('a helper named "stream" on the response is not taken for the stream of HTTP/2', async () => {
+    const handle = (reply: Reply): Readable => {
+      Object.assign(rawOf(reply), { stream: () => undefined });
+      return Readable.from([Buffer.from('page')]);
+    };
+    const { url } = await serveRoute(platform, { parameter: Res({ passthrough: true }), handle });
+
+    expect(await get(url).answer).toMatchObject({ status: 200, text: 'page' });
+  });
+
   it('a streamed Response keeps its status and headers', async () => {
     const init = { status: 201, headers: { 'x-turn': '7' } };
     const { url } = await serveRoute(platform, { handle: () => new Response('saved', init) });

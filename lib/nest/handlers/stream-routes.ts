@@ -10,6 +10,8 @@ import { type RouteMethod, routesOf } from '../container/routes';
 import { lockedMethodsOf, locksOn } from '../methods/method-locks';
 import { LockInterceptor } from './lock.interceptor';
 
+const USES_OBSERVABLE = /\.(pipe|subscribe)\(/;
+
 /** Puts the interceptor first on those routes. Returns a function to call when Nest has built the routes. */
 export function interceptStreamRoutes(modules: ModulesContainer, interceptor: NestInterceptor): () => void {
   const routes = [...usersOfLockedStreams(modules)].flatMap(routesOf).filter(mayAddOperators);
@@ -65,7 +67,8 @@ function mayAddOperators(route: RouteMethod): boolean {
   if (locksOn(method).length > 0 || !respondsOnCompletion(route)) return false;
 
   const hasInterceptors = interceptorsOf(method).length > 0 || interceptorsOf(target.constructor).length > 0;
-  const isPlainPromise = types.isAsyncFunction(method) && !Function.prototype.toString.call(method).includes('.pipe(');
+  const isPlainPromise =
+    types.isAsyncFunction(method) && !USES_OBSERVABLE.test(Function.prototype.toString.call(method));
   return hasInterceptors || !isPlainPromise;
 }
 

@@ -3,9 +3,9 @@
 //
 // - The outermost `LockInterceptor` keeps the whole route subscribed, so that its timeouts end a source that hangs.
 // - If the route has only the guard, the locked Observable itself stays subscribed to its source.
-import { inspect } from 'node:util';
 import { type ExecutionContext, HttpException } from '@nestjs/common';
 import { Observable, type Observer, type Subscriber } from 'rxjs';
+import { show } from '../../core/input/checks';
 import { Alarm } from '../../core/runtime/alarm';
 import { callerClock } from '../../core/runtime/clock';
 import { manualPage } from '../../core/runtime/manual';
@@ -131,8 +131,11 @@ export function logUnsentError(execution: ExecutionContext, error: unknown): voi
   const isClientError = error instanceof HttpException && error.getStatus() < 500;
   if (isClientError) return;
 
-  const text = `A locked Observable of ${nameOf(execution)} has failed after its client disconnected`;
-  loggerOf('DistributedLock', String).error(`${text}: ${inspect(error)}`);
+  // Leave out the error's properties. Those of an HTTP client's error contain the request's credentials.
+  const cause = error instanceof Error ? String(error) : show(error);
+  loggerOf('DistributedLock').error(
+    `A locked Observable of ${nameOf(execution)} has failed after its client disconnected: ${cause}`,
+  );
 }
 
 function nameOf(execution: ExecutionContext): string {

@@ -386,4 +386,20 @@ export const routes: readonly Mutant[] = [
     to: '        setImmediate(() => subscription.unsubscribe());\n',
     suspects: OBSERVABLES,
   },
+  {
+    name: 'observable-subscribing-route-ignored',
+    breaks: 'A route that subscribes by hand can still unsubscribe.',
+    file: 'nest/handlers/stream-routes.ts',
+    from: '(pipe|subscribe)',
+    to: 'pipe',
+    suspects: OBSERVABLES,
+  },
+  {
+    name: 'body-helper-taken-for-http2',
+    breaks: 'A property "stream" on an HTTP/1 response does no harm.',
+    file: 'nest/responses/streamed-response.ts',
+    from: 'this.#response.req?.httpVersionMajor === 2',
+    to: 'true',
+    suspects: STREAMED,
+  },
 ];
