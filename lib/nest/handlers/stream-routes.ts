@@ -49,12 +49,19 @@ function usersOfLockedStreams(modules: ModulesContainer): Set<object> {
   return users;
 }
 
-/** Excludes proxies, whose traps may throw outside a request. */
 function isClassInstance(value: unknown): value is object {
-  if (typeof value !== 'object' || value === null || types.isProxy(value)) return false;
+  if (typeof value !== 'object' || value === null || involvesProxy(value)) return false;
 
   const prototype = parent(value);
   return prototype !== null && prototype !== Object.prototype;
+}
+
+/** Checks for a proxy in the prototype chain. Its traps may throw outside a request. */
+function involvesProxy(value: object): boolean {
+  for (let level: object | null = value; level; level = parent(level)) {
+    if (types.isProxy(level)) return true;
+  }
+  return false;
 }
 
 function hasLockedStream(prototype: object): boolean {
