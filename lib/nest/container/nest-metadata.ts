@@ -34,6 +34,16 @@ export function hasMetadata(target: unknown, ...names: Name[]): boolean {
   return typeof target === 'function' && names.some((name) => Reflect.hasMetadata(NEST_METADATA[name], target));
 }
 
+/** Returns the tokens that Nest injects into a class, through its constructor and its properties. */
+export function injectedTokensOf(type: object): unknown[] {
+  const tokens = [...((metadataOf(type, 'parameterTypes') ?? []) as unknown[])];
+  const parameters = (metadataOf(type, 'injected') ?? []) as { index: number; param: unknown }[];
+  for (const { index, param } of parameters) tokens[index] = param;
+
+  const properties = (metadataOf(type, 'injectedProperties') ?? []) as { type: unknown }[];
+  return [...tokens, ...properties.map((property) => property.type)];
+}
+
 /** Returns the interceptors of a method or class, outermost first. Each is a class or an instance. */
 export function interceptorsOf(owner: object): readonly unknown[] {
   return (metadataOf(owner, 'interceptors') as unknown[] | undefined) ?? [];

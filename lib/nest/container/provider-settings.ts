@@ -1,9 +1,8 @@
 // Tells a class that is merely listed twice from one that is configured twice, for example once for each region.
 // Two providers are alike if Nest builds them with the same class or factory, from dependencies that are alike.
-import 'reflect-metadata';
 import { isDeepStrictEqual } from 'node:util';
 import type { ContainerModule } from './module-hooks';
-import { metadataOf } from './nest-metadata';
+import { injectedTokensOf } from './nest-metadata';
 
 type Wrapper = NonNullable<ReturnType<ContainerModule['providers']['get']>>;
 type Token = Wrapper['token'];
@@ -46,14 +45,7 @@ function areEqualSettings(one: unknown, other: unknown): boolean {
 
 /** Returns the tokens of a provider's dependencies. */
 function tokensOf({ inject, metatype }: Wrapper): readonly Token[] {
-  if (inject) return inject as Token[];
-
-  const tokens = [...((Reflect.getMetadata('design:paramtypes', metatype!) as Token[] | undefined) ?? [])];
-  const parameters = (metadataOf(metatype!, 'injected') ?? []) as { index: number; param: Token }[];
-  for (const { index, param } of parameters) tokens[index] = param;
-
-  const properties = (metadataOf(metatype!, 'injectedProperties') ?? []) as { type: Token }[];
-  return [...tokens, ...properties.map(({ type }) => type)];
+  return (inject ?? injectedTokensOf(metatype!)) as Token[];
 }
 
 /** Finds a provider in the module or in its direct imports. A global provider is the same for all modules. */

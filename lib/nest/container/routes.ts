@@ -1,6 +1,6 @@
 import type { ExecutionContext } from '@nestjs/common';
 import { hasMetadata, type Route } from './nest-metadata';
-import { parent } from './provided-instances';
+import { propertiesOf } from './provided-instances';
 
 export interface RouteMethod extends Route {
   /** The function that Nest calls, with all decorators applied. */
@@ -9,16 +9,14 @@ export interface RouteMethod extends Route {
 
 /** Lists the own and inherited routes of a controller's prototype. */
 export function routesOf(target: object): RouteMethod[] {
-  const methods = new Map<string | symbol, unknown>();
-  for (let level: object | null = target; level; level = parent(level)) {
-    for (const property of Reflect.ownKeys(level)) {
-      if (property === 'constructor') continue; // the class has the controller's path
-      methods.getOrInsert(property, Object.getOwnPropertyDescriptor(level, property)!.value);
-    }
-  }
+  const routes: RouteMethod[] = [];
+  for (const [property, owner] of propertiesOf(target)) {
+    if (property === 'constructor') continue; // the class has the controller's path
 
-  const routes = [...methods].filter(([, method]) => hasMetadata(method, 'route'));
-  return routes.map(([property, method]) => ({ target, property, method: method as object }));
+    const method: unknown = Object.getOwnPropertyDescriptor(owner, property)?.value;
+    if (hasMetadata(method, 'route')) routes.push({ target, property, method: method as object });
+  }
+  return routes;
 }
 
 /** Returns the route of an HTTP request. A decorator's wrapper may have another name than its method. */

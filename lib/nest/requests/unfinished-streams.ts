@@ -107,10 +107,16 @@ function followWithoutInterceptor(
 /** Forwards to the subscriber. Once it has unsubscribed, closes the unsent streams, and logs errors. */
 function forwardOrDiscard(subscriber: Subscriber<unknown>, execution: ExecutionContext): Observer<unknown> {
   return {
-    next: (value) => (subscriber.closed ? discardBody(value) : subscriber.next(value)),
+    next: (value) => emitOrDiscard(subscriber, value),
     error: (error: unknown) => (subscriber.closed ? logUnsentError(execution, error) : subscriber.error(error)),
     complete: () => subscriber.complete(),
   };
+}
+
+/** Emits the value. If the subscriber has unsubscribed, closes the value's stream instead, because nobody sends it. */
+export function emitOrDiscard(subscriber: Subscriber<unknown>, value: unknown): void {
+  if (subscriber.closed) discardBody(value);
+  else subscriber.next(value);
 }
 
 /** Logs a warning unless the returned alarm is stopped soon. Never releases a lock, because a write may be running. */
