@@ -133,7 +133,8 @@ class Run {
     const { key, command, once, ttl, mode, permits, prefix, table, hasUrlOption } = this.args;
     const program = command.isScript ? 'sh' : command.words[0]!;
     const label = `${hostname()}/${process.pid}/${program}`.slice(0, 256);
-    const options = { waitTimeout, ttl, label, signal: signals.waiting };
+    const maxHold = Infinity; // a command may run for long, which needs no warning
+    const options = { waitTimeout, ttl, maxHold, label, signal: signals.waiting };
     const work = (lock: Lock): Promise<void> => this.#work(lock);
 
     if (once === undefined) {

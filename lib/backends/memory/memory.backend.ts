@@ -226,6 +226,7 @@ class MemoryBackend implements LockBackend {
     const validUntil = provableUntil(expiresAt - claim.ttl, claim.ttl);
     return new MemoryGrant(fence, claim.fences, validUntil, {
       isHeld,
+      queue: entry.queue,
       renew: () => {
         if (!isHeld()) return null;
         const renewedAt = this.clock.now();
@@ -279,6 +280,14 @@ class MemoryBackend implements LockBackend {
   }
 }
 
+/** The access of a grant to its lock. */
+interface StoredLock {
+  readonly queue: Entry['queue'];
+  isHeld(): boolean;
+  renew(): number | null;
+  release(): boolean;
+}
+
 class MemoryGrant implements Grant {
   #answer: ReleaseAnswer | undefined;
 
@@ -286,11 +295,15 @@ class MemoryGrant implements Grant {
     readonly fence: bigint,
     readonly fences: number,
     readonly validUntil: number,
-    private readonly store: { isHeld: () => boolean; renew: () => number | null; release: () => boolean },
+    private readonly store: StoredLock,
   ) {}
 
   get isHeld(): boolean {
     return this.store.isHeld();
+  }
+
+  get hasWaiters(): boolean {
+    return this.store.queue.size > 0;
   }
 
   renew(): number | null {

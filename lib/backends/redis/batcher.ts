@@ -14,7 +14,7 @@ import {
 import type { RedisSettings } from './connection/options';
 import { addressOf } from './connection/location';
 import { ConnectionProbe } from './connection/probe';
-import type { EvictionCheck } from './eviction';
+import type { EvictionCheck } from './eviction/eviction-check';
 import type { FailoverGate } from './failover-gate';
 import { Operation, type OperationCallbacks, type OperationOwner, PARTS } from './operation';
 import { ReplicaWaits } from './replica-waits';

@@ -36,6 +36,7 @@ interface Attempt {
 
 interface SqliteGrant extends Grant {
   readonly claim: Claim;
+  hasWaiters?: boolean;
 }
 
 /**
@@ -128,12 +129,14 @@ export class SqliteStore implements LockStore {
   }
 
   renew(grants: readonly Grant[]): ReturnType<LockBackend['renew']> {
-    const renewals = (grants as readonly SqliteGrant[]).map(({ claim: { key, holder, ttl } }) =>
+    const renewals = (grants as readonly SqliteGrant[]).map((grant) =>
       this.#file.write(() => {
+        const { key, holder, ttl } = grant.claim;
         const entry = this.#file.entry(key);
         const held = entry.holders.get(holder);
         if (!held) return null;
 
+        grant.hasWaiters = entry.queue.size > 0;
         held.since = entry.now;
         held.until = Math.max(held.until, entry.now + ttl);
         return provableUntil(entry.readAt, ttl);

@@ -3,7 +3,7 @@ import { LockConfigError } from '../errors';
 import type { Transactions } from '../options';
 import { manualPage } from '../runtime/manual';
 import { CapturedContext, rootContext } from '../sections/contexts';
-import { libraryOf } from './clients';
+import { isPrisma } from './clients';
 import { isTransactionHost, watchHost } from './transaction-host';
 import { hasEnded, transactionId } from './transaction-id';
 import { isKnownToBeOver } from './watched-transactions';
@@ -80,7 +80,7 @@ export class TransactionContext {
     const tx = this.current();
     if (transactionId(tx) === undefined) return undefined;
 
-    const rejectsLateStatements = libraryOf(tx) === 'prisma';
+    const rejectsLateStatements = isPrisma(tx);
     return rejectsLateStatements ? async () => false : this.follow();
   }
 

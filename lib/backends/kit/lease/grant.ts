@@ -3,6 +3,7 @@ import type { RowClaim } from '../row-names';
 import type { Releases } from './releases';
 
 export class LeaseGrant implements Grant {
+  hasWaiters: boolean | undefined;
   #released: Promise<ReleaseAnswer> | undefined;
 
   constructor(

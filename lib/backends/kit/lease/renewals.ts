@@ -22,9 +22,10 @@ export async function renew(
 
   const record = async (batch: readonly LeaseGrant[], renewing: Promise<Renewal>, ms?: number): Promise<void> => {
     try {
-      const { renewed, unknown } = await orUnavailable(context, renewing, ms);
+      const { renewed, awaited, unknown } = await orUnavailable(context, renewing, ms);
       for (const grant of batch) {
         const { holder, ttl } = grant.claim;
+        grant.hasWaiters = awaited?.has(holder);
         if (renewed.has(holder)) answers.set(grant, provableUntil(sentAt, ttl));
         else answers.set(grant, unknown.has(holder) ? undefined : null);
       }

@@ -1,6 +1,6 @@
 import { EventEmitter } from 'node:events';
 import type { OwnRedisClient } from '../../../../lib/backends/redis/connection/client';
-import { EvictionCheck } from '../../../../lib/backends/redis/eviction';
+import { EvictionCheck } from '../../../../lib/backends/redis/eviction/eviction-check';
 
 const MB = 1_000_000;
 

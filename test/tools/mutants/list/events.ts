@@ -99,7 +99,7 @@ export const events: readonly Mutant[] = [
     name: 'commit-rule-late-statements',
     breaks: 'A service does not wait if its caller could send statements on a reused connection.',
     file: 'core/transactions/caller-transactions.ts',
-    from: "return orm === 'prisma' || orm === 'mongodb' || reportsItsEnd(client);",
+    from: "return isPrisma(client) || orm === 'mongodb' || reportsItsEnd(client);",
     to: 'return true;',
     suspects: EVENTS,
   },
