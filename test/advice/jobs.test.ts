@@ -105,6 +105,11 @@ describe('the @OncePerTick line of a startup error', () => {
     expect(message).toContain(`@OncePerTick("today's:Job.run", { ttl: '5m', maxHold: '180s', instance: 'other' })`);
   });
 
+  it('keeps a lock unlimited although the module has a "maxHold"', async () => {
+    const { message } = await follow('sync', { maxHold: Infinity }, [leases({ maxHold: '1m' })]);
+    expect(message).toContain("@OncePerTick('sync:Job.run', { maxHold: Infinity })");
+  });
+
   it('runs a job whose key is a function', async () => {
     const { last } = await follow(() => 'sync:eu', {});
     const { job } = await deploy([daily, ...last]);

@@ -53,6 +53,34 @@ it('methods with "once" that had one key each run once, and lose no update', asy
   expect(log.warnings).toEqual([]);
 });
 
+it('methods with "once" keep their records if each template gets its fixed value', async () => {
+  const runs: string[] = [];
+  async function deploy(stripeKey: string, paypalKey: string) {
+    class Webhooks {
+      @DistributedLock(stripeKey, { once: '7d' })
+      async stripe(provider: string, id: string) {
+        runs.push(`${provider} ${id}`);
+      }
+      @DistributedLock(paypalKey, { once: '7d' })
+      async paypal(provider: string, id: string) {
+        runs.push(`${provider} ${id}`);
+      }
+    }
+    const app = await boot({ imports: [lockModule()], providers: [Webhooks] });
+    return app.get(Webhooks);
+  }
+
+  const { message } = await errorOf(deploy('{provider}:{id}', '{provider}:{id}'));
+  expect(message).toContain('the others do not. If a placeholder such as {provider} has a different fixed value');
+
+  const before = await deploy('{provider}:{id}', 'unused:{id}');
+  await before.stripe('stripe', '7');
+  const after = await deploy('stripe:{id}', 'paypal:{id}');
+  await after.stripe('stripe', '7');
+  await after.paypal('paypal', '7');
+  expect(runs).toEqual(['stripe 7', 'paypal 7']);
+});
+
 it("a method that had a leader's key runs, and the deployment has one leader", async () => {
   let leaders = 0;
   async function deploy(key: string) {

@@ -4,6 +4,7 @@ import { getLockServiceToken, type LockService } from 'nestlock';
 import { useServer } from '../advice/support';
 import { boot, closeLater, log, serve } from '../nest/support';
 import { installOrms, load } from '../support/orms/install';
+import { prisma8Client } from '../support/orms/prisma8';
 import { startPostgres } from '../support/servers/postgres';
 import { until } from '../support/servers/until';
 import { example } from './pages';
@@ -38,7 +39,13 @@ async function loadDrizzle(replace: Replacements): Promise<LoadedWallet> {
   return { WalletService, providers: [] };
 }
 
-async function loadPrisma(replace: Replacements): Promise<LoadedWallet> {
+async function loadPrisma8(replace: Replacements): Promise<LoadedWallet> {
+  const db = closeLater(prisma8Client(server().url));
+  const { WalletService } = await run(example('sql-data', 'tx.orm.public'), { context: { db }, replace });
+  return { WalletService, providers: [] };
+}
+
+async function loadPrisma7(replace: Replacements): Promise<LoadedWallet> {
   await installOrms();
   const { PrismaClient } = load('.prisma/postgresql');
   const { PrismaPg } = load('@prisma/adapter-pg');
@@ -106,7 +113,8 @@ beforeEach(() =>
 
 describe.each([
   { orm: 'Drizzle', loadWallet: loadDrizzle, table: 'accounts' },
-  { orm: 'Prisma', loadWallet: loadPrisma, table: '"Account"' },
+  { orm: 'Prisma 8', loadWallet: loadPrisma8, table: '"Account"' },
+  { orm: 'Prisma 7', loadWallet: loadPrisma7, table: '"Account"' },
 ])('with $orm', ({ loadWallet, table }) => {
   /** Makes 30 concurrent withdrawals of 7 from account 1. Returns the errors. */
   async function withdrawAtOnce(wallets: [Wallet, Wallet]): Promise<unknown[]> {

@@ -315,3 +315,36 @@ it('a client that disconnects while it waits leaves the queue', async () => {
   await until(() => backend.asked('event:7')[0]!.signal.aborted);
   expect(sections.ran).toEqual([]);
 });
+
+it('a duplicate of a resolver with "once" is null, or an error if its field is not nullable', async () => {
+  @Resolver()
+  class Payments {
+    @Query(() => String, { nullable: true })
+    @DistributedLock('optional', { once: '1h' })
+    async optional(): Promise<string | undefined> {
+      return 'paid';
+    }
+
+    @Mutation(() => String)
+    @DistributedLock('required', { once: '1h' })
+    async required(): Promise<string | undefined> {
+      return 'paid';
+    }
+  }
+  const graphql = GraphQLModule.forRoot<ApolloDriverConfig>({ driver: ApolloDriver, autoSchemaFile: true });
+  const { url } = await serve({ imports: [withBackend().locks, graphql], providers: [Payments] });
+  const askTwice = async (query: string): Promise<unknown> => {
+    const request = {
+      method: 'POST',
+      headers: { 'content-type': 'application/json' },
+      body: JSON.stringify({ query }),
+    };
+    await (await fetch(`${url}/graphql`, request)).json();
+    return (await fetch(`${url}/graphql`, request)).json();
+  };
+
+  expect(await askTwice('{ optional }')).toEqual({ data: { optional: null } });
+  expect(await askTwice('mutation { required }')).toMatchObject({
+    errors: [{ message: expect.stringContaining('Cannot return null for non-nullable field') }],
+  });
+});

@@ -24,7 +24,7 @@ const BETWEEN_TICKS = 'Deploy the new key of a job between two ticks, because ol
 
 const shared = (names: string, key: string, deployment = '') =>
   `${names} have the same key "${key}" with "once", so when one of them has run, the others do not. ` +
-  'If that is intended, or if no id reaches more than one of them, keep the keys and their records: ' +
+  'If the skipping is intended, or if no id reaches more than one of them, keep the keys and their records: ' +
   'replace each template with a function that returns the same key (for a Date, with toISOString()). ' +
   'Otherwise, give each a new key that names its operation. ' +
   `Work that is done can then run once more. ${deployment}` +

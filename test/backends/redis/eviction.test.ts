@@ -1,4 +1,3 @@
-import { setTimeout as sleep } from 'node:timers/promises';
 import { Injectable } from '@nestjs/common';
 import { LockModule, OncePerTick } from 'nestlock';
 import { createClient, createCluster } from 'redis';
@@ -11,46 +10,10 @@ import { boot } from '../../nest/support';
 import { startCluster } from '../../support/servers/cluster';
 import type { RedisServer } from '../../support/servers/redis';
 import { until } from '../../support/servers/until';
+import { deliver, fillWithJobs, fillWithPages, FULL, limit } from './full-server';
 import { markWaiterAlive, serviceOn, untilNotifiable, useRedis } from './support';
 
 const redis = useRedis();
-
-const FULL = /Redis is full, and may have evicted/;
-
-/** Adds 100 kB that never expire, such as jobs. */
-const ADD_JOBS = "for i = 1, 100 do redis.call('RPUSH', KEYS[1], string.rep('x', 1000)) end";
-
-/** Adds 200 kB of cached pages. */
-const ADD_PAGES = `for i = 1, 200 do
-  redis.call('SET', 'page:' .. ARGV[1] .. ':' .. i, string.rep('x', 900), 'EX', 3600)
-end`;
-
-async function limit(policy: string, server = redis.server): Promise<void> {
-  await server.command('config', 'set', 'maxmemory', '8mb');
-  await server.command('config', 'set', 'maxmemory-policy', policy);
-  await server.command('config', 'resetstat');
-}
-
-/** Waits until the last finding of a server with this limit is too old. The memory could not fill up any sooner. */
-const findingAges = (): Promise<void> => sleep(100);
-
-/** Fills the server until it has evicted all keys with an expiry. Then makes room for a few locks. */
-async function fillWithJobs(server = redis.server, list = 'jobs'): Promise<void> {
-  const isRefused = (error: unknown): boolean => String(error).includes('OOM');
-  let isFull = false;
-  while (!isFull) isFull = await server.command('eval', ADD_JOBS, 1, list).then(() => false, isRefused);
-  await server.command('ltrim', list, 400, -1);
-  await findingAges();
-}
-
-async function fillWithPages(): Promise<void> {
-  const { server } = redis;
-  const hasEvicted = async (): Promise<boolean> => !/^evicted_keys:0/m.test(String(await server.command('info')));
-  for (let i = 0; !(await hasEvicted()); i++) await server.command('eval', ADD_PAGES, 0, i);
-  await findingAges();
-}
-
-const deliver = (locks: LockService, key = 'invoice') => locks.once(key, () => undefined, { remember: '1h' });
 
 /** Runs the test, and then empties the server before `useRedis` looks for leftovers. */
 function testOnFullServer(name: string, run: () => Promise<void>): void {
@@ -67,12 +30,12 @@ describe('a server that other data has filled', () => {
   for (const [name, connect] of Object.entries(targets)) {
     testOnFullServer(`grants no lock that it may have evicted, until it has room again: ${name}`, async () => {
       const { server } = redis;
-      await limit('volatile-lru');
+      await limit('volatile-lru', redis.server);
       const [holder, other] = [await serviceOn(server.url), await connect(server)];
       await other.run('other', () => undefined);
       await holder.acquire('k');
 
-      await fillWithJobs();
+      await fillWithJobs(server);
       await expect(other.tryAcquire('k')).rejects.toThrow(FULL);
       await expect(other.acquire('k', { mode: 'shared' })).rejects.toThrow(LockUnavailableError);
       await expect(deliver(other)).rejects.toThrow(FULL);
@@ -86,7 +49,7 @@ describe('a server that other data has filled', () => {
 
   testOnFullServer('does not grant a lock in a notification either', async () => {
     const { server } = redis;
-    await limit('volatile-lru');
+    await limit('volatile-lru', redis.server);
     const [holder, waiter] = [await serviceOn(server.url), await serviceOn(server.url, { ttl: '10m' })];
     await holder.run('evicted', () => undefined);
     const lock = await holder.acquire('k');
@@ -94,17 +57,17 @@ describe('a server that other data has filled', () => {
     await untilNotifiable(server, 'k');
 
     for (const name of ['', ':queue', ':claims']) await server.command('persist', `{nestlock:k}${name}`);
-    await fillWithJobs();
+    await fillWithJobs(server);
     await markWaiterAlive(server, 'k');
     await lock.release();
     expect(await waiting).toMatch(FULL);
   });
 
   testOnFullServer('lets a held lock be detached, resumed and released', async () => {
-    await limit('volatile-ttl');
+    await limit('volatile-ttl', redis.server);
     const locks = await serviceOn(redis.server.url, { ttl: '5h' });
     const lock = await locks.acquire('k');
-    await fillWithPages();
+    await fillWithPages(redis.server);
     await expect(locks.tryAcquire('other')).rejects.toThrow(FULL);
 
     const resumed = await locks.resume(await locks.detach(lock));
@@ -114,11 +77,11 @@ describe('a server that other data has filled', () => {
 
 describe.each(['volatile-lru', 'allkeys-lru'])('a full cache with %s', (policy) => {
   testOnFullServer('grants locks and skips recorded work, but refuses "once" without a record', async () => {
-    await limit(policy);
+    await limit(policy, redis.server);
     const locks = await serviceOn(redis.server.url);
     expect(await deliver(locks)).toMatchObject({ ran: true });
 
-    await fillWithPages();
+    await fillWithPages(redis.server);
     await expect(locks.run('k', () => 1)).resolves.toBe(1);
     await expect(deliver(locks, 'other')).rejects.toThrow(FULL);
 
@@ -129,8 +92,8 @@ describe.each(['volatile-lru', 'allkeys-lru'])('a full cache with %s', (policy) 
 
 describe('on a full LRU cache', () => {
   beforeEach(async () => {
-    await limit('volatile-lru');
-    await fillWithPages();
+    await limit('volatile-lru', redis.server);
+    await fillWithPages(redis.server);
   });
 
   testOnFullServer('a job runs, although no earlier tick is recorded', async () => {
@@ -161,10 +124,10 @@ describe('on a full LRU cache', () => {
 
 describe.each(['volatile-ttl', 'allkeys-lfu', 'allkeys-random'])('with %s', (policy) => {
   testOnFullServer('locks work until the server is full', async () => {
-    await limit(policy);
+    await limit(policy, redis.server);
     const locks = await serviceOn(redis.server.url);
     await expect(locks.run('k', () => 1)).resolves.toBe(1);
-    await fillWithPages();
+    await fillWithPages(redis.server);
     await expect(locks.run('k', () => 1)).rejects.toThrow(FULL);
   });
 });

@@ -32,6 +32,7 @@ const DELAY = 1_900;
 
 const CLIENTS: Readonly<Record<string, (url: string) => RedisBackendOptions>> = {
   'ioredis 6': (url) => ({ url }),
+  'a URL that asks ioredis to resend requests': (url) => ({ url: `${url}?maxRetriesPerRequest=20` }),
   'ioredis 5': (url) => ({ client: new Redis5(url, { lazyConnect: true }) }),
   'node-redis': (url) => ({ client: createClient({ url }) }),
 };
@@ -238,6 +239,24 @@ test('behind a proxy, a shard that is down does not stop the locks of the others
   await proxy.close();
 });
 
+test('a lock whose detach() has failed is restored', async () => {
+  const { server } = redis;
+  const proxy = await proxyOf(server);
+  const locks = await serviceOn({ url: proxy.url, commandTimeout: '2s' }, { ttl: '10m' });
+  const lock = await until('the lock', () => locks.acquire('k'));
+
+  proxy.hold('requests');
+  await expect(locks.detach(lock, { ttl: '1h' })).rejects.toThrow('Redis');
+  await proxy.restore();
+  await untilRestored(locks); // its reply follows the reply to the request that restores the ttl
+
+  await server.restartEmpty();
+  await untilRestored(locks);
+
+  expect([lock.held, await exists('k')]).toEqual([true, true]);
+  await lock.release();
+});
+
 test('thousands of locks are restored', async () => {
   const locks = await serviceOn({ url: redis.server.url, commandTimeout: '1m' }, { ttl: '5m' });
   const keys = Array.from({ length: 2_500 }, (_, i) => `k${i}`);
@@ -372,6 +391,20 @@ describe('a lock that has ended does not come back:', () => {
     await leave();
     await sleep(20);
     await expectNotRestored(locks);
+  });
+
+  test('the lock of a finished tick that is still in the snapshot', async () => {
+    const { server } = redis;
+    const { locks, leave } = await finishedTick(server.url);
+    await server.command('save');
+    await leave();
+    await sleep(20);
+
+    await server.kill();
+    await server.start();
+    await locks.run('other', () => undefined);
+
+    expect(await exists('k')).toBe(false);
   });
 
   test('the lock of a tick that has finished during the outage', async () => {

@@ -1,5 +1,6 @@
 import { MYSQL_PRODUCT } from '../servers/mariadb';
 import { load } from './install';
+import { prisma8Client } from './prisma8';
 
 /** An ORM or a driver that the application uses for its own transactions. */
 export interface Orm {
@@ -85,6 +86,11 @@ const prisma =
     return { transaction: (work) => client.$transaction(work, longTimeouts), close: () => client.$disconnect() };
   };
 
+const prisma8: Open = (url) => {
+  const db = prisma8Client(url);
+  return { transaction: (work) => db.transaction(work), close: () => db.close() };
+};
+
 const drizzle =
   (driver: string, connectionOf = (url: string): unknown => url): Open =>
   (url) => {
@@ -128,6 +134,7 @@ export const ORMS: Readonly<Record<string, Readonly<Record<string, Open>>>> = {
     'postgres.js': postgresJs,
     TypeORM: typeOrm('postgres'),
     Prisma: prisma('postgresql', (url) => new (load('@prisma/adapter-pg').PrismaPg)({ connectionString: url })),
+    'Prisma 8': prisma8,
     Drizzle: drizzle('node-postgres'),
     'Drizzle on postgres.js': drizzle('postgres-js', (url) => ({ client: load('postgres').default(url) })),
     Kysely: kysely('PostgresDialect', (url) => new (load('pg').Pool)({ connectionString: url })),

@@ -3,6 +3,7 @@ import { bursts } from './list/bursts';
 import { core } from './list/core';
 import { events } from './list/events';
 import { fleets } from './list/fleets';
+import { hungHolders } from './list/hung-holders';
 import { jobs } from './list/jobs';
 import { kit } from './list/kit';
 import { latency } from './list/latency';
@@ -11,6 +12,7 @@ import { mongodb } from './list/mongodb';
 import { nest } from './list/nest';
 import { sqliteAndCli } from './list/sqlite-and-cli';
 import { openTransactions } from './list/open-transactions';
+import { prisma8 } from './list/prisma8';
 import { redis } from './list/redis';
 import { redisRestarts } from './list/redis-restarts';
 import { responses } from './list/responses';
@@ -47,6 +49,8 @@ export const MUTANTS: readonly Mutant[] = [
   ...events,
   ...responses,
   ...routes,
+  ...hungHolders,
+  ...prisma8,
 ];
 
 /**

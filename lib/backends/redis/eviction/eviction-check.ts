@@ -28,8 +28,10 @@ export class EvictionCheck {
   /** The local time from which the findings are too old. */
   #dueAt = -Infinity;
   #isChecking = false;
-  /** The result of the first plain INFO. It is tried only once, because some proxies disconnect when they receive it. */
+  /** The result of the first plain INFO. A failure is final, because some proxies disconnect when they receive it. */
   #plainInfo: 'untried' | 'pending' | 'works' | 'fails' = 'untried';
+  /** Whether the startup check has shown that plain INFO does no harm, so that a failure need not be final. */
+  #hasBootInfo = false;
   readonly #memories = new WeakMap<RedisClient, ServerMemory>();
 
   constructor(private readonly client: OwnRedisClient) {
@@ -62,6 +64,7 @@ export class EvictionCheck {
 
   /** Notes a server's INFO reply at boot, so that the first check can tell whether it has evicted keys since. */
   noteBootInfo(node: RedisClient, info: string): void {
+    this.#hasBootInfo = true;
     this.#memoryOf(node).read(info, systemClock.now());
   }
 
@@ -114,7 +117,7 @@ export class EvictionCheck {
       this.#onInfo(info, sentAt);
     };
     const onError = (error: unknown): void => {
-      if (this.#plainInfo === 'pending') this.#plainInfo = 'fails';
+      if (this.#plainInfo === 'pending') this.#plainInfo = this.#hasBootInfo ? 'untried' : 'fails';
       this.#onError(error, sentAt);
     };
     this.client.info().then(onInfo, onError);

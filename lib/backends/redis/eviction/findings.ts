@@ -14,6 +14,9 @@ const FULL = 0.9;
 /** How long a server that hides `maxmemory` counts as full after `evicted_keys` was seen to grow, in ms. */
 const FULL_AFTER_GROWTH = 60_000;
 
+/** Such a server has room again as soon as it uses less than this share of its estimated limit. */
+const EMPTIED = 0.5;
+
 /** With fewer keys to choose from, an LRU policy is about to evict locks. */
 const FEW_KEYS = 100;
 
@@ -45,8 +48,11 @@ export function mayEvict(info: string): boolean {
 /** Interprets the successive INFO replies of one server. */
 export class ServerMemory {
   #evictedKeys = Infinity;
-  /** The local time until which the server counts as full, if it hides `maxmemory`. */
-  #fullUntil = -Infinity;
+  #peak = Infinity;
+  /** The memory in use when `evicted_keys` last grew, in bytes. */
+  #usedAtGrowth = 0;
+  /** For a server that hides `maxmemory`: until which local time it counts as full, and its estimated limit in bytes. */
+  #full = { until: -Infinity, limit: 0 };
 
   read(info: string, now: number): Finding {
     const limit = fieldOf(info, 'maxmemory');
@@ -54,24 +60,41 @@ export class ServerMemory {
   }
 
   #findByGrowth(info: string, now: number): Finding {
-    const field = fieldOf(info, 'evicted_keys');
-    if (field === undefined) return NEVER_EVICTS;
-
-    const evictedKeys = Number(field);
-    if (evictedKeys > this.#evictedKeys) this.#fullUntil = now + FULL_AFTER_GROWTH;
-    this.#evictedKeys = evictedKeys;
-
+    if (fieldOf(info, 'evicted_keys') === undefined) return NEVER_EVICTS;
+    this.#noteGrowth(info, now);
     if (fieldOf(info, 'maxmemory_policy') === 'noeviction') return NEVER_EVICTS;
-    if (now < this.#fullUntil) return findIfFull(info);
+
+    const isFull = now < this.#full.until && numberOf(info, 'used_memory') >= EMPTIED * this.#full.limit;
+    if (isFull) return findIfFull(info);
     return { victims: 'nothing', lasts: MAX_TRUST_IF_FULL }; // it may be almost full
   }
+
+  #noteGrowth(info: string, now: number): void {
+    const evictedKeys = numberOf(info, 'evicted_keys');
+    const peak = numberOf(info, 'used_memory_peak');
+
+    if (evictedKeys > this.#evictedKeys) {
+      // The data may have been deleted since the evictions. An older peak may be from the time of a higher limit.
+      const used = numberOf(info, 'used_memory');
+      const newPeak = peak > this.#peak ? peak : 0;
+      this.#full = { until: now + FULL_AFTER_GROWTH, limit: Math.max(used, this.#usedAtGrowth, newPeak) };
+      this.#usedAtGrowth = used;
+    }
+
+    this.#evictedKeys = evictedKeys;
+    this.#peak = peak;
+  }
+}
+
+function numberOf(info: string, name: string): number {
+  return Number(fieldOf(info, name) ?? 0);
 }
 
 function findByLimit(info: string, limit: number): Finding {
   if (limit === 0 || !mayEvict(info)) return NEVER_EVICTS;
 
-  const used = Number(fieldOf(info, 'used_memory') ?? 0);
-  const hasEvicted = Number(fieldOf(info, 'evicted_keys')) > 0;
+  const used = numberOf(info, 'used_memory');
+  const hasEvicted = numberOf(info, 'evicted_keys') > 0;
   const isFull = hasEvicted && used >= FULL * limit;
   if (!isFull) return { victims: 'nothing', lasts: (limit - used) / BYTES_PER_MS };
   return findIfFull(info);

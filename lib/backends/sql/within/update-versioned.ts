@@ -13,7 +13,10 @@ export interface VersionedUpdate {
   id: ColumnValues<string | number | bigint | Buffer | Date>;
   /** The version that you read: the value of the `version` column, or of another column, such as `{ revision: 3 }`. */
   version: ColumnValues<number | bigint | string>;
-  /** The new values by column name. Omit the version column, which is incremented automatically. */
+  /**
+   * The new values by column name. Omit the version column, which is incremented automatically.
+   * For a JSON column, pass the result of `JSON.stringify()`, because drivers read an array as a SQL array.
+   */
   set: Readonly<Record<string, unknown>>;
 }
 

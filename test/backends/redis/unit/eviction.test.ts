@@ -27,14 +27,14 @@ function infoOf(server: Server): string {
 }
 
 function checkOf(reply: () => Promise<string>) {
-  const client = Object.assign(new EventEmitter(), { eval: jest.fn(reply) });
+  const client = Object.assign(new EventEmitter(), { eval: jest.fn(reply), info: reply });
   const check = new EvictionCheck(client as unknown as OwnRedisClient);
 
   /** Resolves with whether the operation is preceded by INFO. */
   const send = async (now: number, operation = 'acquire'): Promise<boolean> => {
     client.eval.mockClear();
     check.beforeSending([{ keys: ['k'], args: [operation] }], now);
-    await Promise.resolve();
+    await new Promise(process.nextTick);
     return client.eval.mock.calls.length > 0;
   };
   return { client, check, send };
@@ -97,4 +97,52 @@ test('a failed check keeps the last finding, and is repeated soon, unless INFO i
 
   reply = Promise.reject(new Error('NOPERM this user has no permissions'));
   expect([await send(2_000), await send(61_999), await send(62_000)]).toEqual([true, false, true]);
+});
+
+describe('a server that hides maxmemory', () => {
+  /** Returns a function that checks the server at the time `now`, and resolves with whether `once` is refused. */
+  function hiding(policy = 'volatile-lru') {
+    let info = '';
+    const { check, send } = checkOf(async () => info);
+
+    return async (now: number, evicted: number, used = 100 * MB, peak = 100 * MB): Promise<boolean> => {
+      info = infoOf({ policy, evicted, used }).replace(/maxmemory:\d+/, `used_memory_peak:${peak}`);
+      expect(await send(now)).toBe(true);
+      return check.doubtOfRecord !== undefined;
+    };
+  }
+
+  test('is checked every second, and counts as full for a minute after evicted_keys has grown', async () => {
+    const isRefused = hiding();
+    expect([await isRefused(0, 5), await isRefused(1_000, 5)]).toEqual([false, false]);
+    expect([await isRefused(2_000, 6), await isRefused(61_000, 6)]).toEqual([true, true]);
+    expect(await isRefused(62_000, 6)).toBe(false);
+  });
+
+  test('is not full after a restart has reset the count', async () => {
+    const isRefused = hiding();
+    expect([await isRefused(0, 5), await isRefused(1_000, 0)]).toEqual([false, false]);
+    expect(await isRefused(2_000, 1)).toBe(true);
+  });
+
+  test('has room as soon as its data is deleted, even if it has evicted keys until then', async () => {
+    const isRefused = hiding();
+    expect([await isRefused(0, 5), await isRefused(1_000, 6)]).toEqual([false, true]);
+    expect([await isRefused(2_000, 7, MB), await isRefused(3_000, 7, MB)]).toEqual([false, false]);
+  });
+
+  test('has room if it was filled and emptied between two checks', async () => {
+    const isRefused = hiding();
+    expect([await isRefused(0, 0, MB, MB), await isRefused(600_000, 6, MB)]).toEqual([false, false]);
+  });
+
+  test('is full although its peak is from the time of a higher limit', async () => {
+    const isRefused = hiding();
+    expect([await isRefused(0, 5, MB), await isRefused(1_000, 6, MB)]).toEqual([false, true]);
+  });
+
+  test('is not full with noeviction', async () => {
+    const isRefused = hiding('noeviction');
+    expect([await isRefused(0, 5), await isRefused(60_000, 6)]).toEqual([false, false]);
+  });
 });

@@ -5,6 +5,7 @@ import { around } from '../../../nest/fake-transactions';
 import { boot, closeLater, lockModule } from '../../../nest/support';
 import { installOrms, load } from '../../../support/orms/install';
 import { type Orm, ORMS } from '../../../support/orms/orms';
+import { prisma8Client } from '../../../support/orms/prisma8';
 import { startPostgres } from '../../../support/servers/postgres';
 
 const REFUSAL = { code: 'LOCK_CONFIG', message: expect.stringContaining('inside an open transaction') };
@@ -16,6 +17,7 @@ const SAVEPOINTS: [string, (tx: any, work: Work) => Promise<unknown>][] = [
   ['postgres.js', (tx, work) => tx.savepoint(work)],
   ['TypeORM', (tx, work) => tx.transaction(work)],
   ['Prisma', (tx, work) => tx.$transaction(work)],
+  ['Prisma 8', (tx, work) => tx.transaction(work)],
   ['Drizzle', (tx, work) => tx.transaction(work)],
   ['Knex', (tx, work) => tx.transaction(work)],
   ['Sequelize', (tx, work) => tx.sequelize.transaction({ transaction: tx }, work)],
@@ -93,7 +95,7 @@ describe.each(SAVEPOINTS)('a savepoint of %s', (name, savepoint) => {
   });
 });
 
-describe.each(['pg', 'TypeORM', 'Knex', 'Sequelize', 'MikroORM'])('an ended transaction of %s', (name) => {
+describe.each(['pg', 'TypeORM', 'Prisma 8', 'Knex', 'Sequelize', 'MikroORM'])('an ended transaction of %s', (name) => {
   it.each(['commit', 'rollback'])('is accepted after a %s', async (ending) => {
     const orm = await open(name);
     let ended: unknown;
@@ -137,6 +139,7 @@ it('the ordinary clients of the libraries are accepted', async () => {
   const clients = {
     Prisma: prisma,
     'Prisma with an extension': prisma.$extends({}),
+    'Prisma 8': prisma8Client(url),
     Drizzle: load('drizzle-orm/node-postgres').drizzle(pool),
     Kysely: new Kysely({ dialect: new PostgresDialect({ pool }) }),
     Knex: load('knex')({ client: 'pg', connection: url, pool: { min: 0 } }),

@@ -137,7 +137,7 @@ it('a silent database delays the startup, but does not prevent it', async () => 
   expect(await locks.run('k', () => 'ran')).toBe('ran');
 });
 
-it.each(['pg', 'Drizzle', 'Prisma'])(
+it.each(['pg', 'Drizzle', 'Prisma', 'Prisma 8'])(
   'a TransactionHost with %s stores the late call of a nested method',
   async (name) => {
     const begin = await open(name);

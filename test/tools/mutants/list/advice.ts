@@ -14,8 +14,8 @@ export const advice: readonly Mutant[] = [
     name: 'advice-job-loses-max-hold',
     breaks: 'The printed job runs again after a hung run.',
     file: 'nest/checks/job-advice.ts',
-    from: 'if (maxHold === Infinity) return jobOptions;',
-    to: 'if (maxHold > 0) return jobOptions;',
+    from: 'if (maxHold === Infinity) {',
+    to: 'if (maxHold > 0) {',
     suspects: ['advice/jobs.test.ts'],
   },
   {

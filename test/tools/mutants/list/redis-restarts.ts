@@ -3,7 +3,8 @@ import type { Mutant } from '../mutant';
 const DELAY = 'backends/redis/failover/restart-delay.ts';
 const HELD_LOCKS = 'backends/redis/failover/held-locks.ts';
 const RECOVERY = 'backends/redis/lua/recovery.ts';
-const EVICTION = 'backends/redis/eviction.ts';
+const EVICTION = 'backends/redis/eviction/eviction-check.ts';
+const FINDINGS = 'backends/redis/eviction/findings.ts';
 
 type Row = readonly [name: string, breaks: string, file: string, from: string, to: string];
 
@@ -26,10 +27,13 @@ export const redisRestarts: readonly Mutant[] = [
     ['restart-release-grants', 'A release during the delay grants nothing.', 'backends/redis/batcher.ts', 'this.gate.isDelaying || ', ''],
     ['restart-restores-late-reader', 'A reader is not restored after a writer has run.', RECOVERY, 'elseif permits and isStrict and', 'elseif false and'],
     ['restart-loses-older-reader', 'Readers are restored in any order.', RECOVERY, "redis.call('HSET', claims, 'restored', int(last))", ''],
-    ['restart-revives-ticket', 'A ticket that was resumed and released does not come back.', HELD_LOCKS, 'grant.hasTicket = true;\n    this.abandon(grant);', ''],
+    ['restart-revives-ticket', 'A ticket that was resumed and released does not come back.', 'core/holding/hold.ts', 'leave(this.#lease);\n    this.#lease.grant.onAbandoned?.();', 'leave(this.#lease);'],
+    ['restart-forgets-failed-detach', 'A lock is restored after a failed detach().', HELD_LOCKS, 'grant.hasTicket = true;', 'grant.hasTicket = true;\n    this.abandon(grant);'],
+    ['restart-keeps-tick-of-snapshot', 'The lock of a finished tick is removed from a snapshot.', HELD_LOCKS, 'if (isTakeover)', 'if (false)'],
+    ['restart-resends-for-url', 'The URL cannot make ioredis resend requests.', 'backends/redis/connection/connect.ts', 'name in retries', 'name === undefined'],
     ['restart-revives-tick', 'The lock of a finished tick does not come back.', 'backends/redis/store.ts', 'claim.from !== undefined', 'false'],
     ['restart-revives-lost-lock-store', 'A lost lock of lockStore() does not come back.', 'backends/redis/store.ts', '!grant && claim.isRepeated', 'false'],
-    ['restart-revives-hung-worker', 'A lock does not come back after maxHold.', 'core/holding/hold.ts', 'this.#lease.grant.onAbandoned?.()', 'void 0'],
+    ['restart-revives-hung-worker', 'A lock does not come back after maxHold.', 'core/holding/hold.ts', 'isLeftToExpire) this.#lease.grant.onAbandoned?.()', 'isLeftToExpire) void 0'],
     ['restart-displaces-old-holder', 'An expired fence key lets no old holder displace another.', RECOVERY, 'known == 0 and hasRival', 'false'],
     ['restart-waits-for-replicas', 'Restoring needs no replica.', 'backends/redis/batcher.ts', " && args[0] !== 'reclaimStrictly'", ''],
     ['restart-blocks-reads', 'A server that accepts no writes answers reads.', DELAY, ' || READS.has(operation)', ''],
@@ -59,12 +63,25 @@ export const redisRestarts: readonly Mutant[] = [
     ['eviction-repeats-once', '"once" fails if its record may have been evicted.', 'core/once/once-call.ts', 'recall(holding, true)', 'recall(holding, false)'],
     ['eviction-repeats-command', '--once fails if its record may have been evicted.', 'cli/run.ts', '{ ...record, now: first }', '{ began: record.began, now: first }'],
     ['eviction-stops-jobs', 'A job runs on a full LRU cache.', 'core/jobs/tick-record.ts', 'recall(holding, false)', 'recall(holding, true)'],
-    ['eviction-refuses-cache', 'Locks work on a full LRU cache.', EVICTION, 'spareKeys < 0', 'true'],
-    ['eviction-refuses-with-room', 'Locks work again when the server has room.', EVICTION, ' && used >= FULL * limit', ''],
+    ['eviction-refuses-cache', 'Locks work on a full LRU cache.', FINDINGS, 'spareKeys < 0', 'true'],
+    ['eviction-refuses-with-room', 'Locks work again when the server has room.', FINDINGS, ' && used >= FULL * limit', ''],
     ['eviction-asks-one-node', 'Each primary of a Cluster is checked.', EVICTION, "client.nodes('master')", "client.nodes('master').slice(0, 1)"],
   ]),
+  ...suspecting('managed-eviction', [
+    ['managed-sends-no-plain-info', 'A server that refuses INFO in scripts is checked.', EVICTION, 'if (!canSendPlainly)', 'if (true)'],
+    ['managed-trusts-first-grant', 'The first grant waits for the plain INFO.', 'backends/redis/attempt.ts', 'context.eviction.isLate', 'false'],
+    ['managed-has-no-baseline', 'Evictions count from the startup.', 'backends/redis/check-server.ts', 'onInfo?.(nodes[i]!, info)', 'void i'],
+    ['managed-counts-old-evictions', 'Evictions from before the startup refuse nothing.', FINDINGS, '#evictedKeys = Infinity;\n  #peak = Infinity', '#evictedKeys = 0;\n  #peak = Infinity'],
+    ['managed-info-comes-late', 'With node-redis, the finding precedes the grant.', 'backends/redis/connection/node-redis/connection.ts', "this.call(['info']) as Promise<string>", "this.call(['info']).then(String)"],
+    ['managed-gives-up', 'A lost connection does not end the check.', EVICTION, "this.#hasBootInfo ? 'untried' : 'fails'", "'fails'"],
+    ['managed-repeats-harmful-info', 'A proxy that disconnects on INFO gets no further one.', EVICTION, "this.#hasBootInfo ? 'untried' : 'fails'", "'untried'"],
+  ]),
   ...suspecting('unit/eviction', [
-    ['eviction-remembers-dead-node', 'A full node that dies no longer stops the locks.', EVICTION, 'replies.length > 1', 'false'],
+    ['eviction-remembers-dead-node', 'A full node that dies no longer stops the locks.', EVICTION, 'nodes.length > 1', 'false'],
+    ['managed-full-forever', 'A server that hides its limit has room again after a minute.', FINDINGS, 'now < this.#full.until', 'this.#full.until > 0'],
+    ['managed-forgets-fill-level', 'Deleting the data ends the refusals.', FINDINGS, 'used, this.#usedAtGrowth, newPeak', 'used, newPeak'],
+    ['managed-ignores-new-peak', 'A server that was emptied before the check has room.', FINDINGS, 'this.#usedAtGrowth, newPeak', 'this.#usedAtGrowth'],
+    ['managed-trusts-old-peak', 'An old peak does not hide evictions.', FINDINGS, 'peak > this.#peak ? peak : 0', 'peak'],
   ]),
   ...suspecting('unit/background-releases', [
     ['cluster-repeats-old-releases', 'A dead Cluster node causes no flood of releases.', 'backends/redis/background-releases.ts', '!this.batcher.hasSeveralSlots', 'true'],

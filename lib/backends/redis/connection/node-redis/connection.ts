@@ -17,8 +17,9 @@ export abstract class NodeRedisCommands extends EventEmitter {
     return this.call(['eval', ...args]);
   }
 
-  async info(): Promise<string> {
-    return String(await this.call(['info']));
+  /** Not `async`: `EvictionCheck` must get this reply before the reply to the next command is handled. */
+  info(): Promise<string> {
+    return this.call(['info']) as Promise<string>;
   }
 
   publish(channel: string, message: string): Promise<unknown> {
