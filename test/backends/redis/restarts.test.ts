@@ -32,7 +32,6 @@ const DELAY = 1_900;
 
 const CLIENTS: Readonly<Record<string, (url: string) => RedisBackendOptions>> = {
   'ioredis 6': (url) => ({ url }),
-  'a URL that asks ioredis to resend requests': (url) => ({ url: `${url}?maxRetriesPerRequest=20` }),
   'ioredis 5': (url) => ({ client: new Redis5(url, { lazyConnect: true }) }),
   'node-redis': (url) => ({ client: createClient({ url }) }),
 };
@@ -238,6 +237,28 @@ test('behind a proxy, a shard that is down does not stop the locks of the others
   await locks.close();
   await proxy.close();
 });
+
+test.each(['20', 'null'])(
+  'an unanswered request is not resent before the restore, with maxRetriesPerRequest=%s',
+  async (retries) => {
+    const { server } = redis;
+    const proxy = await proxyOf(server);
+    const backend = redisBackend({ url: `${proxy.url}?maxRetriesPerRequest=${retries}`, commandTimeout: '2m' });
+    const holder = await serviceOn(proxy.url, { backend, ttl: '10m' });
+    const other = await serviceOn(proxy.url, { backend });
+    const lock = await holder.acquire('k');
+
+    proxy.drop('requests');
+    const attempt = other.tryAcquire('k');
+    await until('the request', () => proxy.dropped > 0);
+    await server.restartEmpty();
+    await proxy.restore();
+
+    expect(await attempt).toBeNull();
+    expect(lock.held).toBe(true);
+    await lock.release();
+  },
+);
 
 test('a lock whose detach() has failed is restored', async () => {
   const { server } = redis;

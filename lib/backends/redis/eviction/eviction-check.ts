@@ -4,8 +4,8 @@
  * When the last finding is too old, INFO is sent just before the next lock request. A connection answers in order, so
  * the finding is up to date when the grant arrives, and costs no round trip.
  *
- * INFO runs in a script, which reaches the right server behind a proxy. If the server refuses that, as Redis Cloud does,
- * the check sends the plain command.
+ * INFO runs in a script, which reaches the right server behind a proxy. If the server refuses that, as Redis Cloud
+ * does, the check sends the plain command.
  */
 import type { LockUnavailableError } from '../../../core/errors';
 import { systemClock } from '../../../core/runtime/clock';

@@ -14,7 +14,7 @@ const FULL = 0.9;
 /** How long a server that hides `maxmemory` counts as full after `evicted_keys` was seen to grow, in ms. */
 const FULL_AFTER_GROWTH = 60_000;
 
-/** Such a server has room again as soon as it uses less than this share of its estimated limit. */
+/** Such a server has room earlier if its used memory falls below this share of the amount at which it evicted keys. */
 const EMPTIED = 0.5;
 
 /** With fewer keys to choose from, an LRU policy is about to evict locks. */
@@ -47,12 +47,12 @@ export function mayEvict(info: string): boolean {
 
 /** Interprets the successive INFO replies of one server. */
 export class ServerMemory {
+  // These fields serve only a server that hides `maxmemory`.
   #evictedKeys = Infinity;
-  #peak = Infinity;
-  /** The memory in use when `evicted_keys` last grew, in bytes. */
-  #usedAtGrowth = 0;
-  /** For a server that hides `maxmemory`: until which local time it counts as full, and its estimated limit in bytes. */
-  #full = { until: -Infinity, limit: 0 };
+  /** The local time at which `evicted_keys` was last seen to grow. */
+  #grewAt = -Infinity;
+  /** The used memory at the last two such times, in bytes. At the last one, the data may have been deleted already. */
+  #usedAtGrowth: readonly number[] = [];
 
   read(info: string, now: number): Finding {
     const limit = fieldOf(info, 'maxmemory');
@@ -61,28 +61,25 @@ export class ServerMemory {
 
   #findByGrowth(info: string, now: number): Finding {
     if (fieldOf(info, 'evicted_keys') === undefined) return NEVER_EVICTS;
-    this.#noteGrowth(info, now);
-    if (fieldOf(info, 'maxmemory_policy') === 'noeviction') return NEVER_EVICTS;
 
-    const isFull = now < this.#full.until && numberOf(info, 'used_memory') >= EMPTIED * this.#full.limit;
-    if (isFull) return findIfFull(info);
+    const used = numberOf(info, 'used_memory');
+    const evictedKeys = numberOf(info, 'evicted_keys');
+    const hasGrown = evictedKeys > this.#evictedKeys;
+    this.#evictedKeys = evictedKeys;
+    if (hasGrown) {
+      this.#grewAt = now;
+      this.#usedAtGrowth = [...this.#usedAtGrowth.slice(-1), used];
+    }
+
+    if (fieldOf(info, 'maxmemory_policy') === 'noeviction') return NEVER_EVICTS;
+    if (hasGrown || this.#isStillFull(used, now)) return findIfFull(info);
     return { victims: 'nothing', lasts: MAX_TRUST_IF_FULL }; // it may be almost full
   }
 
-  #noteGrowth(info: string, now: number): void {
-    const evictedKeys = numberOf(info, 'evicted_keys');
-    const peak = numberOf(info, 'used_memory_peak');
-
-    if (evictedKeys > this.#evictedKeys) {
-      // The data may have been deleted since the evictions. An older peak may be from the time of a higher limit.
-      const used = numberOf(info, 'used_memory');
-      const newPeak = peak > this.#peak ? peak : 0;
-      this.#full = { until: now + FULL_AFTER_GROWTH, limit: Math.max(used, this.#usedAtGrowth, newPeak) };
-      this.#usedAtGrowth = used;
-    }
-
-    this.#evictedKeys = evictedKeys;
-    this.#peak = peak;
+  /** Ignores `used_memory_peak`, which one large reply can raise far above the limit. */
+  #isStillFull(used: number, now: number): boolean {
+    const isRecent = now < this.#grewAt + FULL_AFTER_GROWTH;
+    return isRecent && used >= EMPTIED * Math.max(...this.#usedAtGrowth);
   }
 }
 

@@ -105,8 +105,8 @@ describe('a server that hides maxmemory', () => {
     let info = '';
     const { check, send } = checkOf(async () => info);
 
-    return async (now: number, evicted: number, used = 100 * MB, peak = 100 * MB): Promise<boolean> => {
-      info = infoOf({ policy, evicted, used }).replace(/maxmemory:\d+/, `used_memory_peak:${peak}`);
+    return async (now: number, evicted: number, used = 100 * MB): Promise<boolean> => {
+      info = infoOf({ policy, evicted, used }).replace('maxmemory:', 'hidden:');
       expect(await send(now)).toBe(true);
       return check.doubtOfRecord !== undefined;
     };
@@ -125,20 +125,17 @@ describe('a server that hides maxmemory', () => {
     expect(await isRefused(2_000, 1)).toBe(true);
   });
 
-  test('has room as soon as its data is deleted, even if it has evicted keys until then', async () => {
+  test('has room soon after its data is deleted, even if it has evicted keys until then', async () => {
     const isRefused = hiding();
     expect([await isRefused(0, 5), await isRefused(1_000, 6)]).toEqual([false, true]);
-    expect([await isRefused(2_000, 7, MB), await isRefused(3_000, 7, MB)]).toEqual([false, false]);
+    expect([await isRefused(2_000, 7, MB), await isRefused(3_000, 7, MB)]).toEqual([true, false]);
   });
 
-  test('has room if it was filled and emptied between two checks', async () => {
+  test('stays full if it continues to evict keys under a much lower limit', async () => {
     const isRefused = hiding();
-    expect([await isRefused(0, 0, MB, MB), await isRefused(600_000, 6, MB)]).toEqual([false, false]);
-  });
-
-  test('is full although its peak is from the time of a higher limit', async () => {
-    const isRefused = hiding();
-    expect([await isRefused(0, 5, MB), await isRefused(1_000, 6, MB)]).toEqual([false, true]);
+    expect([await isRefused(0, 5), await isRefused(1_000, 6)]).toEqual([false, true]);
+    expect([await isRefused(2_000, 7, MB), await isRefused(3_000, 8, MB)]).toEqual([true, true]);
+    expect(await isRefused(4_000, 8, MB)).toBe(true);
   });
 
   test('is not full with noeviction', async () => {
