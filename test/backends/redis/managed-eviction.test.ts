@@ -63,8 +63,7 @@ describe.each(Object.entries(CLIENTS))('with %s', (_, target) => {
     await expect(locks.tryAcquire('k')).rejects.toThrow(FULL);
 
     await server.command('flushall');
-    await sleep(1_000);
-    await expect(locks.run('k', () => 1)).resolves.toBe(1);
+    await until('a lock', () => locks.run('k', () => true));
   });
 
   test('a full cache grants locks, but refuses "once" without a record', async () => {
