@@ -23,6 +23,9 @@ import {
 } from './route-support';
 import { errorOf, gate, get, log, piping, type Platform, PLATFORMS, settle, until } from './support';
 
+/** The warning that `isHeld` causes after a minute, because it is a caller that the lock keeps out. */
+const LONG_HOLD = expect.stringContaining('has kept other callers out');
+
 type Chunks = AsyncGenerator<Buffer, void>;
 
 /** Describes a route that responds with the chunks. */
@@ -138,7 +141,7 @@ describe.each(PLATFORMS)('on %s', (platform) => {
 
       source.finishStep();
       expect(await client.answer).toMatchObject({ text: 'one two' });
-      expect(log.warnings).toEqual([]);
+      expect(log.warnings).toEqual([LONG_HOLD]);
     });
 
     it('also if an interceptor locks the same key after the handler', async () => {
@@ -389,7 +392,7 @@ describe.each(PLATFORMS)('on %s', (platform) => {
       response.resume();
       await once(responses[0]!, 'drain');
       expect(await isHeld()).toBe(true);
-      expect(log.warnings).toEqual([]);
+      expect(log.warnings).toEqual([LONG_HOLD]);
     });
 
     it('a client that stops reading a large chunk is cut off', async () => {

@@ -56,6 +56,9 @@ export const redisRestarts: readonly Mutant[] = [
     ['restart-delay-times-out', 'The delay does not count towards commandTimeout.', 'backends/redis/operation.ts', 'if (!this.isDelayed) return false;', 'if (this.args) return false;'],
     ['restart-delays-forever', 'A crash loop does not delay a call forever.', 'backends/redis/operation.ts', 'MAX_DELAY = 10_000', 'MAX_DELAY = Infinity'],
   ]),
+  ...suspecting('grace', [
+    ['grace-forgets-ticket', 'With "grace", a detached lock is restored.', HELD_LOCKS, 'if (!this.hasGrace) this.forget', 'this.forget'],
+  ]),
   ...suspecting('eviction', [
     ['eviction-grants-lock', 'A server that may evict locks grants none.', 'backends/redis/attempt.ts', 'this.continuesLock ? undefined : eviction.doubtOfGrant', 'undefined'],
     ['eviction-refuses-ticket', 'A held lock can be detached and resumed on a full server.', 'backends/redis/attempt.ts', 'this.continuesLock ? undefined : eviction.doubtOfGrant', 'eviction.doubtOfGrant'],

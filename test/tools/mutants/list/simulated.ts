@@ -14,7 +14,7 @@ const FAULTS: readonly (readonly [name: string, breaks: string, file: string, fr
   ['grace-renews-while-contested', 'No lease is renewed while an old primary may grant it.', MEMBERSHIP, "operation.startsWith('renew')", 'false'],
   ['grace-accepts-late-grant', 'A grant counts only while its server is confirmed.', ATTEMPT, 'context.gate?.isPrimary === false', 'false'],
   ['grace-release-grants', 'A release grants nothing while a member is missing.', 'backends/redis/batcher.ts', 'operation.isRelease && this', 'false && this'],
-  ['grace-forgets-failed-detach', 'A lock is restored with its renewed deadline after a failed detach.', 'backends/redis/failover/held-locks.ts', 'if (!this.hasGrace) this.forget', 'this.forget'],
+  ['grace-forgets-failed-detach', 'A lock is restored with its renewed deadline after a failed detach.', 'backends/redis/failover/held-locks.ts', 'grant.hasTicket = true;', 'this.forget(grant);'],
   ['grace-ends-early', 'A new primary waits until the locks of a missing member have expired.', REGISTRY, 'now + ms, each', 'now + 100, each'],
   ['grace-ignores-unknown-members', 'A server that has lost its member registry waits for the whole grace period.', REGISTRY, "lost[#lost + 1] = 'others'", ''],
   ['grace-ignores-promotion', 'A server that is promoted again counts as new.', REGISTRY, "not past:find('[^0]')", 'true'],
