@@ -28,7 +28,7 @@ export class EvictionCheck {
   /** The local time from which the findings are too old. */
   #dueAt = -Infinity;
   #isChecking = false;
-  /** The result of the first plain INFO. A failure is final, because some proxies disconnect when they receive it. */
+  /** The result of the first plain INFO. `'fails'` is final, because some proxies disconnect when they receive it. */
   #plainInfo: 'untried' | 'pending' | 'works' | 'fails' = 'untried';
   /** Whether the startup check has shown that plain INFO does no harm, so that a failure need not be final. */
   #hasBootInfo = false;
