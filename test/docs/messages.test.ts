@@ -89,7 +89,10 @@ it('by default, waiting events keep the connections that the holder needs', asyn
   await clock.advance(60_000);
   await settle();
 
-  expect(log.warnings).toEqual([expect.stringContaining('continues to wait')]);
+  expect(log.warnings).toEqual([
+    expect.stringContaining('continues to wait'),
+    expect.stringContaining('by Consumer.onChanged, and has kept other callers out'),
+  ]);
   expect(counts).toEqual({ transactions: POOL_SIZE, started: 1, handled: 0 });
 });
 
