@@ -41,7 +41,7 @@ it.each(['sslcert', 'ssl-ca'])('the option "ssl" works once %s has left the URL'
   const { message } = await errorOf(service(url));
   await expect(service(url, options)).rejects.toThrow(message);
 
-  expect(message).toContain("Remove that parameter from the URL, and pass mysql2's option");
+  expect(message).toContain("in code, remove it and pass mysql2's option");
   url.searchParams.delete(printed(message, /asks for TLS with "(.+?)=/));
 
   await expectExclusion(await service(url, options), await service(url, options));

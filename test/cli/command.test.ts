@@ -292,7 +292,7 @@ describe('with a database', () => {
             code: 2,
             stdout: '',
             stderr: expect.stringMatching(
-              /^nestlock: The table "\S*typo" does not exist. Either there are no locks yet, or --table/,
+              /^nestlock: The table "\S*typo" is missing .* Either there are no locks yet, or "table" \(in the CLI, --table\)/,
             ),
           });
     } finally {

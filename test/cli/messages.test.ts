@@ -40,7 +40,7 @@ describe('a new SQLite file', () => {
 
     const refused = await run();
     expect(refused).toEqual({ code: 2, stdout: '', stderr: expect.stringContaining(`${file} ${problem}`) });
-    expect(refused.stderr).toContain('If the location is intended, create an empty file there.');
+    expect(refused.stderr).toContain('(in the CLI, create an empty file there)');
     expect(readdirSync(dirname(file))).toEqual([]);
 
     writeFileSync(file, '');

@@ -161,7 +161,7 @@ describe('a store that does not answer', () => {
     ['redis://me:s3cret@', ''],
     ['postgres://me:s3cret@', ''],
     ['mysql://me:s3cret@', ''],
-    ['', 'write its name before the address, as in "redis://'],
+    ['', 'another store needs its scheme, as in "redis://'],
   ])('is reported in time, with its address: %s', async (before, advice) => {
     // Repeats the call until it fails within 3.5 s. A busy machine exceeds that time only occasionally, whereas a CLI that waited for two
     // consecutive timeouts (4 s) would always exceed it.
@@ -178,7 +178,7 @@ describe('a store that does not answer', () => {
     const { message } = answer as LockUnavailableError;
     expect(message).toContain(address);
     expect(message).toContain(advice);
-    expect(message).not.toMatch(/s3cret|"commandTimeout"/);
+    expect(message).not.toMatch(/s3cret|"commandTimeout"(?! \(in the CLI)/);
   });
 });
 

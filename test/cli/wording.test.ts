@@ -1,7 +1,8 @@
 import { homedir } from 'node:os';
-import { useCliAdvice } from '../../lib/backends/kit/advice';
-import { timeoutDetails, unavailable as databaseUnavailable } from '../../lib/backends/kit/unavailable';
-import { configAdviceFor, unavailable } from '../../lib/backends/redis/connection/failures';
+import { timeoutDetails } from '../../lib/backends/kit/unavailable';
+import { unavailable } from '../../lib/backends/redis/connection/failures';
+import { redisUrl } from '../../lib/backends/redis/connection/url';
+import { tableExample } from '../../lib/backends/sql/database/names';
 import {
   notConnected,
   unavailable as zooKeeperUnavailable,
@@ -9,41 +10,40 @@ import {
 } from '../../lib/backends/zookeeper/failures';
 import { readArguments } from '../../lib/cli/arguments';
 
-beforeAll(useCliAdvice);
-
-/** Matches options that exist only in the API, not in the CLI. */
-const OPTIONS_OF_CODE = /\{ ?\w+|Backend\(|\boptions\b|"(ca|tls|ssl|name|connect|commandTimeout|sentinels)"/;
-
 const ANSWERS: readonly [string, RegExp][] = [
   ['self-signed certificate in certificate chain', /NODE_EXTRA_CA_CERTS/],
   ["Hostname/IP does not match certificate's altnames: Host: cache.", /a name that is in the certificate/],
   ['error:0A00010B:SSL routines:ssl3_get_record:wrong version number', /check the URL/],
   ['no pg_hba.conf entry for host "::1", user "me", database "app", no encryption', /"sslmode=require"/],
-  ['MOVED 866 127.0.0.1:7002', /run the command again/],
+  ['MOVED 866 127.0.0.1:7002', /in the CLI, run the command again/],
   ["ERR unknown command 'sentinel', with args beginning with: 'get-master-addr-by-name'", /"sentinel="/],
-  ['ERR No such master with that name', /after "sentinel=" in the URL/],
+  ['ERR No such master with that name', /"sentinel=" in the URL/],
 ];
 
-test.each(ANSWERS)('after %p, the command says what its users can do', (text, advice) => {
-  const error = new Error(text);
-  for (const describe of [unavailable, databaseUnavailable]) {
-    const said = describe('x', error).message.slice(`x: ${text}`.length);
-    expect(said).not.toMatch(OPTIONS_OF_CODE);
-    if (describe === unavailable) expect(said).toMatch(advice);
-  }
-  expect(configAdviceFor(error) ?? '').not.toMatch(OPTIONS_OF_CODE);
+test.each(ANSWERS)('the advice for %p has a remedy for the CLI', (text, remedy) => {
+  const { message } = unavailable('x', new Error(text));
+  expect(message.slice(`x: ${text}`.length)).toMatch(remedy);
 });
 
-test('after silence too, and for a path that ZooKeeper does not have', () => {
-  expect(timeoutDetails(2_000, 'db:5432')).toBe(
-    'within 2000 ms (db:5432). If it needs longer, for example to wake up, try again',
-  );
-  const noNode = new ZooKeeperError(-101, 'create', '/app');
-  expect(zooKeeperUnavailable('x', noNode).message).toMatch(/path \(chroot\) after the addresses exists/);
-  expect(notConnected('127.0.0.1:6379', 2_000, undefined).message).toBe(
-    'There was no connection to ZooKeeper within 2000 ms (127.0.0.1:6379). If it is another store, write its name before the address, ' +
-      'as in "redis://127.0.0.1:6379".',
-  );
+test.each<[string, string, string]>([
+  ['a timeout', timeoutDetails(2_000, 'db:5432'), 'raise "commandTimeout" (in the CLI, try again)'],
+  ['an ambiguous table', tableExample('schema', 'locks'), '(in the CLI, --table "<schema>.locks")'],
+  [
+    'a missing chroot',
+    zooKeeperUnavailable('x', new ZooKeeperError(-101, 'create', '/app')).message,
+    'the path (chroot) after the addresses exists',
+  ],
+  [
+    'an address without a scheme',
+    notConnected('127.0.0.1:6379', 2_000, undefined).message,
+    'In the CLI, another store needs its scheme, as in "redis://127.0.0.1:6379".',
+  ],
+])('the advice for %s has a remedy for the CLI', (_, message, remedy) => {
+  expect(message).toContain(remedy);
+});
+
+test('the advice for several Redis hosts has remedies for the CLI', () => {
+  expect(() => redisUrl('url', 'redis://a,b')).toThrow(/\?sentinel=mymaster.*in the CLI, the URL of one node/);
 });
 
 test.each<[string[], string]>([

@@ -19,7 +19,7 @@ export const DRIVERS: Readonly<Record<string, Driver>> = {
   ioredis: driver(
     'redis',
     'redis://${address}',
-    '"ioredis". Run: npm install ioredis. Or pass a client of node-redis: redisBackend(createClient({ url })).',
+    '"ioredis". Run: npm install ioredis. Or, in code, pass a client of node-redis: redisBackend(createClient({ url })).',
   ),
   zookeeper: driver('zookeeper', '${address}', '"zookeeper". Run: npm install zookeeper'),
   pg: driver('postgres', 'postgres://${address}/app', '"pg". Run: npm install pg'),
@@ -27,7 +27,8 @@ export const DRIVERS: Readonly<Record<string, Driver>> = {
   mongodb: {
     // Sets a short `commandTimeout`, because with the default the backend would retry the unreachable server for much longer.
     backend: `require('nestlock/mongodb').mongoBackend({ url: 'mongodb://' + address + '/app', commandTimeout: '1s' })`,
-    missing: 'mongoBackend() needs the package "mongodb". Run: npm install mongodb, or pass the Mongoose connection',
+    missing:
+      'mongoBackend() needs the package "mongodb". Run: npm install mongodb. Or, in code, pass the Mongoose connection.',
   },
 };
 

@@ -1,6 +1,5 @@
 import { type Check, expected, unwrapped } from '../../core/input/checks';
 import { LockConfigError } from '../../core/errors';
-import { type Advice, adviceText } from './advice';
 import { hidingPassword, MUST_BE_ENCODED, unencodedUrl, withoutPassword } from './url-passwords';
 
 /** The format of a store's connection URLs. */
@@ -10,7 +9,7 @@ export interface UrlFormat {
   /** Describes the expected URL in error messages: `a URL that begins with "redis://"`. */
   readonly what: string;
   /** Advice for the error about a URL with several hosts. */
-  readonly severalHosts?: Advice;
+  readonly severalHosts?: string;
   /** Whether the URL may list several hosts, with commas. */
   readonly allowsSeveralHosts?: boolean;
   /** Whether the URL may have a user but no host, because a parameter can name a Unix socket. */
@@ -45,7 +44,7 @@ const VARIABLE_NAME =
  */
 export function connectionUrl(format: UrlFormat): Check<string> {
   return hidingPassword((name, value) => {
-    const severalHosts = format.severalHosts && adviceText(format.severalHosts);
+    const { severalHosts } = format;
     const text = typeof value === 'string' || value instanceof URL ? String(value) : '';
     const { scheme, authority, rest } = partsOf(text);
 

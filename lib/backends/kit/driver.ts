@@ -1,5 +1,4 @@
 import { LockConfigError } from '../../core/errors';
-import { type Advice, adviceText } from './advice';
 import { messageOf } from './unavailable';
 
 /** An optional package that a backend needs. */
@@ -16,22 +15,20 @@ interface DriverPackage {
    */
   load(part: 'driver' | 'manifest', fail: (error: unknown) => unknown): unknown;
   /** An alternative to installing the package, suggested if it is missing. */
-  readonly alternative?: Advice;
+  readonly alternative?: string;
   /** Advice for when the package is installed but cannot be loaded. */
   readonly advice?: string;
 }
 
 /** @throws LockConfigError if the package is missing or broken, or has an unsupported version */
 export function loadDriver<T>({ caller, name, versions, load, alternative = '', advice = '' }: DriverPackage): T {
-  const user = adviceText({ inCode: `${caller}()`, inCommand: 'nestlock' });
-
   // Check the version first, since an unsupported version may fail to load. A bundle may have no package.json.
   const { version } = load('manifest', () => ({})) as { version?: string };
   const isUnsupported = version !== undefined && !versions.includes(version.split('.')[0]!);
   if (isUnsupported) {
     const supported = new Intl.ListFormat('en-GB').format(versions);
     throw new LockConfigError(
-      `${user} works with ${name} ${supported}, found ${version}. ` + `Run: npm install ${name}@${versions.at(-1)}`,
+      `${caller}() works with ${name} ${supported}, found ${version}. Run: npm install ${name}@${versions.at(-1)}`,
     );
   }
 
@@ -39,8 +36,8 @@ export function loadDriver<T>({ caller, name, versions, load, alternative = '', 
     const { reason, isMissing } = loadFailure(name, cause);
     throw new LockConfigError(
       isMissing
-        ? `${user} needs the package "${name}". Run: npm install ${name}${adviceText(alternative)}`
-        : `${user} cannot load the package "${name}" (${reason}). ${advice}`.trimEnd(),
+        ? `${caller}() needs the package "${name}". Run: npm install ${name}${alternative}`
+        : `${caller}() cannot load the package "${name}" (${reason}). ${advice}`.trimEnd(),
       { cause },
     );
   }) as T;

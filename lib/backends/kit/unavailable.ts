@@ -1,46 +1,28 @@
 import { LockUnavailableError } from '../../core/errors';
-import { type Advice, adviceText } from './advice';
 
 /** Advice on enabling TLS for a SQL database. */
-export const USE_TLS = {
-  inCode: 'set "ssl" in the options',
-  inCommand: 'add "sslmode=require" to the parameters of the URL',
-};
+export const USE_TLS = 'add "sslmode=require" to the parameters of the URL or, in code, set "ssl" in the options';
 
 const CA_ADVICE =
-  'If it is your own certificate, pass its CA certificate as "ca" in the options "tls" (Redis) or "ssl" (SQL), ' +
-  'or in "options" (MongoDB). With PostgreSQL, also remove "sslmode" and "ssl" from the URL';
+  'If it is your own certificate, set NODE_EXTRA_CA_CERTS to the file with its CA certificate. ' +
+  'Or, in code, pass its CA certificate as "ca" in the options "tls" (Redis), "ssl" (SQL) or "options" (MongoDB), ' +
+  'and with PostgreSQL remove "sslmode" and "ssl" from the URL';
 
 /**
  * TLS error patterns with advice. Sources: https://nodejs.org/api/tls.html#x509-certificate-error-codes and OpenSSL.
  */
-const TLS: readonly (readonly [RegExp, Advice])[] = [
+const TLS: readonly (readonly [RegExp, string])[] = [
   [
     /RSA public key/,
     'Add "sslmode=require" to the parameters of the URL or, on a trusted network, "allowPublicKeyRetrieval=true"',
   ],
-  [/\baltnames\b/i, { inCode: CA_ADVICE, inCommand: 'Connect to a name that is in the certificate' }],
-  [
-    /\bcertificate\b/i,
-    {
-      inCode: CA_ADVICE,
-      inCommand: 'If it is your own certificate, set NODE_EXTRA_CA_CERTS to the file with its CA certificate',
-    },
-  ],
+  [/\baltnames\b/i, 'Connect to a name that is in the certificate'],
+  [/\bcertificate\b/i, CA_ADVICE],
   [
     /wrong version number|packet length too long|unknown protocol|not support (SSL|secure)/i,
-    {
-      inCode: 'The server does not use TLS (SSL) on this port: check the URL and the options',
-      inCommand: 'The server does not use TLS (SSL) on this port: check the URL',
-    },
+    'The server does not use TLS (SSL) on this port: check the URL and, in code, the options',
   ],
-  [
-    /insecure transport|no encryption|SSL off/i,
-    {
-      inCode: `The server requires TLS: ${USE_TLS.inCode}`,
-      inCommand: `The server requires TLS: ${USE_TLS.inCommand}`,
-    },
-  ],
+  [/insecure transport|no encryption|SSL off/i, `The server requires TLS: ${USE_TLS}`],
 ];
 
 /**
@@ -56,8 +38,7 @@ export function unavailable(what: string, cause?: unknown, advice = adviceForTls
 
 export function adviceForTls(error: unknown): string | undefined {
   const message = messageOf(error);
-  const advice = TLS.find(([pattern]) => pattern.test(message))?.[1];
-  return advice && adviceText(advice);
+  return TLS.find(([pattern]) => pattern.test(message))?.[1];
 }
 
 /**
@@ -73,10 +54,7 @@ export function explainHost(error: unknown, options: { readonly host?: unknown }
   return message.endsWith(hint) ? error : Object.assign(error as Error, { message: message + hint });
 }
 
-const TIMEOUT_ADVICE: Advice = {
-  inCode: 'If it needs longer, for example to wake up, raise "commandTimeout"',
-  inCommand: 'If it needs longer, for example to wake up, try again',
-};
+const TIMEOUT_ADVICE = 'If it needs longer, for example to wake up, raise "commandTimeout" (in the CLI, try again)';
 
 /** Advice for a timeout while all connections are in use. A server that has stopped answering has that effect too. */
 export const BACKLOG_ADVICE =
@@ -104,7 +82,7 @@ export function withAddress(error: unknown, address: string): unknown {
  */
 export function timeoutDetails(ms: number, address = ''): string {
   const where = address && ` (${address})`;
-  return `within ${ms} ms${where}. ${adviceText(TIMEOUT_ADVICE)}`;
+  return `within ${ms} ms${where}. ${TIMEOUT_ADVICE}`;
 }
 
 /**
@@ -112,9 +90,7 @@ export function timeoutDetails(ms: number, address = ''): string {
  * SQL drivers use `commandTimeout` as their connection timeout.
  */
 export function adviceForTimeout(error: unknown): string | undefined {
-  return /connection timeout|trying to connect|ETIMEDOUT/.test(messageOf(error))
-    ? adviceText(TIMEOUT_ADVICE)
-    : undefined;
+  return /connection timeout|trying to connect|ETIMEDOUT/.test(messageOf(error)) ? TIMEOUT_ADVICE : undefined;
 }
 
 export function capitalized(text: string): string {

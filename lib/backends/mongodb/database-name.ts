@@ -1,16 +1,13 @@
 import type { MongoClient } from 'mongodb';
 import { LockConfigError } from '../../core/errors';
 import { STOP_ALL_INSTANCES } from '../../core/runtime/manual';
-import { type Advice, adviceText } from '../kit/advice';
 
-const NAME_DATABASE: Advice = {
-  inCode:
-    'If instances have already run with these settings, keep their locks: set options.dbName to "test". ' +
-    `Otherwise, set it to the database of your application. ${STOP_ALL_INSTANCES}`,
-  inCommand:
-    `Add the database of the application's locks to the URL. That is "test" if the application has named none. ` +
-    'If the user is defined in "admin" and the URL has no "authSource", also add "authSource=admin".',
-};
+const NO_DATABASE =
+  'The MongoDB settings name no database, so unrelated applications could share the locks. ' +
+  'If instances have already run with these settings, keep their locks: set options.dbName to "test". ' +
+  `Otherwise, set it to the database of your application. ${STOP_ALL_INSTANCES} ` +
+  `In the CLI, add the database of the application's locks to the URL ("test" if it has named none), ` +
+  'and "authSource=admin" if the user is defined in "admin" and the URL has no "authSource".';
 
 /**
  * Rejects the driver's default database, "test", unless the URL names it.
@@ -25,8 +22,5 @@ export function rejectUnnamedDatabase(client: MongoClient, target: string | obje
   const isNamed = client.options.dbName !== 'test' || /\/\/[^/]*\/test(\?|$)/.test(url ?? '');
   if (isNamed) return;
 
-  throw new LockConfigError(
-    'The MongoDB settings name no database, so unrelated applications could share the locks. ' +
-      adviceText(NAME_DATABASE),
-  );
+  throw new LockConfigError(NO_DATABASE);
 }

@@ -1,13 +1,10 @@
 import { randomUUID } from 'node:crypto';
 import { systemClock } from '../../core/runtime/clock';
-import { adviceText } from '../kit/advice';
 import { type NotificationTransport, NoEchoError, Notifications, NoResponseError } from '../kit/notifications';
 import { Timeouts } from '../kit/timeouts';
 import { isCluster, type OwnRedisClient, type RedisClient, statusOf } from './connection/client';
 import { createSubscriber } from './connection/connect';
 import { ConnectionProbe } from './connection/probe';
-
-const WITHOUT = { inCode: 'pass { notifications: false }', inCommand: 'this is expected' };
 
 interface SubscriberSettings extends Pick<NotificationTransport, 'hasWaiters' | 'onChange'> {
   /** The main client. It publishes the test notifications, and the subscriber connection copies its settings. */
@@ -93,7 +90,7 @@ export class Subscriber {
     if (isFirstSilence || statusOf(this.settings.client) !== 'ready') return undefined;
     return (
       'Allow the user to SUBSCRIBE and PUBLISH to "nestlock:wake:*". ' +
-      `Behind a proxy without pub/sub, ${adviceText(WITHOUT)}`
+      'Behind a proxy without pub/sub, this is expected: in code, pass { notifications: false }'
     );
   }
 }

@@ -1,6 +1,5 @@
 import type { LockMode } from '../../core/backend';
 import { LockConfigError } from '../../core/errors';
-import { adviceText } from '../kit/advice';
 
 export interface Recipe {
   readonly name: 'readWrite' | 'mutex';
@@ -163,10 +162,9 @@ function parse(name: string, recipe: Recipe): Contender {
   if (contender) return contender;
 
   const known = Object.values(recipe.tags).map((tag) => `"…${tag}0000000001"`);
-  const setting = adviceText({ inCode: `{ curator: '${recipe.name}' }`, inCommand: `"curator=${recipe.name}"` });
   throw new LockConfigError(
-    `The node of this lock has a child "${name}", but ${setting} only supports ${known.join(' and ')}. The ` +
-      'client that created it would ignore this lock. Use the same recipe everywhere. ' +
+    `The node of this lock has a child "${name}", but the "curator" recipe "${recipe.name}" only supports ` +
+      `${known.join(' and ')}. The client that created it would ignore this lock. Use the same recipe everywhere. ` +
       'Choose another "root" only if that client protects other data.',
   );
 }

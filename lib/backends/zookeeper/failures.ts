@@ -1,6 +1,5 @@
 import type { LockUnavailableError } from '../../core/errors';
 import { manualPage } from '../../core/runtime/manual';
-import { type Advice, adviceText } from '../kit/advice';
 import { unavailable as describe } from '../kit/unavailable';
 import { Code } from './client';
 
@@ -9,7 +8,7 @@ import { Code } from './client';
  * connection or session ended, so the request may or may not have been executed. An error with `advice` recurs until
  * the options or the nodes are changed.
  */
-const ERROR_CODES: Readonly<Record<number, 'lost' | { readonly advice: Advice }>> = {
+const ERROR_CODES: Readonly<Record<number, 'lost' | { readonly advice: string }>> = {
   // The client could not parse the server's response, for example because the previous response is missing.
   [Code.systemError]: 'lost',
   [Code.runtimeInconsistency]: 'lost',
@@ -21,12 +20,7 @@ const ERROR_CODES: Readonly<Record<number, 'lost' | { readonly advice: Advice }>
   [Code.sessionExpired]: 'lost',
   [Code.closing]: 'lost',
   [Code.sessionMoved]: 'lost',
-  [Code.noNode]: {
-    advice: {
-      inCode: 'Check that the path (chroot) at the end of "connect" exists: you must create it',
-      inCommand: 'Check that the path (chroot) after the addresses exists: you must create it',
-    },
-  },
+  [Code.noNode]: { advice: 'Check that the path (chroot) after the addresses exists: you must create it' },
   [Code.noAuth]: {
     advice:
       'The ACL of this node does not allow it: check "auth". ' +
@@ -73,18 +67,12 @@ export function unavailable(what: string, cause?: unknown): LockUnavailableError
   return describe(what, cause, adviceFor(cause));
 }
 
-/**
- * Advice for CLI users: the CLI treats an address without a scheme as ZooKeeper, but the user may have meant
- * another store.
- */
-const NOT_ZOOKEEPER = {
-  inCode: '',
-  inCommand: 'If it is another store, write its name before the address, as in "redis://127.0.0.1:6379"',
-};
+/** The CLI treats an address without a scheme as ZooKeeper, but the user may have meant another store. */
+const CHECK_ADDRESS = 'Check the address. In the CLI, another store needs its scheme, as in "redis://127.0.0.1:6379"';
 
 /** Creates the error for a request that had no connection for `ms`. @param problem - the session's error, if known */
 export function notConnected(connect: string, ms: number, problem: unknown): LockUnavailableError {
-  const advice = adviceFor(problem) ?? (adviceText(NOT_ZOOKEEPER) || undefined);
+  const advice = adviceFor(problem) ?? CHECK_ADDRESS;
   return describe(`There was no connection to ZooKeeper within ${ms} ms (${connect})`, problem, advice);
 }
 
@@ -113,7 +101,7 @@ export function counterFull(path: string): LockUnavailableError {
 /** Returns advice on fixing a permanent error, or `undefined` if the error may be temporary. */
 export function adviceFor(error: unknown): string | undefined {
   const answer = error instanceof ZooKeeperError ? ERROR_CODES[error.code] : undefined;
-  return typeof answer === 'object' ? adviceText(answer.advice) : undefined;
+  return typeof answer === 'object' ? answer.advice : undefined;
 }
 
 function nameOf(code: number): string {

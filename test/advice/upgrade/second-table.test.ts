@@ -59,7 +59,7 @@ function testRemedies(at: () => Fixture, pairs: readonly (readonly [used: string
 
       const refused = await run(wanted);
       expect(refused).toMatchObject({ code: 2, stdout: '' });
-      expect(await run(printed(refused.stderr, /Pass --table "(.*?)"/))).toMatchObject({ code: 0, stdout: '' });
+      expect(await run(printed(refused.stderr, /in the CLI, --table "(.*?)"/))).toMatchObject({ code: 0, stdout: '' });
     });
   });
 }

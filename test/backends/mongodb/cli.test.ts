@@ -74,7 +74,9 @@ whereMongoRuns(describe)('with a MongoDB server', () => {
       expect(ended).toEqual({
         code: 2,
         stdout: '',
-        stderr: expect.stringMatching(/name no database.* Add the database of the application's locks to the URL/),
+        stderr: expect.stringMatching(
+          /name no database.* In the CLI, add the database of the application's locks to the URL/,
+        ),
       });
     },
   );

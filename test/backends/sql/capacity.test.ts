@@ -29,7 +29,9 @@ describe.each(DATABASES)('$name: many keys at once', (database) => {
   });
 
   it('the timeout of a lone call does not blame other requests', async () => {
-    expect(await timeoutsOf(1)).toEqual([expect.stringMatching(/^LockUnavailableError.*"commandTimeout"\.$/)]);
+    expect(await timeoutsOf(1)).toEqual([
+      expect.stringMatching(/^LockUnavailableError.*"commandTimeout" \(in the CLI, try again\)\.$/),
+    ]);
   });
 
   it('the example processes 1,500 keys, 50 at a time', async () => {

@@ -67,7 +67,7 @@ describe.each(DATABASES)('$name', (database) => {
     const ssl = { ca: readFileSync(cert) };
 
     const message = await boot({ url: url.href });
-    expect(message).toMatch(/pass its CA certificate .* With PostgreSQL, also remove "sslmode"/);
+    expect(message).toMatch(/pass its CA certificate .* with PostgreSQL remove "sslmode"/);
 
     if (database.name === 'PostgreSQL') {
       expect(await boot({ url: url.href }, ssl)).toBe(message);
@@ -80,7 +80,7 @@ describe.each(DATABASES)('$name', (database) => {
     const [without, having] = servers as [SqlServer, SqlServer];
     expect(await boot(having, { ca: readFileSync(cert) })).toBe('locked');
     expect(await boot(having, {})).toMatch(/certificate.* pass its CA certificate as "ca"/);
-    expect(await boot(having)).toMatch(/requires TLS(:|,) set "ssl"/);
+    expect(await boot(having)).toMatch(/requires TLS(:|,) add "sslmode=require" .* in code, set "ssl"/);
     expect(await boot(without, {})).toMatch(/does not use TLS \(SSL\) on this port/);
     // Closes the service during the TLS handshake, where an unhandled error would crash the process.
     for (let i = 0; i < 60; i++) {

@@ -27,7 +27,7 @@ async function start(file: string, options: Partial<SqliteBackendOptions> = {}) 
 async function expectRefused(path: string, problem: string): Promise<void> {
   const refusal = { constructor: LockConfigError, message: expect.stringContaining(problem) };
   await expect(start(path)).rejects.toMatchObject(refusal);
-  await expect(start(path)).rejects.toThrow('If the location is intended, set "locationWarning" to false.');
+  await expect(start(path)).rejects.toThrow('If the location is intended, set "locationWarning" to false');
   await expect(serviceOn(path, { backend: sqliteBackend(path) }).acquire('k')).rejects.toMatchObject(refusal);
   expect(readdirSync(dirname(path)).filter((name) => name.startsWith('locks.db'))).toEqual([]);
 

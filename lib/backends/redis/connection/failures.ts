@@ -1,7 +1,6 @@
 import { isFake } from '../../../core/runtime/clock';
 import { LockUnavailableError } from '../../../core/errors';
 import { manualPage } from '../../../core/runtime/manual';
-import { type Advice, adviceText } from '../../kit/advice';
 import { adviceForTls, capitalized, messageOf, timeoutDetails, unavailable as describe } from '../../kit/unavailable';
 import { type RedisClient, statusOf } from './client';
 import { addressOf } from './location';
@@ -22,7 +21,7 @@ const ABOUT_COMMAND = /\bWAIT\b|['"`]wait['"`]|^ERR (\w+ command|command (is )?(
  */
 type Reaction = 'refuse' | 'fail' | 'retry';
 
-type KnownError = readonly [text: RegExp, reaction: Reaction, advice: Advice];
+type KnownError = readonly [text: RegExp, reaction: Reaction, advice: string];
 
 /**
  * The errors that nestlock recognises, with advice. The first match wins. The messages come from `src/server.c`,
@@ -46,10 +45,8 @@ const KNOWN_ERRORS: readonly KnownError[] = [
   [
     /^MOVED/,
     'fail',
-    {
-      inCode: 'this is a node of a Cluster: connect with { cluster: [...] }, or pass a Cluster client',
-      inCommand: 'this is a node of a Cluster now: run the command again',
-    },
+    'this is a node of a Cluster: connect with { cluster: [...] }, or pass a Cluster client ' +
+      '(in the CLI, run the command again)',
   ],
   [
     /\bCROSSSLOT/,
@@ -73,19 +70,9 @@ const KNOWN_ERRORS: readonly KnownError[] = [
   [
     /unknown command '?sentinel/i,
     'refuse',
-    {
-      inCode: '"sentinels" must be the addresses of sentinels, not of Redis servers',
-      inCommand: 'with "sentinel=", the URL must have the addresses of sentinels, not of Redis servers',
-    },
+    '"sentinels", or a URL with "sentinel=", must have the addresses of sentinels, not of Redis servers',
   ],
-  [
-    /No such master/i,
-    'refuse',
-    {
-      inCode: 'set "name" to the name of the primary in your sentinels',
-      inCommand: 'write the name of the primary in your sentinels after "sentinel=" in the URL',
-    },
-  ],
+  [/No such master/i, 'refuse', 'set "name", or "sentinel=" in the URL, to the name of the primary in your sentinels'],
   [/cluster support disabled/i, 'refuse', 'for a single server, use redisBackend({ url }) instead of { cluster }'],
   [/DB index/i, 'refuse', 'choose a database that exists'],
   [/\bECONNRESET/, 'retry', 'if the server requires TLS, connect with "rediss://"'],
@@ -180,13 +167,13 @@ export function isUnknownCommand(error: unknown): boolean {
 /** Returns advice for the user, if the error is known. */
 export function adviceFor(error: unknown): string | undefined {
   const advice = knownErrorOf(error)?.[2];
-  return advice === undefined ? adviceForTls(error) : capitalized(adviceText(advice));
+  return advice === undefined ? adviceForTls(error) : capitalized(advice);
 }
 
 /** Returns advice for an error that only a change of the options can fix, and `undefined` for any other error. */
 export function configAdviceFor(error: unknown): string | undefined {
   const [, reaction, advice] = knownErrorOf(error) ?? [];
-  return advice !== undefined && reaction === 'refuse' ? adviceText(advice) : undefined;
+  return reaction === 'refuse' ? advice : undefined;
 }
 
 /**

@@ -21,10 +21,7 @@ const FOR_SENTINEL = 'For Sentinel, add the name of the primary to the sentinels
 const networkUrl = connectionUrl({
   schemes: { redis: 'redis', rediss: 'rediss', valkey: 'redis', valkeys: 'rediss' },
   what: 'a URL such as "redis://localhost:6379", or "rediss://…" for TLS',
-  severalHosts: {
-    inCode: `${FOR_SENTINEL} For a Cluster, pass { cluster: [url, url] }.`,
-    inCommand: `${FOR_SENTINEL} For a Cluster, write one of its nodes.`,
-  },
+  severalHosts: `${FOR_SENTINEL} For a Cluster, pass { cluster: [url, url] } (in the CLI, the URL of one node).`,
 });
 
 /** The schemes that other clients put before a socket path, such as `unix://` and `redis+socket://`. */

@@ -1,6 +1,5 @@
 import { show } from '../../../core/input/checks';
 import { LockConfigError } from '../../../core/errors';
-import { adviceText } from '../../kit/advice';
 import { mayHaveSplitPassword, unencodedUrl } from '../../kit/url-passwords';
 import { takeTls } from '../../kit/url-tls';
 
@@ -12,6 +11,10 @@ const SSL = {
   identified: { rejectUnauthorized: true, verifyIdentity: true },
 };
 
+const TLS_ADVICE =
+  'Replace that parameter with "sslmode=require", or with "sslmode=verify-full" to check the certificate. ' +
+  "Or, in code, remove it and pass mysql2's option: mysqlBackend({ url, options: { ssl: { … } } }).";
+
 /** Converts the URL's TLS parameters to mysql2's `ssl` option. @throws LockConfigError for an unknown TLS parameter */
 export function resolveTls(text: string): { readonly uri: string; readonly ssl?: object } {
   const { url, mode } = takeTls(text);
@@ -20,15 +23,7 @@ export function resolveTls(text: string): { readonly uri: string; readonly ssl?:
     if (mayHaveSplitPassword(text)) throw unencodedUrl('url');
 
     const parameter = show(`${name}=${value}`);
-    const advice = adviceText({
-      inCode:
-        "mysqlBackend() does not know. Remove that parameter from the URL, and pass mysql2's option: " +
-        'mysqlBackend({ url, options: { ssl: { … } } }).',
-      inCommand:
-        'nestlock does not know. Replace that parameter with "sslmode=require", ' +
-        'or with "sslmode=verify-full" to check the certificate.',
-    });
-    throw new LockConfigError(`The URL asks for TLS with ${parameter}, which ${advice}`);
+    throw new LockConfigError(`The URL asks for TLS with ${parameter}, which nestlock does not know. ${TLS_ADVICE}`);
   }
 
   const ssl = mode && SSL[mode];

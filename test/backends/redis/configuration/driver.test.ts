@@ -11,7 +11,7 @@ test('without ioredis, the boot fails and says what to install', async () => {
   });
   const boot = bootWith(target);
   await expect(boot).rejects.toThrow(
-    'redisBackend() needs the package "ioredis". Run: npm install ioredis. Or pass a client of node-redis',
+    'redisBackend() needs the package "ioredis". Run: npm install ioredis. Or, in code, pass a client of node-redis',
   );
   await expect(boot).rejects.toBeInstanceOf(LockConfigError);
 });

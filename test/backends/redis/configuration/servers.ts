@@ -46,18 +46,22 @@ export function servers(): void {
   });
 
   test('with a sentinel instead of a server, the boot fails and says what to do', async () => {
-    await expect(bootWith(group.sentinels[0]!.url)).rejects.toThrow('Connect with redisBackend({ sentinels:');
+    await expect(bootWith(group.sentinels[0]!.url)).rejects.toThrow('Connect with a URL that names the primary');
   });
 
   test('with a server instead of a sentinel, the boot fails and says what to do', async () => {
     const { host, port } = group.nodes[0]!;
     const promise = bootWith({ sentinels: [{ host, port }], name: group.name });
-    await expect(promise).rejects.toThrow('"sentinels" must be the addresses of sentinels');
+    await expect(promise).rejects.toThrow(
+      '"sentinels", or a URL with "sentinel=", must have the addresses of sentinels',
+    );
   });
 
   test('with a name that the sentinels do not know, the boot fails and says what to do', async () => {
     const sentinels = group.sentinels.map(({ host, port }) => ({ host, port }));
-    await expect(bootWith({ sentinels })).rejects.toThrow('set "name" to the name of the primary in your sentinels');
+    await expect(bootWith({ sentinels })).rejects.toThrow(
+      'set "name", or "sentinel=" in the URL, to the name of the primary',
+    );
   });
 
   test.each(['5.0.14', '6.0.20'])('with Redis %s, the boot fails and says which version it needs', async (version) => {

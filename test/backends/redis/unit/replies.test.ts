@@ -66,7 +66,7 @@ const ANSWERS: [from: string, text: string, mayRetry: boolean, advice: RegExp][]
     'Node.js',
     "Hostname/IP does not match certificate's altnames: Host: cache. is not cert's CN",
     true,
-    /"ca" in the options/,
+    /a name that is in the certificate/,
   ],
   ['Node.js', 'read ECONNRESET', true, /rediss:/],
 ];

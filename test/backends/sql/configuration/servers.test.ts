@@ -110,7 +110,7 @@ describe.each([POSTGRES, MARIADB])('$name', (kind: DatabaseKind) => {
 
   test('with createTable: false, the boot fails without a table, and locks work with one from the exported DDL', async () => {
     const { message } = await refusalOf({ table: 'made_by_hand', createTable: false });
-    expect(message).toMatch(/The table "made_by_hand" is missing .* and "createTable" is false/);
+    expect(message).toMatch(/The table "made_by_hand" is missing .* with "createTable" set to false, create it/);
     await server.query(kind.ddl('made_by_hand'));
     await server.query(kind.ddl('made_by_hand')); // the DDL is idempotent
     const service = serviceOn({ table: 'made_by_hand', createTable: false });

@@ -9,7 +9,7 @@ test.each([
 ])('the error of a driver that has waited too long names the option that helps: %s', (message) => {
   const error = asUnavailable('PostgreSQL', new Error(message));
   expect(error.message).toBe(
-    `PostgreSQL could not be used: ${message}. If it needs longer, for example to wake up, raise "commandTimeout".`,
+    `PostgreSQL could not be used: ${message}. If it needs longer, for example to wake up, raise "commandTimeout" (in the CLI, try again).`,
   );
 });
 

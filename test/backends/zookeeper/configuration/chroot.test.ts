@@ -21,7 +21,7 @@ describe('a path (chroot) behind the addresses', () => {
     const target = { connect: `${server.connectString}/missing`, commandTimeout: '1m' };
     const boot = bootWith(target);
     await expect(boot).rejects.toThrow(
-      /^ZooKeeper cannot be used: .* Check that the path \(chroot\) at the end of "connect" exists/,
+      /^ZooKeeper cannot be used: .* Check that the path \(chroot\) after the addresses exists/,
     );
     await expect(boot).rejects.toMatchObject({ name: 'LockConfigError' });
     await withLocks(target, async (locks) => {

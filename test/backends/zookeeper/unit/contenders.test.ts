@@ -159,7 +159,7 @@ describe('nodes of another recipe', () => {
     const own = write(2);
     const look = (): unknown => positionOf(own, [own, name], readWrite);
     expect(look).toThrow(
-      `has a child "${name}", but { curator: 'readWrite' } only supports "…__WRIT__0000000001" and "…__R`,
+      `has a child "${name}", but the "curator" recipe "readWrite" only supports "…__WRIT__0000000001" and "…__R`,
     );
     expect(look).toThrow(expect.objectContaining({ name: 'LockConfigError' }));
   });
@@ -167,7 +167,7 @@ describe('nodes of another recipe', () => {
   test.each([...OTHERS, write(1), read(1), read(1, 3)])('%s is refused beside a mutex', (name) => {
     const own = lock(2);
     expect(() => positionOf(own, [name, own], mutex)).toThrow(
-      `child "${name}", but { curator: 'mutex' } only supports "…lock-0000000001".`,
+      `child "${name}", but the "curator" recipe "mutex" only supports "…lock-0000000001".`,
     );
   });
 
