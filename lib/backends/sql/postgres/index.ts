@@ -5,6 +5,6 @@ export type { ColumnValues, VersionedUpdate } from '../within/update-versioned';
 export type { PostgresClient, PostgresPool, PostgresPoolClient } from './client';
 export { postgresBackend } from './postgres.backend';
 export type { PostgresBackendOptions } from './postgres.backend';
-export { postgresTable } from './table';
+export { postgresTable } from './ddl';
 export { transactionOf } from './transaction-of';
 export { updateVersioned } from './update-versioned';

@@ -2,7 +2,8 @@
 import { Client } from 'pg';
 import type { Database } from '../../../../lib/backends/sql/database/database';
 import { postgresTable } from '../../../../lib/backends/sql/postgres';
-import { PostgresNames, PostgresTables } from '../../../../lib/backends/sql/postgres/table';
+import { PostgresNames } from '../../../../lib/backends/sql/postgres/names';
+import { PostgresTables } from '../../../../lib/backends/sql/postgres/table';
 import type { LockService } from '../../../../lib/core/lock-service';
 import { Command } from '../../../cli/command';
 import { until } from '../../../support/servers/until';

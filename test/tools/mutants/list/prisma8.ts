@@ -21,7 +21,7 @@ export const prisma8: readonly Mutant[] = [
   {
     name: 'prisma8-drops-table',
     breaks: 'Prisma 8 leaves the lock table alone.',
-    file: 'backends/sql/postgres/table.ts',
+    file: 'backends/sql/postgres/ddl.ts',
     from: "schema === 'public' ?",
     to: 'false ?',
     suspects: ['backends/sql/postgres/prisma8.test.ts'],
@@ -29,7 +29,7 @@ export const prisma8: readonly Mutant[] = [
   {
     name: 'prisma8-merges-tenants',
     breaks: 'Tenants keep their own lock tables beside Prisma 8.',
-    file: 'backends/sql/postgres/table.ts',
+    file: 'backends/sql/postgres/ddl.ts',
     from: "schema === 'public' ?",
     to: 'true ?',
     suspects: ['backends/sql/postgres/own-schema.test.ts'],

@@ -173,7 +173,7 @@ export const sqlIntegration: readonly Mutant[] = [
   {
     name: 'altered-table-no-collation-warning',
     breaks: 'A table without the collation "C" causes a warning.',
-    file: 'backends/sql/postgres/table.ts',
+    file: 'backends/sql/postgres/checks.ts',
     from: 'collation === \'"C"\'',
     to: 'true',
     suspects: ['backends/sql/postgres/collation.test.ts'],
@@ -277,7 +277,7 @@ export const sqlIntegration: readonly Mutant[] = [
   {
     name: 'collation-range-misses-rows',
     breaks: 'list() and the purge find all rows of a table with another collation.',
-    file: 'backends/sql/postgres/table.ts',
+    file: 'backends/sql/postgres/rows.ts',
     from: '`${KEY_BY_BYTES} >= ${literal(from)} AND ${KEY_BY_BYTES} < ${literal(to)}`',
     to: '`key >= ${literal(from)} AND key < ${literal(to)}`',
     suspects: ['backends/sql/postgres/collation.test.ts'],
@@ -285,7 +285,7 @@ export const sqlIntegration: readonly Mutant[] = [
   {
     name: 'collation-orders-batches',
     breaks: 'Each batch of a table with another collation begins after the previous one.',
-    file: 'backends/sql/postgres/table.ts',
+    file: 'backends/sql/postgres/rows.ts',
     from: 'ORDER BY ${KEY_BY_BYTES}',
     to: 'ORDER BY key',
     suspects: ['backends/sql/postgres/collation.test.ts'],

@@ -276,7 +276,7 @@ export const transactions: readonly Mutant[] = [
   {
     name: 'first-fence-shared-by-tables',
     breaks: 'Tokens of another lock table do not fail a call.',
-    file: 'backends/sql/postgres/table.ts',
+    file: 'backends/sql/postgres/names.ts',
     from: 'first_fence_${hash.slice(0, 16)}',
     to: 'first_fence',
     suspects: ['backends/sql/transactions/ended-early.test.ts'],
