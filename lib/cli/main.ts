@@ -6,9 +6,11 @@ import { LockError, LockUnavailableError } from '../core/errors';
 import { visible } from '../core/runtime/visible';
 import { LockService } from '../core/lock-service';
 import { type CliOptions, readArguments } from './arguments';
+import { ExitCode } from './exit-codes';
+import { countingFromFirstAttempt } from './first-attempt';
 import { forget, free, list } from './operator';
 import { printError, print, replaceStreams, createLog } from './output';
-import { ExitCode, run } from './run';
+import { run } from './run';
 import { USAGE } from './usage';
 
 async function main(args: readonly string[]): Promise<number> {
@@ -29,7 +31,8 @@ async function main(args: readonly string[]): Promise<number> {
 
 async function execute(options: CliOptions): Promise<number> {
   if (options.name !== 'run') signals.restoreDefaults();
-  const { backend, prefix, name } = options;
+  const { prefix, name } = options;
+  const backend = countingFromFirstAttempt(options.backend);
   const log = createLog(options);
 
   try {

@@ -64,7 +64,7 @@ export const redisRestarts: readonly Mutant[] = [
     ['eviction-refuses-ticket', 'A held lock can be detached and resumed on a full server.', 'backends/redis/attempt.ts', 'this.continuesLock ? undefined : eviction.doubtOfGrant', 'eviction.doubtOfGrant'],
     ['eviction-trusts-notification', 'A notified grant needs a current finding.', 'backends/redis/attempt.ts', ' && eviction.isCurrent', ''],
     ['eviction-repeats-once', '"once" fails if its record may have been evicted.', 'core/once/once-call.ts', 'recall(holding, true)', 'recall(holding, false)'],
-    ['eviction-repeats-command', '--once fails if its record may have been evicted.', 'cli/run.ts', '{ ...record, now: first }', '{ began: record.began, now: first }'],
+    ['eviction-repeats-command', '--once fails if its record may have been evicted.', 'cli/first-attempt.ts', '{ ...record, now: first }', '{ began: record.began, now: first }'],
     ['eviction-stops-jobs', 'A job runs on a full LRU cache.', 'core/jobs/tick-record.ts', 'recall(holding, false)', 'recall(holding, true)'],
     ['eviction-refuses-cache', 'Locks work on a full LRU cache.', FINDINGS, 'spareKeys < 0', 'true'],
     ['eviction-refuses-with-room', 'Locks work again when the server has room.', FINDINGS, ' && used >= FULL * limit', ''],

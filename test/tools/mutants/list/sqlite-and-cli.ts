@@ -132,7 +132,7 @@ export const sqliteAndCli: readonly Mutant[] = [
   {
     name: 'cli-once-counts-from-last-try',
     breaks: '--once does not repeat work that was done while the store was unavailable.',
-    file: 'cli/run.ts',
+    file: 'cli/first-attempt.ts',
     from: 'first ??= record.now;',
     to: 'first = record.now;',
     suspects: ['cli/processes.test.ts'],
