@@ -53,7 +53,7 @@ export async function runCommand(
   const env = { ...process.env, [RUNS]: runs, NESTLOCK_FENCING_TOKEN: String(lock.fencingToken) };
   const stdio = stdioFor(['inherit', 'inherit', 'inherit']);
   const child = spawn(file!, args, { stdio, detached, shell: isScript, env });
-  guard.send({ first: child.pid });
+  if (child.pid !== undefined) guard.send({ kind: 'root', pid: child.pid });
 
   const canary = detached || IS_WINDOWS ? undefined : new Canary(guard);
   cleanup.defer(() => canary?.end());
@@ -113,5 +113,5 @@ const ASSUME_GROUP_RECEIVED: { readonly [name in NodeJS.Signals]?: boolean } = {
 
 async function forwardSignal(name: NodeJS.Signals, guard: Guard, canary?: Canary): Promise<void> {
   const hasGroupHeard = ASSUME_GROUP_RECEIVED[name] ?? (await canary?.hasDiedOf(name)) ?? false;
-  guard.send({ pass: name, hasGroupHeard });
+  guard.send({ kind: 'forward', signal: name, hasGroupHeard });
 }

@@ -52,7 +52,7 @@ export class Deadline {
 
     const left = this.lock.remainingTime();
     this.#killAt = machineNow() + left - Math.min(MARGIN, left / 6);
-    this.guard.send({ until: Math.min(this.#killAt, this.#limit) });
+    this.guard.send({ kind: 'deadline', until: Math.min(this.#killAt, this.#limit) });
     this.#expectRenewal(left, Math.min(GRACE_PERIOD, left / 3));
   };
 
@@ -82,12 +82,12 @@ export class Deadline {
 
   #lose(): void {
     const { message, reason } = this.#loss;
-    if (reason !== 'expired') this.guard.send({ until: machineNow() + GRACE_PERIOD });
+    if (reason !== 'expired') this.guard.send({ kind: 'deadline', until: machineNow() + GRACE_PERIOD });
     this.#stop(new StoppedError(message, reason));
   }
 
   #stop(error: StoppedError): void {
-    if (!this.stopped) this.guard.send({ tell: 'SIGTERM' });
+    if (!this.stopped) this.guard.send({ kind: 'signal', signal: 'SIGTERM' });
     this.stopped ??= error;
   }
 
@@ -101,11 +101,12 @@ export class Deadline {
   }
 
   /** Terminates the processes that the command has left, which could otherwise keep the lock indefinitely. */
-  terminateRemaining(onTold: Guard['onTold']): void {
+  terminateRemaining(onSignalled: Guard['onSignalled']): void {
     if (this.stopped || this.#limit < Infinity) return;
-    this.guard.onTold = onTold;
+    this.guard.onSignalled = onSignalled;
     this.#limit = machineNow() + GRACE_PERIOD;
-    this.guard.send({ tell: 'SIGTERM', until: Math.min(this.#killAt, this.#limit) });
+    const until = Math.min(this.#killAt, this.#limit);
+    this.guard.send({ kind: 'deadline', until }, { kind: 'signal', signal: 'SIGTERM' });
   }
 
   close(): void {

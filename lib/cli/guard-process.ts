@@ -74,34 +74,51 @@ const labelOf = ({ name, pid }: { name: string; pid: number }): string => `${nam
 async function reportUntilExited(): Promise<void> {
   for (let ms = 10; ; ms = Math.min(2 * ms, 200)) {
     const left = tree.findCached().map(labelOf);
-    if (left.length === 0 || ms > 100) sendReport({ left });
+    if (left.length === 0 || ms > 100) sendReport({ kind: 'remaining', processes: left });
     if (left.length === 0) return;
     await sleep(ms);
   }
 }
 
-function onInstruction({
-  first,
-  until: time,
-  tell,
-  pass: name,
-  hasGroupHeard = false,
-  report: isReportWanted,
-  isSpawning,
-}: Instruction): void {
-  if (isSpawning === true) spawnAlarm.set(SPAWN_TIME, resumeSpawn);
-  if (isSpawning === false) spawnAlarm.stop();
-  if (first !== undefined) tree.setRoot(first);
-  if (time !== undefined) killAt(time);
-  const hasStartedLate = first !== undefined && machineNow() >= until;
-  if (hasStartedLate) kill();
-  if (tell) {
-    const recipients = tree.signal(tell);
-    sendReport({ told: recipients.map(labelOf) });
+function apply(instruction: Instruction): void {
+  switch (instruction.kind) {
+    case 'spawning':
+      if (instruction.isSpawning) spawnAlarm.set(SPAWN_TIME, resumeSpawn);
+      else spawnAlarm.stop();
+      break;
+    case 'root':
+      tree.setRoot(instruction.pid);
+      break;
+    case 'deadline':
+      killAt(instruction.until);
+      break;
+    case 'signal': {
+      const recipients = tree.signal(instruction.signal);
+      sendReport({ kind: 'signalled', processes: recipients.map(labelOf) });
+      break;
+    }
+    case 'forward':
+      void forwardSignal(instruction.signal, instruction.hasGroupHeard);
+      break;
+    case 'report':
+      void reportUntilExited();
+      break;
   }
-  if (name) void forwardSignal(name, hasGroupHeard);
-  if (isReportWanted) void reportUntilExited();
-  if (time !== undefined) tree.find(); // record descendants now, so that they are still known if they are orphaned
+}
+
+/** Applies the instructions in a fixed order, so that the root and the deadline are known before a signal is sent. */
+function onMessage(instructions: readonly Instruction[]): void {
+  const byKind = Map.groupBy(instructions, ({ kind }) => kind);
+  const applyInOrder = (...kinds: Instruction['kind'][]): void => {
+    for (const kind of kinds) byKind.get(kind)?.forEach(apply);
+  };
+
+  applyInOrder('spawning', 'root', 'deadline');
+  const hasStartedLate = byKind.has('root') && machineNow() >= until;
+  if (hasStartedLate) kill();
+
+  applyInOrder('signal', 'forward', 'report');
+  if (byKind.has('deadline')) tree.find(); // record descendants now, so that they are still known if they are orphaned
 }
 
 /** Terminates the process tree after the CLI was killed, and then exits. */
@@ -120,13 +137,13 @@ process.title = 'lock-guard'; // so that `pkill -f nestlock` does not also kill 
 signals.onSignal = (name) => {
   lastSignalAt.set(name, machineNow());
 };
-process.on('message', onInstruction);
+process.on('message', onMessage);
 process.on('disconnect', () => void onCliKilled());
 
 try {
   checkProcessList();
   tree.noteEarlierChildren();
-  sendReport({ now: machineNow() });
+  sendReport({ kind: 'ready', now: machineNow() });
 } catch (error) {
-  sendReport({ failure: (error as Error).message });
+  sendReport({ kind: 'failed', reason: (error as Error).message });
 }

@@ -16,41 +16,39 @@ export const DUPLICATE_WINDOW = 300;
 /** How long the watchdog process may take to start, in ms. */
 const START_TIMEOUT = 20_000;
 
-/** An IPC message from the CLI to its watchdog process. */
-export interface Instruction {
-  /** The pid of the command. */
-  readonly first?: number | undefined;
-  /** When to kill the command's process tree, in ms on the machine's clock. */
-  readonly until?: number | undefined;
-  /** A signal to send to the process tree. */
-  readonly tell?: NodeJS.Signals;
-  /**
-   * A signal that the CLI received. The watchdog forwards it, unless the command's processes have already received it.
-   */
-  readonly pass?: NodeJS.Signals;
-  /** Whether the CLI's whole process group has already received the signal in `pass`. */
-  readonly hasGroupHeard?: boolean;
-  /** Asks the watchdog to list the command's running processes periodically, until all have exited. */
-  readonly report?: true | undefined;
-  /** Whether the CLI is starting a child process: see `Guard.whileSpawning`. */
-  readonly isSpawning?: boolean;
-}
-
 /**
- * An IPC message from the watchdog to the CLI. The first says whether the watchdog is ready.
- * Later ones list the command's processes.
+ * An instruction from the CLI to its watchdog process.
+ * An IPC message is an array with at most one instruction of each kind, which the watchdog applies together.
  */
-export interface Report {
-  readonly left?: readonly string[];
-  /** The processes that have received the signal in `tell`. */
-  readonly told?: readonly string[];
+export type Instruction =
+  /** Says whether the CLI is starting a child process: see `Guard.whileSpawning`. */
+  | { readonly kind: 'spawning'; readonly isSpawning: boolean }
+  /** Names the command's process, which is the root of the process tree. */
+  | { readonly kind: 'root'; readonly pid: number }
+  /** Sets when to kill the process tree, in ms on the machine's clock. */
+  | { readonly kind: 'deadline'; readonly until: number }
+  /** Sends a signal to the process tree. The watchdog answers with a `signalled` report. */
+  | { readonly kind: 'signal'; readonly signal: NodeJS.Signals }
   /**
-   * The first report has either `now`, the time on the watchdog's clock, or `failure`, the reason why the
-   * watchdog cannot work.
+   * Forwards a signal that the CLI received, unless the command's processes have already received it.
+   * `hasGroupHeard` says whether the CLI's whole process group has received the signal.
    */
-  readonly now?: number;
-  readonly failure?: string;
-}
+  | { readonly kind: 'forward'; readonly signal: NodeJS.Signals; readonly hasGroupHeard: boolean }
+  /** Requests `remaining` reports periodically, until all of the command's processes have exited. */
+  | { readonly kind: 'report' };
+
+/** The kinds of instructions that a restarted watchdog needs again. */
+const LASTING: ReadonlySet<Instruction['kind']> = new Set(['root', 'deadline', 'report']);
+
+/** An IPC message from the watchdog to the CLI. The first is either `ready` or `failed`. */
+export type Report =
+  /** `now` is the time on the watchdog's clock. */
+  | { readonly kind: 'ready'; readonly now: number }
+  | { readonly kind: 'failed'; readonly reason: string }
+  /** Lists the processes that have received the signal of a `signal` instruction. */
+  | { readonly kind: 'signalled'; readonly processes: readonly string[] }
+  /** Lists the command's processes that are still running. */
+  | { readonly kind: 'remaining'; readonly processes: readonly string[] };
 
 /** The watchdog process could not be started, for example because the process limit was reached. */
 export class GuardError extends Error {}
@@ -62,14 +60,14 @@ export class GuardError extends Error {}
 export class Guard {
   /** The id of this run. The watchdog recognises the command's descendants by this id in their environment. */
   readonly run = randomUUID();
-  /** Receives the processes that the watchdog has signalled for a `tell` instruction. */
-  onTold: ((processes: readonly string[]) => void) | undefined;
+  /** Receives the processes that the watchdog has signalled for a `signal` instruction. */
+  onSignalled: ((processes: readonly string[]) => void) | undefined;
   #process!: ChildProcess;
   /**
    * The instructions to send when the watchdog starts or restarts: the lasting ones, such as the deadline, and any
-   * undelivered ones.
+   * undelivered ones. Has the latest instruction of each kind.
    */
-  #state: Instruction = {};
+  readonly #pending = new Map<Instruction['kind'], Instruction>();
   /**
    * How far the watchdog's clock is ahead of the CLI's, in ms.
    * It is never overestimated, so the command is never killed late.
@@ -109,23 +107,28 @@ export class Guard {
     this.#onFailure?.(error);
   }
 
-  #onReport({ left, told, now, failure }: Report): void {
-    if (told) {
-      this.onTold?.(told);
-      return;
+  #onReport(report: Report): void {
+    switch (report.kind) {
+      case 'ready':
+        this.#onStarted(report.now);
+        break;
+      case 'failed':
+        this.#fail(new Error(report.reason));
+        break;
+      case 'signalled':
+        this.onSignalled?.(report.processes);
+        break;
+      case 'remaining':
+        this.#onRemaining?.(report.processes);
+        break;
     }
-    if (left) {
-      this.#onRemaining?.(left);
-      return;
-    }
-    if (now === undefined) {
-      this.#fail(new Error(failure));
-      return;
-    }
+  }
 
+  /** @param now - the time on the watchdog's clock */
+  #onStarted(now: number): void {
     if (!HAS_MACHINE_CLOCK) this.#offset = now - machineNow();
     this.#isReady = true;
-    this.#deliver(this.#state);
+    this.#deliver([...this.#pending.values()]);
     this.#onReady?.();
   }
 
@@ -149,9 +152,10 @@ export class Guard {
     await started.finally(() => clearTimeout(timer));
   }
 
-  send(instruction: Instruction): void {
-    this.#state = { ...this.#state, ...instruction };
-    if (this.#isReady && this.#process.connected) this.#deliver(instruction);
+  /** Sends the instructions in one message. */
+  send(...instructions: Instruction[]): void {
+    for (const instruction of instructions) this.#pending.set(instruction.kind, instruction);
+    if (this.#isReady && this.#process.connected) this.#deliver(instructions);
   }
 
   /**
@@ -160,24 +164,33 @@ export class Guard {
    * Never start the command in this way: it could be resumed while the CLI is suspended, and run without its lock.
    */
   whileSpawning<T>(start: () => T): T {
-    this.send({ isSpawning: true });
+    this.send({ kind: 'spawning', isSpawning: true });
     try {
       return start();
     } finally {
-      this.send({ isSpawning: false });
+      this.send({ kind: 'spawning', isSpawning: false });
     }
   }
 
-  #deliver(instruction: Instruction): void {
-    // If sending fails, the watchdog process has just died. Keep the instruction and resend it after the restart.
+  #deliver(instructions: readonly Instruction[]): void {
+    // If sending fails, the watchdog process has just died. Keep the instructions and resend them after the restart,
+    // unless newer ones have replaced them.
     const onSent = (error: Error | null): void => {
-      if (error) this.#state = { ...instruction, ...this.#state };
+      if (!error) return;
+      for (const instruction of instructions) this.#pending.getOrInsert(instruction.kind, instruction);
     };
-    const message = { ...instruction, until: instruction.until && instruction.until + this.#offset };
+    const message = instructions.map((instruction) => this.#toWatchdogClock(instruction));
     this.#process.send(message, onSent);
 
-    const { first, until, report } = this.#state;
-    this.#state = { first, until, report };
+    for (const kind of this.#pending.keys()) {
+      if (!LASTING.has(kind)) this.#pending.delete(kind);
+    }
+  }
+
+  /** Converts a deadline to the watchdog's clock. Returns other instructions unchanged. */
+  #toWatchdogClock(instruction: Instruction): Instruction {
+    if (instruction.kind !== 'deadline') return instruction;
+    return { kind: 'deadline', until: instruction.until + this.#offset };
   }
 
   /** Resolves when the command's whole process tree has exited. Until then, calls `onRemaining` periodically. */
@@ -188,7 +201,7 @@ export class Guard {
         if (left.length === 0) resolve();
         else onRemaining(left);
       };
-      this.send({ report: true });
+      this.send({ kind: 'report' });
     });
   }
 

@@ -6,5 +6,5 @@ import { processTree } from '../support/servers/process-tree';
 const guard = new Guard('');
 const pid = processTree(process.pid)[1]!;
 const command = spawn('sleep', ['300'], { detached: true, stdio: 'ignore' });
-guard.send({ first: command.pid });
+guard.send({ kind: 'root', pid: command.pid! });
 void guard.allEnded(() => process.send!({ guard: pid, command: command.pid }));

@@ -19,17 +19,17 @@ async function expireAfterExec() {
 
   command.stdin.end('\n');
   await once(command.stdout, 'data');
-  guard.send({ until: machineNow() });
+  guard.send({ kind: 'deadline', until: machineNow() });
   return command;
 }
 
 async function expireBeforeSpawn() {
-  guard.send({ until: machineNow() });
+  guard.send({ kind: 'deadline', until: machineNow() });
   await scanned();
   await sleep(100); // lets the guard's timer for the expiry fire
 
   const command = spawn('sleep', ['60']);
-  guard.send({ first: command.pid });
+  guard.send({ kind: 'root', pid: command.pid! });
   return command;
 }
 
