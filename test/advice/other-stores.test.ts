@@ -108,7 +108,7 @@ whereMongoRuns(describe)('MongoDB', () => {
 
     await locks.run('seat', async () => {
       const { stderr } = await skip(urlWith(''));
-      const database = printed(stderr, /That is "(\w+)" if the application has named none/);
+      const database = printed(stderr, /"(\w+)" if it has named none/);
       expect(await skip(urlWith(database))).toMatchObject({ code: 0, stdout: '' });
     });
   });
