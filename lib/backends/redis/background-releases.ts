@@ -79,7 +79,7 @@ export class BackgroundReleases {
     const now = this.clock.now();
     const due = this.#latest.filter(({ at, ttl, last }) => {
       const isRecent = newest - at <= MAX_AGE;
-      const mayStillExist = now < at + ttl && (last !== undefined || !this.batcher.hasSeveralSlots);
+      const mayStillExist = now < at + ttl && (last !== undefined || !this.batcher.topology.hasSeveralSlots);
       return isRecent || mayStillExist;
     });
 

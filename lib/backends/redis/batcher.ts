@@ -1,25 +1,20 @@
 import { createHash } from 'node:crypto';
 import { nextTick, setImmediate, systemClock } from '../../core/runtime/clock';
 import { Timeouts } from '../kit/timeouts';
-import { explainHost, withAddress, messageOf } from '../kit/unavailable';
+import { messageOf } from '../kit/unavailable';
 import { isCluster, type OwnRedisClient, statusOf } from './connection/client';
-import {
-  backendClosed,
-  describeTimeout,
-  isCrossSlot,
-  isFailedSelect,
-  isPermanent,
-  unavailable,
-} from './connection/failures';
+import { ConnectionErrors } from './connection/connection-errors';
+import { backendClosed, describeTimeout, isCrossSlot, unavailable } from './connection/failures';
 import type { RedisSettings } from './connection/options';
-import { addressOf } from './connection/location';
 import { ConnectionProbe } from './connection/probe';
+import { argsWhileDropping, DroppedReleases } from './dropped-releases';
 import type { EvictionCheck } from './eviction/eviction-check';
 import type { FailoverGate } from './failover-gate';
 import { Operation, type OperationCallbacks, type OperationOwner, PARTS } from './operation';
+import type { OperationArgs } from './operations';
 import { ReplicaWaits } from './replica-waits';
 import { SCRIPT } from './script';
-import { type Topology, topologyOf } from './topology';
+import { Topology } from './topology';
 
 const SHA = createHash('sha1').update(SCRIPT).digest('hex');
 
@@ -39,15 +34,14 @@ const MIN_BATCH = 32;
  */
 const RESEND_DELAY = 100;
 
-/** The delay before the topology is checked again after a temporary error, such as LOADING, in ms. */
-const RECHECK_AFTER = 10_000;
-
 /**
  * Batches the operations of one event loop iteration into shared script calls, if the server has shown that it is a
  * single Redis. Sends nothing before the client is ready, since the client would queue commands for as long as the
  * server is down.
  */
 export class Batcher implements OperationOwner {
+  readonly connectionErrors: ConnectionErrors;
+  readonly topology: Topology;
   readonly #isCluster: boolean;
   /** The operations to send at the end of this turn of the event loop. */
   #queue: Operation[] = [];
@@ -55,54 +49,39 @@ export class Batcher implements OperationOwner {
   readonly #timeouts = new Timeouts<Operation>(systemClock);
   readonly #probe: ConnectionProbe;
   readonly #waits: ReplicaWaits | undefined;
-  /**
-   * The releases that were sent while a failover blocked new locks.
-   * They were sent as `drop`, which does not pass the lock to a waiter.
-   */
-  readonly #dropped: Operation[] = [];
+  readonly #dropped: DroppedReleases;
   #onIdle: (() => void) | undefined;
   /** The number of lost connections. After a reconnection, the client may resend the requests that were in flight. */
   #disconnects = 0;
   #isClosed = false;
-  /** Checked before the first batch of a connection. All operations wait for that check. */
-  #topology: Topology | 'checking' | undefined;
-  /** The last connection error. Cleared when the connection works again. */
-  connectionError: unknown;
-  /** Whether locks may be on different shards: on a Cluster, or behind one address (see `#split`). */
-  hasSeveralSlots: boolean;
 
   constructor(
     private readonly client: OwnRedisClient,
     readonly settings: Pick<RedisSettings, 'commandTimeout' | 'notifications' | 'replicas' | 'options'>,
     private readonly eviction: EvictionCheck,
-    /** Decides which operations may be sent after a failover. If undefined, no operation is blocked. */
-    readonly gate?: FailoverGate,
+    readonly gate: FailoverGate,
   ) {
     this.#isCluster = isCluster(client);
-    this.hasSeveralSlots = this.#isCluster;
-    if (!settings.notifications) this.#topology = 'unknown'; // the option is meant for proxies
+    this.connectionErrors = new ConnectionErrors(client, settings.options);
     this.#probe = new ConnectionProbe(client, settings.commandTimeout / PARTS);
+    this.topology = new Topology(client, {
+      mayCheck: settings.notifications, // the option is meant for proxies
+      onChecked: () => this.resume(),
+      onSeveralShards: () => gate.onSeveralShards(),
+    });
+    this.#dropped = new DroppedReleases(gate, ({ keys, args }) => {
+      this.request(keys, args).catch(() => undefined);
+    });
 
     const requeue = (): void => {
       for (const operation of this.#queue.splice(0)) this.enqueue(operation);
     };
     this.#waits = settings.replicas && new ReplicaWaits(client, settings.replicas, requeue);
 
-    client.on('error', (error: unknown) => {
-      this.connectionError = withAddress(explainHost(error, settings.options), addressOf(client));
-    });
     client.on('close', () => {
       this.#disconnects++;
-      // The address may lead to another server next.
-      // An interrupted check is not repeated at once: INFO makes some proxies disconnect.
-      if (this.#topology === 'single') this.#topology = undefined;
-      else if (this.#topology) this.#topology = 'unknown';
     });
-    client.on('ready', () => {
-      // ioredis also calls a connection ready if its database was refused.
-      if (!isFailedSelect(this.connectionError)) this.connectionError = undefined;
-      this.resume();
-    });
+    client.on('ready', () => this.resume());
   }
 
   /** Sends the operations that were held back while the client was disconnected, or after a failover. */
@@ -110,7 +89,7 @@ export class Batcher implements OperationOwner {
     for (const operation of this.#timeouts.pending) {
       if (operation.isWaiting) this.enqueue(operation);
     }
-    this.#grantDropped();
+    this.#dropped.resendIfAllowed();
   }
 
   /** A promise that resolves once all pending operations have finished, or `undefined` if no operation is pending. */
@@ -123,22 +102,18 @@ export class Batcher implements OperationOwner {
 
   /** Describes, for an error message, why an operation got neither a reply nor an error. */
   get timeoutReason(): string {
-    return this.gate?.blockReason ?? describeTimeout(this.client, this.settings.commandTimeout);
+    return this.gate.blockReason ?? describeTimeout(this.client, this.settings.commandTimeout);
   }
 
   /**
    * If the server is reachable but `Membership` blocks new locks, an error that explains why. Otherwise `undefined`.
    */
   get refusal(): Error | undefined {
-    const blockReason = this.gate?.blockReason;
+    const { blockReason } = this.gate;
     return blockReason === undefined ? undefined : unavailable(`Redis ${blockReason}`);
   }
 
-  get #blocksNewLocks(): boolean {
-    return this.gate !== undefined && (this.gate.isDelaying || this.gate.blockReason !== undefined);
-  }
-
-  send(keys: readonly string[], args: readonly string[], callbacks: OperationCallbacks): Operation {
+  send(keys: readonly string[], args: OperationArgs, callbacks: OperationCallbacks): Operation {
     const operation = new Operation(this, keys, args, callbacks);
     this.#timeouts.start(operation, this.settings.commandTimeout / PARTS);
     this.enqueue(operation);
@@ -146,7 +121,7 @@ export class Batcher implements OperationOwner {
   }
 
   /** Sends an operation like `send`, but returns a promise. @throws LockUnavailableError */
-  request(keys: readonly string[], args: readonly string[]): Promise<Operation> {
+  request(keys: readonly string[], args: OperationArgs): Promise<Operation> {
     return new Promise((onReply, onError) => {
       this.send(keys, args, { onReply, onError });
     });
@@ -205,8 +180,7 @@ export class Batcher implements OperationOwner {
     if (this.#waits?.isBlocked) return;
 
     const now = systemClock.now();
-    const mustCheckTopology = !this.#topology && this.#queue.length > 1 && !this.hasSeveralSlots;
-    if (mustCheckTopology) void this.#checkTopology();
+    if (this.#queue.length > 1) this.topology.checkIfNeeded(this.#queue[0]!.keys[0]!);
 
     const operations = this.#drainQueue(now);
     this.eviction.beforeSending(operations, now);
@@ -221,8 +195,8 @@ export class Batcher implements OperationOwner {
     const others: Operation[] = [];
     for (const operation of this.#queue) {
       if (operation.isDone) continue;
-      const isBlocked = this.gate?.admits(operation.args[0]!, now, operation.continuesLock) === false;
-      operation.isWaiting = isBlocked || this.#topology === 'checking';
+      const isAdmitted = this.gate.admits(operation.kind.effect, now, operation.continuesLock);
+      operation.isWaiting = !isAdmitted || this.topology.isChecking;
       if (operation.isWaiting) continue;
 
       if (operation.isRelease) operations.push(operation);
@@ -236,51 +210,15 @@ export class Batcher implements OperationOwner {
 
   /** Returns how many of `count` operations share one command. */
   #batchSize(count: number): number {
-    if (this.hasSeveralSlots || this.#topology !== 'single') return 1;
+    if (!this.topology.allowsBatches) return 1;
     const spread = Math.max(MIN_BATCH, Math.ceil(count / BATCHES));
     return Math.min(MAX_BATCH, spread);
   }
 
-  async #checkTopology(): Promise<void> {
-    this.#topology = 'checking';
-    this.#topology = await topologyOf(this.client, this.#queue[0]!.keys[0]!).catch((error: unknown) => {
-      const forgetTopology = (): void => {
-        this.#topology = undefined;
-      };
-      if (!isPermanent(error)) systemClock.setTimeout(forgetTopology, RECHECK_AFTER).unref?.();
-      return 'unknown' as const;
-    });
-
-    if (this.#topology === 'sharded') this.#split([]);
-    this.resume();
-  }
-
   #send(batch: readonly Operation[], command: 'evalsha' | 'eval', sentAt: number): void {
     const disconnects = this.#disconnects;
-    const keys: string[] = [];
-    const args: string[] = [];
-    const dropped: Operation[] = [];
-    for (const operation of batch) {
-      keys.push(...operation.keys);
-      // After a failover, a release must not grant the lock to a waiter until all locks are restored: another process
-      // may hold the lock.
-      const isDropped = operation.isRelease && this.#blocksNewLocks;
-      if (isDropped) {
-        args.push('drop', operation.args[1]!);
-        dropped.push(operation);
-      } else {
-        args.push(...operation.args);
-      }
-    }
-
-    const script = command === 'eval' ? SCRIPT : SHA;
-    // Skip the wait for replicas if the batch is one two-argument operation, such as `release`: a lost release only
-    // prolongs the lock. A new primary may have no replica yet, and that must not hold up restoring the locks.
-    const needsReplicas = args.length > 2 && args[0] !== 'reclaimStrictly';
-    const request =
-      this.#waits && needsReplicas
-        ? this.#replicate([command, script, keys.length, ...keys, ...args], batch)
-        : this.client[command](script, keys.length, ...keys, ...args);
+    const { isDropping } = this.#dropped;
+    const request = this.#runScript(batch, command, isDropping);
     for (const operation of batch) {
       operation.request = request;
       operation.sentAt = sentAt;
@@ -288,44 +226,40 @@ export class Batcher implements OperationOwner {
 
     const onReply = (values: unknown): void => {
       this.#probe.onReply(sentAt);
-      if (isFailedSelect(this.connectionError)) this.connectionError = undefined;
+      this.connectionErrors.onReply();
       const hasDisconnected = disconnects !== this.#disconnects;
       const wasResent = hasDisconnected || (this.#isCluster && systemClock.now() - sentAt >= RESEND_DELAY);
       const replies = Array.isArray(values) ? values : [values]; // the reply to a single operation may not be in a list
       for (let i = 0; i < batch.length; i++) batch[i]!.onReply(replies[i], wasResent);
 
-      if (dropped.length === 0) return;
-      this.#dropped.push(...dropped);
-      this.#grantDropped();
+      if (isDropping) this.#dropped.add(batch);
     };
-    request.then(onReply, (error: unknown) => {
-      if (messageOf(error).startsWith('NOSCRIPT')) {
-        this.#send(batch, 'eval', sentAt);
-      } else if (batch.length > 1 && isCrossSlot(error)) {
-        this.#split(batch);
-      } else {
-        for (const operation of batch) operation.onError(error);
-      }
-    });
+    request.then(onReply, (error: unknown) => this.#onError(batch, sentAt, error));
   }
 
-  /**
-   * Disables batching, since there are several shards.
-   * Requeues the operations of a batch that CROSSSLOT has rejected before they ran.
-   */
-  #split(batch: readonly Operation[]): void {
-    if (!this.hasSeveralSlots) this.gate?.warnOfShards?.();
-    this.hasSeveralSlots = true;
-    for (const operation of batch) this.enqueue(operation);
+  #runScript(batch: readonly Operation[], command: 'evalsha' | 'eval', isDropping: boolean): Promise<unknown> {
+    const keys: string[] = [];
+    const args: string[] = [];
+    for (const operation of batch) {
+      keys.push(...operation.keys);
+      args.push(...(isDropping ? argsWhileDropping(operation) : operation.args));
+    }
+
+    const script = command === 'eval' ? SCRIPT : SHA;
+    const needsReplicas = this.#waits && batch.some(({ kind }) => kind.replicated);
+    if (needsReplicas) return this.#replicate([command, script, keys.length, ...keys, ...args], batch);
+    return this.client[command](script, keys.length, ...keys, ...args);
   }
 
-  /**
-   * Resends the releases in `#dropped` once a failover no longer blocks new locks, so that the released locks pass to
-   * their waiters.
-   */
-  #grantDropped(): void {
-    if (this.#dropped.length === 0 || this.#blocksNewLocks) return;
-    for (const { keys, args } of this.#dropped.splice(0)) this.request(keys, args).catch(() => undefined);
+  #onError(batch: readonly Operation[], sentAt: number, error: unknown): void {
+    if (messageOf(error).startsWith('NOSCRIPT')) {
+      this.#send(batch, 'eval', sentAt);
+    } else if (batch.length > 1 && isCrossSlot(error)) {
+      this.topology.noteSeveralShards();
+      for (const operation of batch) this.enqueue(operation); // none of them has run
+    } else {
+      for (const operation of batch) operation.onError(error);
+    }
   }
 
   async #replicate(command: unknown[], batch: readonly Operation[]): Promise<unknown> {

@@ -1,6 +1,8 @@
+import type { Effect } from './operations';
+
 /**
  * Decides which operations may be sent to a server that may have lost locks in a restart or failover. `RestartDelay` in
- * `failover/` is the default, and `Membership` implements the option `grace`. A Cluster has no gate.
+ * `failover/` is the default, and `Membership` implements the option `grace`. A Cluster has `OPEN_GATE`.
  */
 export interface FailoverGate {
   /** Whether a grant that arrives now can be trusted to come from the current primary. */
@@ -16,17 +18,23 @@ export interface FailoverGate {
    *
    * @param continuesLock - whether the operation is a lock request for a lock that is already held
    */
-  admits(operation: string, now: number, continuesLock: boolean): boolean;
+  admits(effect: Effect, now: number, continuesLock: boolean): boolean;
   /** Called just before the backend disconnects. */
   leave(): Promise<void> | void;
   /** Called after an error that may come from a proxy. */
-  rejoin?(): void;
+  onUnknownError(): void;
   /** Called when the address turns out to have several shards. */
-  warnOfShards?(): void;
+  onSeveralShards(): void;
 }
 
-/**
- * The operations that acquire a lock or grant it to a waiter.
- * After a failover, they wait until all held locks are restored.
- */
-export const NEEDS_ALL_LOCKS = new Set(['acquire', 'acquireShared', 'resume', 'free']);
+/** Admits every operation. */
+export const OPEN_GATE: FailoverGate = {
+  isPrimary: true,
+  blockReason: undefined,
+  isDelaying: false,
+  error: undefined,
+  admits: () => true,
+  leave: () => undefined,
+  onUnknownError: () => undefined,
+  onSeveralShards: () => undefined,
+};

@@ -3,6 +3,7 @@ import { systemClock } from '../../core/runtime/clock';
 import type { Timeout } from '../kit/timeouts';
 import { isAbandoned, isDriverTimeout, isPermanent, isTemporary, unavailable } from './connection/failures';
 import type { FailoverGate } from './failover-gate';
+import { type OperationArgs, type OperationKind, OPERATIONS } from './operations';
 
 /** While an operation has no reply, the connection is probed every `commandTimeout / PARTS` ms. */
 export const PARTS = 4;
@@ -13,8 +14,8 @@ const MAX_DELAY = 10_000;
 /** The part of the `Batcher` that an operation needs. */
 export interface OperationOwner {
   readonly settings: { readonly commandTimeout: number };
-  readonly gate?: FailoverGate | undefined;
-  readonly connectionError: unknown;
+  readonly gate: FailoverGate;
+  readonly connectionErrors: { readonly last: unknown };
   readonly timeoutReason: string;
   enqueue(operation: Operation): void;
   onDelay(operation: Operation): void;
@@ -38,6 +39,7 @@ export interface OperationCallbacks {
  * Operations are idempotent, so they are retried until `commandTimeout` has elapsed.
  */
 export class Operation implements Timeout {
+  readonly kind: OperationKind;
   readonly isRelease: boolean;
   /**
    * The last Redis command that carried this operation.
@@ -71,10 +73,10 @@ export class Operation implements Timeout {
   constructor(
     private readonly batcher: OperationOwner,
     readonly keys: readonly string[],
-    /** The operation's name and arguments: see `ARGV` in script.ts. */
-    readonly args: readonly string[],
+    readonly args: OperationArgs,
     private readonly callbacks: OperationCallbacks,
   ) {
+    this.kind = OPERATIONS[args[0]];
     this.isRelease = args[0] === 'release';
   }
 
@@ -84,7 +86,7 @@ export class Operation implements Timeout {
 
   /** Whether the operation is held back on purpose, which says nothing about the connection. */
   get isDelayed(): boolean {
-    return this.isWaiting && this.batcher.gate?.isDelaying === true;
+    return this.isWaiting && this.batcher.gate.isDelaying;
   }
 
   fail(error: Error): void {
@@ -101,8 +103,8 @@ export class Operation implements Timeout {
       return;
     }
 
-    const { settings, connectionError, gate } = this.batcher;
-    const error = this.#lastError ?? connectionError ?? gate?.error;
+    const { settings, connectionErrors, gate } = this.batcher;
+    const error = this.#lastError ?? connectionErrors.last ?? gate.error;
     const cause = isDriverTimeout(error) ? undefined : error;
     const failure = this.#lastError ? 'could not be used' : 'did not answer';
     const why = cause ? `${failure} within ${settings.commandTimeout} ms` : this.batcher.timeoutReason;
@@ -122,7 +124,7 @@ export class Operation implements Timeout {
       return;
     }
     if (this.isDone) return;
-    if (this.unconfirmed && !this.isRelease && Number(value) > 0) {
+    if (this.unconfirmed && this.kind.replicated && Number(value) > 0) {
       this.fail(this.unconfirmed);
       return;
     }
@@ -140,7 +142,7 @@ export class Operation implements Timeout {
     }
     if (!isAbandoned(error)) {
       this.#lastError = error;
-      if (!isTemporary(error)) this.batcher.gate?.rejoin?.();
+      if (!isTemporary(error)) this.batcher.gate.onUnknownError();
     }
 
     const retry = (): void => {

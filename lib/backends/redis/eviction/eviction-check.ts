@@ -13,14 +13,12 @@ import { manualPage } from '../../../core/runtime/manual';
 import { unavailable } from '../../kit/unavailable';
 import { isCluster, type OwnRedisClient, type RedisClient } from '../connection/client';
 import { isRefusal } from '../connection/failures';
+import type { Operation } from '../operation';
 import { infoInScript } from '../server-info';
 import { MAX_TRUST, MAX_TRUST_IF_FULL, ServerMemory, type Victims } from './findings';
 
 /** The shortest time for which a finding is trusted, in ms. */
 const MIN_TRUST = 10;
-
-/** The operations whose replies mislead if a key was evicted. */
-const CHECKED = new Set(['acquire', 'acquireShared', 'recall']);
 
 export class EvictionCheck {
   /** The last finding of the server, or of each primary of a Cluster. */
@@ -69,9 +67,9 @@ export class EvictionCheck {
   }
 
   /** Sends INFO ahead of these operations, if one of them needs a newer finding. */
-  beforeSending(operations: readonly { keys: readonly string[]; args: readonly string[] }[], now: number): void {
+  beforeSending(operations: readonly Pick<Operation, 'keys' | 'kind'>[], now: number): void {
     if (now < this.#dueAt) return;
-    const checked = operations.find(({ args }) => CHECKED.has(args[0]!));
+    const checked = operations.find(({ kind }) => kind.evictable);
     if (!checked) return;
 
     this.#dueAt = now + MAX_TRUST;

@@ -8,7 +8,8 @@ import { manualPage } from '../../../core/runtime/manual';
 import { messageOf } from '../../kit/unavailable';
 import { type OwnRedisClient, statusOf } from '../connection/client';
 import { isRefusal, isTemporary } from '../connection/failures';
-import { type FailoverGate, NEEDS_ALL_LOCKS } from '../failover-gate';
+import type { FailoverGate } from '../failover-gate';
+import type { Effect } from '../operations';
 import { JOIN, type JoinReply, KEYS, LEAVE } from './registry';
 import { Confirmations, type Heartbeat } from './replicas';
 
@@ -30,9 +31,6 @@ const CONFIRMATION_TTL = 6_000;
 
 /** How long the old primary may still answer commands, or keep a replica, after a failover, in ms. */
 const OLD_PRIMARY_OVERLAP = 2_000;
-
-/** The operations that are safe to send to a primary that was replaced. */
-const HARMLESS = new Set(['release', 'outdate', 'inspect', 'recall', 'forget']);
 
 /**
  * A process gives up after the server has refused the JOIN script (registry.ts) or WAIT this many times without a
@@ -144,15 +142,15 @@ export class Membership implements FailoverGate {
   }
 
   /** Checks whether an operation may be sent at the local time `now`. */
-  admits(operation: string, now: number): boolean {
-    if (operation === 'reclaim') return true;
+  admits(effect: Effect, now: number): boolean {
+    if (effect === 'restores') return true;
     // This process left the registry in order to exit, but is still running.
     if (!this.#stopWaitingForExit) void this.#join();
     if (this.#stage === 'unjoined') return false;
 
-    if (HARMLESS.has(operation)) return true;
-    if (this.#stage === 'contested' && operation.startsWith('renew')) return false;
-    const isAllowedInStage = this.#stage === 'open' || !NEEDS_ALL_LOCKS.has(operation);
+    if (effect === 'reads' || effect === 'removes') return true;
+    if (this.#stage === 'contested' && effect === 'renews') return false;
+    const isAllowedInStage = this.#stage === 'open' || effect !== 'grants';
     return now < this.#primaryUntil && isAllowedInStage;
   }
 
@@ -174,15 +172,12 @@ export class Membership implements FailoverGate {
   }
 
   /** Warns that `grace` has no effect: the registry is on one shard, so it cannot detect data loss on another shard. */
-  warnOfShards(): void {
+  onSeveralShards(): void {
     emitWarning('GRACE', '"grace" has no effect with several shards behind one address.');
   }
 
-  /**
-   * Rejoins the registry. Call this after an error that may come from a proxy, which may route the next command to
-   * another server.
-   */
-  rejoin(): void {
+  /** Rejoins the registry, because a proxy may route the next command to another server. */
+  onUnknownError(): void {
     if (this.#stage !== 'unjoined') void this.#join();
   }
 

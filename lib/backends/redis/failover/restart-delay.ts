@@ -11,7 +11,8 @@ import { Alarm } from '../../../core/runtime/alarm';
 import { sleepUnref, systemClock } from '../../../core/runtime/clock';
 import { type OwnRedisClient, statusOf } from '../connection/client';
 import { isTemporary } from '../connection/failures';
-import { type FailoverGate, NEEDS_ALL_LOCKS } from '../failover-gate';
+import type { FailoverGate } from '../failover-gate';
+import type { Effect } from '../operations';
 import { SCRIPT } from '../script';
 import { fieldOf, infoInScript } from '../server-info';
 
@@ -32,8 +33,6 @@ const PROBE_KEY = '{nestlock:}:probe';
  * - `open`: everything is sent.
  */
 type Stage = 'unknown' | 'restoring' | 'failing' | 'delaying' | 'open';
-
-const READS = new Set(['inspect', 'recall']);
 
 interface RestartDelaySettings {
   /** Restores all locks of this process on the server. */
@@ -74,16 +73,16 @@ export class RestartDelay implements FailoverGate {
     return this.#stage === 'restoring' || this.#stage === 'delaying';
   }
 
-  admits(operation: string, _now: number, continuesLock: boolean): boolean {
+  admits(effect: Effect, _now: number, continuesLock: boolean): boolean {
     switch (this.#stage) {
       case 'open':
         return true;
       case 'delaying':
-        return continuesLock || !NEEDS_ALL_LOCKS.has(operation);
+        return continuesLock || effect !== 'grants';
       case 'failing':
-        return operation === 'reclaimStrictly' || READS.has(operation);
+        return effect === 'restores' || effect === 'reads';
       case 'restoring':
-        return operation === 'reclaimStrictly';
+        return effect === 'restores';
       case 'unknown':
         return false;
     }
@@ -94,6 +93,12 @@ export class RestartDelay implements FailoverGate {
     this.#stage = 'unknown';
     this.#alarm.stop();
   }
+
+  /** Does nothing: only a new connection counts as a possible restart. */
+  onUnknownError(): void {}
+
+  /** Does nothing: restoring the locks works on several shards too. */
+  onSeveralShards(): void {}
 
   async #onConnected(): Promise<void> {
     const disconnects = this.#disconnects;

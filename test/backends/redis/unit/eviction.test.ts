@@ -1,5 +1,6 @@
 import { EventEmitter } from 'node:events';
 import type { OwnRedisClient } from '../../../../lib/backends/redis/connection/client';
+import { type OperationName, OPERATIONS } from '../../../../lib/backends/redis/operations';
 import { EvictionCheck } from '../../../../lib/backends/redis/eviction/eviction-check';
 
 const MB = 1_000_000;
@@ -31,9 +32,9 @@ function checkOf(reply: () => Promise<string>) {
   const check = new EvictionCheck(client as unknown as OwnRedisClient);
 
   /** Resolves with whether the operation is preceded by INFO. */
-  const send = async (now: number, operation = 'acquire'): Promise<boolean> => {
+  const send = async (now: number, operation: OperationName = 'acquire'): Promise<boolean> => {
     client.eval.mockClear();
-    check.beforeSending([{ keys: ['k'], args: [operation] }], now);
+    check.beforeSending([{ keys: ['k'], kind: OPERATIONS[operation] }], now);
     await new Promise(process.nextTick);
     return client.eval.mock.calls.length > 0;
   };

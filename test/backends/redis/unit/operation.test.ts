@@ -19,7 +19,7 @@ function timeOfFailure(delay: { readonly from: number; readonly to: number }): n
   const batcher = {
     settings: { commandTimeout: COMMAND_TIMEOUT },
     gate,
-    connectionError: undefined,
+    connectionErrors: { last: undefined },
     timeoutReason: 'did not answer',
     enqueue: jest.fn(),
     onDelay: jest.fn(),

@@ -1,4 +1,5 @@
 import { checkServer } from '../../../../lib/backends/redis/check-server';
+import { ConnectionErrors } from '../../../../lib/backends/redis/connection/connection-errors';
 import type { OwnRedisClient } from '../../../../lib/backends/redis/connection/client';
 import {
   isPermanent,
@@ -97,7 +98,8 @@ test('only what lasts until the options are changed fails the boot', () => {
 /** Boots with a server that answers INFO with these lines. */
 function bootWith(...lines: string[]): Promise<string | undefined> {
   const client = { status: 'ready', info: async () => lines.join('\r\n'), on: () => 0, removeListener: () => 0 };
-  return checkServer(client as unknown as OwnRedisClient, resolveRedisOptions('redis://localhost'));
+  const redis = client as unknown as OwnRedisClient;
+  return checkServer(redis, resolveRedisOptions('redis://localhost'), new ConnectionErrors(redis, {}));
 }
 
 test.each([

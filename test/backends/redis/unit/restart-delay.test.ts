@@ -21,17 +21,17 @@ test('restoring many locks on a distant server does not count towards commandTim
   client.emit('ready');
   await nextTurn();
   expect(gate.isDelaying).toBe(true);
-  expect(gate.admits('release', 0, false)).toBe(false);
+  expect(gate.admits('removes', 0, false)).toBe(false);
 });
 
 test('a first connection to a server that is loading its data counts as a restart, and calls time out as usual', async () => {
   const { gate } = await gateWith(() => Promise.reject(new Error('LOADING Redis is loading the dataset in memory')));
-  expect(gate.admits('acquire', 0, false)).toBe(false);
+  expect(gate.admits('grants', 0, false)).toBe(false);
   expect(gate.isDelaying).toBe(false);
   gate.leave();
 });
 
 test('a first connection to a server without INFO delays nothing', async () => {
   const { gate } = await gateWith(() => Promise.reject(new Error('ERR Unknown Redis command called from script')));
-  expect(gate.admits('acquire', 0, false)).toBe(true);
+  expect(gate.admits('grants', 0, false)).toBe(true);
 });
