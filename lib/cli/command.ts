@@ -1,5 +1,5 @@
 import { once } from 'node:events';
-import { setImmediate as endOfTurn } from 'node:timers/promises';
+import { setImmediate as endOfIteration } from 'node:timers/promises';
 import { convertProcessSignalToExitCode } from 'node:util';
 import { spawn } from 'cross-spawn';
 import type { Lock } from '../core/lock';
@@ -90,11 +90,11 @@ export async function runCommand(
 
 /**
  * If a signal reaches the CLI and the command together, Node.js can report the command's exit before the signal. The
- * signal usually follows in the same turn of the event loop. In a terminal, the canary also detects a signal that
+ * signal usually follows in the same iteration of the event loop. In a terminal, the canary also detects a signal that
  * follows later.
  */
 async function collectLateSignals(canary?: Canary): Promise<void> {
-  await endOfTurn();
+  await endOfIteration();
   const name = await canary?.fatalSignal();
   if (name) signals.record(name);
 }

@@ -26,7 +26,8 @@ export class MockAdapter {
   constructor(private readonly service: PublicMethods) {}
 
   run<T>(call: LockCall<T>): Promise<T> {
-    return this.service.run(call.key, functionOf(call), call.options);
+    // Pass a copy of the options, which a subclass may change.
+    return this.service.run(call.key, functionOf(call), { ...call.options });
   }
 
   /** The caller must check that the mock has `once`. */

@@ -72,7 +72,7 @@ function toMs(ms: unknown): number {
   return typeof ms === 'number' && !Number.isNaN(ms) ? ms : duration(0)('ms', ms);
 }
 
-/** Resolves after all pending promise callbacks, including those that need a turn of the event loop. */
+/** Resolves after all pending promise callbacks, including those that need an iteration of the event loop. */
 function settle(): Promise<void> {
   return new Promise((resolve) => setImmediate(() => setImmediate(resolve)));
 }

@@ -6,7 +6,7 @@ import { Cron, Interval, Timeout } from '@nestjs/schedule';
 import { DistributedLock, LockReentryError, LockService } from 'nestlock';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Observable, firstValueFrom, from, map } from 'rxjs';
-import { isCalledByNest } from '../../lib/nest/methods/called-by-nest';
+import { triggerOf } from '../../lib/nest/methods/triggers';
 import { POSITIONS, arrange, boot, errorOf, log, until, withBackend } from './support';
 
 class Shipped {
@@ -108,7 +108,8 @@ it.each<[string, MethodDecorator]>([
   }
   const jobs = new Jobs();
   jest.spyOn(jobs, 'work');
-  expect([isCalledByNest(jobs, 'work'), isCalledByNest(jobs, 'other')]).toEqual([true, false]);
+  expect(triggerOf(jobs, 'work')).not.toBe('none');
+  expect(triggerOf(jobs, 'other')).toBe('none');
 });
 
 describe('super.method() of a locked override', () => {

@@ -1,4 +1,4 @@
-import { nextTurn } from '../../core/runtime/next-turn';
+import { nextIteration } from '../../core/runtime/next-iteration';
 
 /** Counts the background tasks of a connection, which must end before the connection is closed. */
 export class PendingTasks {
@@ -22,7 +22,7 @@ export class PendingTasks {
       const { promise: idle, resolve } = Promise.withResolvers<void>();
       this.#onIdle = resolve;
       await idle;
-      await nextTurn();
+      await nextIteration();
     }
   }
 

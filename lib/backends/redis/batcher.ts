@@ -43,7 +43,7 @@ export class Batcher implements OperationOwner {
   readonly connectionErrors: ConnectionErrors;
   readonly topology: Topology;
   readonly #isCluster: boolean;
-  /** The operations to send at the end of this turn of the event loop. */
+  /** The operations to send at the end of this iteration of the event loop. */
   #queue: Operation[] = [];
   /** The timeouts of all pending operations. */
   readonly #timeouts = new Timeouts<Operation>(systemClock);
@@ -141,7 +141,7 @@ export class Batcher implements OperationOwner {
   }
 
   /**
-   * Queues an operation for the end of this turn of the event loop, or holds it back while the client is disconnected.
+   * Queues an operation for the end of this iteration of the event loop, or holds it back while the client is disconnected.
    */
   enqueue(operation: Operation): void {
     if (this.#isClosed) {

@@ -1,4 +1,4 @@
-import { nextTurn } from '../../core/runtime/next-turn';
+import { nextIteration } from '../../core/runtime/next-iteration';
 import { Code, Flags } from './client';
 import { namesOf, prefixOf } from './contenders';
 import { hasCode, sessionFull, type ZooKeeperError } from './failures';
@@ -136,10 +136,10 @@ export class ClaimNode implements BudgetedNode {
     }
   }
 
-  /** Rejects in the next turn of the event loop, or a caller's retry loop would block the replies that make room. */
+  /** Rejects in the next iteration of the event loop, or a caller's retry loop would block the replies that make room. */
   async #refuse(): Promise<never> {
     const error = sessionFull(this.session.budget.count);
-    await nextTurn();
+    await nextIteration();
     throw error;
   }
 

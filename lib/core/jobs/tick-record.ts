@@ -29,10 +29,10 @@ const NO_EVIDENCE =
   'the store has no record of an earlier tick, so nestlock cannot tell whether another instance has run it.';
 
 /** Reads and writes the record or marker of one tick. */
-export interface TickRecord extends Pick<OnceCall, 'isDone' | 'rememberUnder'> {
-  /** The outcome of the call if `isDone` returns `true`. */
+export interface TickRecord extends Pick<OnceCall, 'isDone' | 'tryBegin' | 'rememberUnder'> {
+  /** The outcome of the call if the tick counts as done. */
   outcome: JobEvent['outcome'];
-  /** Why `isDone` has returned `true` although the tick may not have run. */
+  /** Why the tick counts as done although it may not have run. */
   readonly doubt?: string | undefined;
   /** The record at the start of this call. */
   readonly before?: number | undefined;
@@ -77,12 +77,8 @@ export class TickCall extends OnceCall implements TickRecord {
     return Boolean(this.tick.catchUp) && tickAfter(this.tick.schedule!, this.#began) !== undefined;
   }
 
-  /**
-   * Checks whether the tick is done. If not, and there is no takeover, records it at once: a failed or crashed run
-   * then counts too.
-   */
-  override async isDone(holding?: Holding, hold?: Hold): Promise<boolean> {
-    const { time, tolerance, period, takeover, catchUp = 0 } = this.tick;
+  override async isDone(holding?: Holding): Promise<boolean> {
+    const { time, tolerance, period, catchUp = 0 } = this.tick;
     // A full cache evicts only old records, and those of earlier ticks do not prevent a run.
     const { began = -Infinity } = await this.memory.recall(holding, false);
     const isInFuture = began > scheduleNow() + period + 2 * MAX_SKEW;
@@ -100,12 +96,18 @@ export class TickCall extends OnceCall implements TickRecord {
 
     // An early run delays the next one, so that the average is one run per period.
     this.madeAt = Math.max(time, began + period);
-    if (!hold || takeover) return false;
+    return false;
+  }
+
+  /** Records a tick without takeover before its run, so that a failed or crashed run counts too. */
+  override async tryBegin(holding: Holding, hold: Hold): Promise<boolean> {
+    if (await this.isDone(holding)) return false;
+    if (this.tick.takeover) return true;
 
     this.#hasWritten = !this.memory.isTransactional;
-    await super.rememberUnder(hold, holding!, this.clock);
+    await super.rememberUnder(hold, holding, this.clock);
     this.#keepLock(hold);
-    return false;
+    return true;
   }
 
   override async rememberUnder(...args: Parameters<OnceCall['rememberUnder']>): Promise<void> {
@@ -158,15 +160,15 @@ export function markerCall(key: string, { time, next, period }: Tick, markers: M
     outcome: 'skipped',
     hidesRuns: !markers.isHeld,
     isDue: () => false,
-    async isDone(holding) {
-      if (!holding) return markers.isHeld?.(marker) ?? false;
-      return markers.set(marker, minHold).then(
-        () => false,
-        (error: unknown) => {
-          if (error instanceof LockTimeoutError) return true; // another call has set the marker
-          return Promise.reject(error);
-        },
-      );
+    isDone: async () => markers.isHeld?.(marker) ?? false,
+    async tryBegin() {
+      try {
+        await markers.set(marker, minHold);
+        return true;
+      } catch (error) {
+        if (error instanceof LockTimeoutError) return false; // another call has set the marker
+        throw error;
+      }
     },
     rememberUnder: () => Promise.resolve(),
   };

@@ -43,8 +43,8 @@ export class OnceCall {
     protected readonly clock: Clock = systemClock,
   ) {}
 
-  /** Checks whether the work is already done. Use it at the start of `once()`, and again under the lock. */
-  async isDone(holding?: Holding, _hold?: Hold): Promise<boolean> {
+  /** Checks whether the work is already done. */
+  async isDone(holding?: Holding): Promise<boolean> {
     const sentAt = this.clock.now();
     this.#calledAt ??= sentAt;
     const { now, began } = await this.memory.recall(holding, true);
@@ -53,6 +53,12 @@ export class OnceCall {
     // Keep the earliest estimate, since a delayed request yields too late a time.
     this.madeAt = Math.min(this.madeAt, now - (sentAt - this.#calledAt));
     return began !== undefined && this.madeAt - began < this.ms;
+  }
+
+  /** Decides under the lock whether the work begins. */
+  async tryBegin(holding: Holding, _hold: Hold): Promise<boolean> {
+    const isDone = await this.isDone(holding);
+    return !isDone;
   }
 
   /** Records the work as done. @throws LockLostError if the lock was already lost */

@@ -41,3 +41,17 @@ export async function sleepUnlessAborted(
     signal.addEventListener('abort', end);
   });
 }
+
+/** Waits for `settled`, unless the signal aborts first. @throws the signal's abort reason */
+export function waitUnlessAborted(settled: Promise<unknown>, signal: AbortSignal): Promise<void> {
+  return new Promise((resolve, reject) => {
+    const abort = (): void => reject(signal.reason as Error);
+    if (signal.aborted) abort();
+    signal.addEventListener('abort', abort, { once: true });
+
+    void settled.then(() => {
+      signal.removeEventListener('abort', abort);
+      resolve();
+    });
+  });
+}

@@ -18,8 +18,10 @@ interface Slot {
 
 /** One call's temporary use of locks that are already held for the same incoming request. See `RetainedLocks`. */
 export interface Loan {
-  /** The locks that the request already holds and the call reuses. The call acquires its other keys itself. */
+  /** The locks that the request already holds and the call reuses. */
   readonly holds: readonly Hold[];
+  /** The keys that the call must acquire itself. */
+  readonly missing: readonly string[];
   /**
    * Ends the call's use of its locks (`holds`).
    * Returns the locks that the request does not keep, which the call must release.
@@ -74,38 +76,44 @@ export class RetainedLocks {
    * @throws LockReentryError if the call needs a stricter or longer lock than the request has
    */
   lend(owner: object, keys: readonly string[], options: ResolvedOptions, retains: boolean): Loan {
-    const { mode, minHold } = options;
     this.isRequested ||= retains;
     if (retains) this.key ??= keys[0];
 
-    const lent: Slot[] = [];
+    const reused = this.#reuse(owner, keys, options, retains);
+    const holds = reused.map(({ hold }) => hold!);
+    const missing = holds.length === 0 ? keys : keys.filter((key) => !holds.some((hold) => hold.key === key));
+    const reserved = retains && !this.hasEnded ? this.#reserve(owner, missing, options.mode) : [];
+
+    const lent = reused.length === 0 ? reserved : [...reused, ...reserved];
+    return { holds, missing, end: (all, outcome) => this.#takeBack(lent, all, outcome) };
+  }
+
+  /** Marks the idle locks on these keys as in use, and returns their slots. @throws LockReentryError */
+  #reuse(owner: object, keys: readonly string[], options: ResolvedOptions, retains: boolean): readonly Slot[] {
+    const { minHold } = options;
+    const reused: Slot[] = [];
     for (const slot of this.#slotsOf(owner, keys)) {
-      if (slot.isInUse || lent.some(({ key }) => key === slot.key)) continue;
+      if (slot.isInUse || reused.some(({ key }) => key === slot.key)) continue;
 
       const canReuse = isAsStrict(slot.hold!, options) && (retains || minHold === 0);
       if (slot.hold!.hasEnded) {
         this.#remove([slot]); // the application has called release()
       } else if (canReuse) {
-        lent.push(slot);
+        reused.push(slot);
       } else {
         throw new LockReentryError(slot.key, 'request');
       }
     }
 
-    const holds = lent.map(({ hold }) => hold!);
-    for (const slot of lent) slot.isInUse = true;
+    for (const slot of reused) slot.isInUse = true;
+    return reused;
+  }
 
-    // Reserve a slot for each key that the call acquires itself, so that the request keeps that lock too.
-    if (retains && !this.hasEnded) {
-      for (const key of keys) {
-        if (holds.some((hold) => hold.key === key)) continue;
-        const slot = { owner, key, mode, hold: undefined, outcome: undefined, isInUse: true };
-        this.#slots = [...this.#slots, slot];
-        lent.push(slot);
-      }
-    }
-
-    return { holds, end: (all, outcome) => this.#takeBack(lent, all, outcome) };
+  /** Adds a slot for each key that a call acquires itself, so that the request keeps that lock too. */
+  #reserve(owner: object, keys: readonly string[], mode: LockMode): readonly Slot[] {
+    const reserved = keys.map((key) => ({ owner, key, mode, hold: undefined, outcome: undefined, isInUse: true }));
+    this.#slots = this.#slots.concat(reserved);
+    return reserved;
   }
 
   /** Rejects a call that cannot borrow, and would wait for a lock of its own request. @throws LockReentryError */
@@ -125,7 +133,8 @@ export class RetainedLocks {
     for (const hold of this.#aborted.splice(0)) void hold.end({ error: hold.lostError() });
 
     const idle = idleOf(this.#slots);
-    return this.#release(this.#slots).then(() => {
+    this.#slots = [];
+    return releaseAll(idle).then(() => {
       const lost = idle.find(({ hold }) => hold!.isLost);
       if (lost) throw lost.hold!.lostError(result);
     });
@@ -138,13 +147,7 @@ export class RetainedLocks {
     void this.release();
 
     await work;
-    await this.#release(idle);
-  }
-
-  #release(slots: readonly Slot[]): Promise<unknown> {
-    this.#remove(slots);
-    const ends = idleOf(slots).map(({ hold, outcome }) => hold!.end(outcome!));
-    return ends.length === 1 ? ends[0]! : Promise.all(ends);
+    await releaseAll(idle);
   }
 
   /**
@@ -186,4 +189,9 @@ export class RetainedLocks {
 /** Returns the slots that no call is using, newest first, which is the order in which to release them. */
 function idleOf(slots: readonly Slot[]): readonly Slot[] {
   return slots.filter(({ isInUse }) => !isInUse).reverse();
+}
+
+function releaseAll(idle: readonly Slot[]): Promise<unknown> {
+  const ends = idle.map(({ hold, outcome }) => hold!.end(outcome!));
+  return ends.length === 1 ? ends[0]! : Promise.all(ends);
 }

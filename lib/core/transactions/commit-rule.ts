@@ -11,7 +11,7 @@ import type { RunCall } from '../sections/run-call';
 import { currentRetained, type Sections } from '../sections/sections';
 import { hasOwnLimit } from '../waiting/backlogs';
 import type { WaitTerms } from '../waiting/caller';
-import { until } from '../waiting/keyed-mutex';
+import { waitUnlessAborted } from '../runtime/signals';
 import { type Awaiters, findAwaiters } from './awaiters';
 import { type CallerTransactions, findCallerTransactions, willLeaveContext } from './caller-transactions';
 import { ambientTransactions, insideTransactionError, type TransactionReader } from './open-transactions';
@@ -145,7 +145,7 @@ export class CommitRule {
 
     const ended = Promise.all(all.map((each) => each.wait(engine.clock)));
     const unlimited = { ...terms, options: { ...options, waitTimeout: Infinity } };
-    await engine.waitOutside([key], unlimited, (signal) => until(ended, signal), { isInside: true });
+    await engine.waitOutside([key], unlimited, (signal) => waitUnlessAborted(ended, signal), { isInside: true });
 
     for (const { outcome } of watched) {
       if (outcome === 'rolledBack' || outcome === 'unknown') throw notCommittedError(key, outcome);

@@ -1,7 +1,7 @@
 // A library begins its transactions with one public method that takes a callback. nestlock wraps that method on the
 // library's object. A program that never locks inside a transaction must not notice the wrapper.
 import { inAllCopies } from '../runtime/copies';
-import { nextTurn } from '../runtime/next-turn';
+import { nextIteration } from '../runtime/next-iteration';
 import { recordJoin } from './joins';
 import { type Leave, type TransactionLibrary, WatchedTransaction } from './watched-transactions';
 
@@ -75,7 +75,7 @@ class Attempts implements ProxyHandler<Method> {
       throw error;
     } finally {
       // Lets the waiting calls queue for their locks before the next call of the transaction's caller.
-      if (this.#last?.mayHaveWaiters) await nextTurn();
+      if (this.#last?.mayHaveWaiters) await nextIteration();
     }
   }
 }

@@ -1,7 +1,7 @@
 import type { LockBackend } from '../../core/backend';
 import { checkCapability } from '../../core/capabilities';
 import { LockConfigError } from '../../core/errors';
-import { isRepeated } from '../methods/called-by-nest';
+import { isRepeated } from '../methods/triggers';
 import type { LockedMethod } from '../methods/locked-method';
 import { cronOptionsOf, scheduleOf } from '../jobs/schedule';
 

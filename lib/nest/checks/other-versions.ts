@@ -10,7 +10,6 @@ export function* findOtherVersions(modules: ModulesContainer): Generator<string>
   const classes = new Set([...wrappersOf(modules)].flatMap(({ instance }) => foreignClassesOf(instance)));
   if (classes.size === 0) return;
 
-  classes.delete('SetupCheck'); // the interceptor that each decorator adds
   yield (
     `LockModule is of nestlock ${VERSION}, but these classes use another version: ${[...classes].join(', ')}. ` +
     'Depend on one version in all packages. "npm ls nestlock" lists the installed versions.'
@@ -22,10 +21,15 @@ function foreignClassesOf(instance: unknown): string[] {
   const names: string[] = [];
   try {
     for (let level = parent(Object(instance) as object); level; level = parent(level)) {
-      if (Object.getOwnPropertySymbols(level).some(isOfOtherVersion)) names.push(nameOf(level));
+      const isAddedInterceptor = hasForeignSymbol(level.constructor); // each decorator adds one
+      if (hasForeignSymbol(level) && !isAddedInterceptor) names.push(nameOf(level));
     }
   } catch {
     // A proxy may throw outside a request.
   }
   return names;
+}
+
+function hasForeignSymbol(target: object): boolean {
+  return Object.getOwnPropertySymbols(target).some(isOfOtherVersion);
 }

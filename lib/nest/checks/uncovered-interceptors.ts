@@ -2,11 +2,12 @@ import type { NestInterceptor } from '@nestjs/common';
 import type { ApplicationConfig, ModulesContainer } from '@nestjs/core';
 import { coreOf } from '../../core/service-core';
 import type { LockServiceRef } from '../container/lock-service-ref';
-import { loggerOf } from '../container/nest-copies';
+import { loggerOf } from '../container/logger';
 import { hasMetadata } from '../container/nest-metadata';
 import { classesWith, nameOf } from '../container/provided-instances';
 import { LockInterceptor } from '../handlers/lock.interceptor';
-import { outlastingLocks, USE_METHOD_SCOPE } from '../handlers/locked-request';
+import { outlastingLocks } from '../handlers/locked-request';
+import { USE_METHOD_SCOPE } from '../handlers/request-warnings';
 import { lockedMethodsOf } from '../methods/method-locks';
 
 /**

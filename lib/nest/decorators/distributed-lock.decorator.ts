@@ -20,11 +20,11 @@ import { type LockedMethod, rejectStream } from '../methods/locked-method';
 import { LOCK_INSIDE_GENERATOR, lockMethod } from '../methods/run-locked';
 import { runOnce } from '../methods/skipping';
 import { runJob } from '../jobs/run-job';
-import { coverDecorator, coverDecoratorsAbove } from './cover-decorators';
+import { trackDecorator, trackDecoratorsAbove } from './track-decorators';
 import { checkCalled, methodOf } from './decorated-method';
 import { type AnyMethod, compileKey, compileRequestKey } from '../keys/method-key';
 import { addLock, lockOfWrapper } from '../methods/method-locks';
-import { checkSetup } from '../handlers/setup-check';
+import { useHandlerInterceptor } from '../handlers/handler-interceptor';
 
 const { signal: _, ...RUN_OPTIONS } = CALL_OPTIONS.run;
 
@@ -146,7 +146,7 @@ export function lockDecorator(name: string, key: unknown, options: DistributedLo
     if (!descriptor) Object.defineProperty(target, property, own!);
 
     connectToModule(locked, own!);
-    coverDecoratorsAbove(locked, own!);
+    trackDecoratorsAbove(locked, own!);
   };
 }
 
@@ -191,7 +191,7 @@ function adviceForSameKey(locks: readonly LockedMethod[]): string {
 
 /** Returns the function that replaces the method, and records its lock. */
 function wrapMethod(method: AnyMethod, locked: LockedMethod): AnyMethod {
-  const wrapper = lockMethod(coverDecorator(method, locked), locked);
+  const wrapper = lockMethod(trackDecorator(method, locked), locked);
   addLock(wrapper, locked);
   return wrapper;
 }
@@ -200,7 +200,7 @@ function wrapMethod(method: AnyMethod, locked: LockedMethod): AnyMethod {
 function connectToModule({ target, property, where, instance }: LockedMethod, descriptor: PropertyDescriptor): void {
   injectRef(target, instance);
   Reflect.defineMetadata(LOCKED_BY, getServiceRefKey(instance), target, property);
-  checkSetup(where, instance)(target, property, descriptor);
+  useHandlerInterceptor(where, instance)(target, property, descriptor);
 }
 
 function checkObject(options: unknown): object {

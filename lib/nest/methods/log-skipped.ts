@@ -3,7 +3,7 @@ import { manualPage } from '../../core/runtime/manual';
 import { coreOf } from '../../core/service-core';
 import type { Locks } from '../container/lock-service-ref';
 import { serviceAdvice } from '../container/lock.tokens';
-import { isDebugEnabled, loggerOf } from '../container/nest-copies';
+import { isDebugEnabled, loggerOf } from '../container/logger';
 import type { LockedMethod } from './locked-method';
 
 /** The maximum number of keys in `loggedKeys` for each service. */

@@ -1,8 +1,8 @@
 // The options with which a call may skip its method: `once` and `onBusy`.
 import { LockShutdownError, LockTimeoutError, LockTransactionError } from '../../core/errors';
 import { checkKeys } from '../../core/input/key';
-import { loggerOf } from '../container/nest-copies';
-import { isScheduled, rethrowsErrors } from './called-by-nest';
+import { loggerOf } from '../container/logger';
+import { rethrowsErrors } from './triggers';
 import type { MethodCall } from './locked-method';
 import { logAlreadyDone, logSkipped, logSkippedBecause } from './log-skipped';
 
@@ -19,12 +19,13 @@ export async function runOnce(call: MethodCall): Promise<unknown> {
  *
  * @throws the error, if the call may not be skipped
  */
-export function answerRefusal({ method, self, locks, key, request, onBusy }: MethodCall, error: unknown): unknown {
+export function answerRefusal(call: MethodCall, error: unknown): unknown {
+  const { method, self, locks, key, request, trigger, onBusy } = call;
   const { where, property, once, job } = method;
   const maySkip = !request && (once !== undefined || onBusy === 'skip');
 
   // Leave a scheduled job to another process. Throwing would log an error on every deployment.
-  const isJobAtShutdown = maySkip && error instanceof LockShutdownError && (job || isScheduled(self, property));
+  const isJobAtShutdown = maySkip && error instanceof LockShutdownError && (job || trigger === 'schedule');
   if (isJobAtShutdown) {
     logSkippedBecause(where, 'the application is shutting down');
     return undefined;

@@ -1,6 +1,6 @@
 import { Alarm } from '../../core/runtime/alarm';
 import { systemClock } from '../../core/runtime/clock';
-import { loggerOf } from '../container/nest-copies';
+import { loggerOf } from '../container/logger';
 
 /** How long repeated failures are only counted, in ms. */
 const INTERVAL = 10_000;

@@ -1,7 +1,7 @@
 import type { ArgumentsHost, ExecutionContext } from '@nestjs/common';
 import { LockError, LockShutdownError, LockUnavailableError } from '../../core/errors';
 import { manualPage } from '../../core/runtime/manual';
-import { loggerOf, warnOnce } from '../container/nest-copies';
+import { loggerOf, warnOnce } from '../container/logger';
 import { metadataOf } from '../container/nest-metadata';
 import { logOutage } from './log-outage';
 

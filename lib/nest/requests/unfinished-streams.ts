@@ -9,7 +9,7 @@ import { show } from '../../core/input/checks';
 import { Alarm } from '../../core/runtime/alarm';
 import { callerClock } from '../../core/runtime/clock';
 import { manualPage } from '../../core/runtime/manual';
-import { loggerOf } from '../container/nest-copies';
+import { loggerOf } from '../container/logger';
 import { respondsOnCompletion } from '../container/nest-metadata';
 import { routeOf } from '../container/routes';
 import { discardBody } from '../responses/returned-body';

@@ -7,7 +7,7 @@ export interface Joiner extends Reader {
    * What the claim's last read showed: only the exclusive holder blocked it (`next`), or something else
    * did (`blocked`).
    */
-  readonly turn: 'unknown' | 'next' | 'blocked';
+  readonly position: 'unknown' | 'next' | 'blocked';
   /** Returns whether the claim was cancelled or has failed. */
   hasEnded(): boolean;
   /** Called when the statement `share` has not granted the lease. */
@@ -61,9 +61,9 @@ export class SharedHolders {
 
   async #join(name: string, joiners: readonly Joiner[], onUnknownOutcome: () => void): Promise<Joined[]> {
     const { rows } = this;
-    const mayTryWithoutRead = joiners.every(({ turn }) => turn !== 'blocked');
+    const mayTryWithoutRead = joiners.every(({ position }) => position !== 'blocked');
     if (mayTryWithoutRead) {
-      const areAllNext = joiners.every(({ turn }) => turn === 'next');
+      const areAllNext = joiners.every(({ position }) => position === 'next');
       const reserved = areAllNext ? 0 : undefined; // with `undefined`, the statement yields to waiters
       const granted = await this.#share(joiners, reserved, onUnknownOutcome);
       if (granted) return granted;

@@ -7,7 +7,10 @@ const TTL = 30_000;
 
 /** Creates `BackgroundReleases` and adds one claim with no request in flight. The claim's release is sent through `request`. */
 function releaseWith(request: () => Promise<never>, clock: FakeClock): BackgroundReleases {
-  const releases = new BackgroundReleases({ request, topology: { hasSeveralSlots: false } } as unknown as Batcher, clock);
+  const releases = new BackgroundReleases(
+    { request, topology: { hasSeveralSlots: false } } as unknown as Batcher,
+    clock,
+  );
   releases.add({ key: 'k', id: 'h', ttl: TTL }, Promise.resolve());
   return releases;
 }
@@ -93,7 +96,10 @@ test('an error about several addresses is described by the first of them', () =>
 test('a claim is released only after its last request, which would otherwise acquire the lock', async () => {
   const clock = new FakeClock();
   const request = jest.fn().mockResolvedValue({});
-  const releases = new BackgroundReleases({ request, topology: { hasSeveralSlots: false } } as unknown as Batcher, clock);
+  const releases = new BackgroundReleases(
+    { request, topology: { hasSeveralSlots: false } } as unknown as Batcher,
+    clock,
+  );
   let fail!: (error: Error) => void;
   releases.add({ key: 'k', id: 'h', ttl: TTL }, new Promise((_, reject) => (fail = reject)));
   await clock.advance(1_000);

@@ -12,7 +12,7 @@ import { Sessions } from '../../../../lib/backends/zookeeper/sessions';
 import type { Claim, LockBackend } from '../../../../lib/core/backend';
 import { LockService } from '../../../../lib/core/lock-service';
 import type { RunOptions } from '../../../../lib/core/options';
-import { nextTurn } from '../../../../lib/core/runtime/next-turn';
+import { nextIteration } from '../../../../lib/core/runtime/next-iteration';
 import { FakeClock } from '../../../../lib/testing';
 import { SlowServer } from './slow-server';
 
@@ -309,7 +309,7 @@ describe('with keys of which the session has room for 1,304', () => {
     const { clock, start, served, failed } = await open({ keyLength });
     start(4_000, { waitTimeout: '1m' }, forever);
     await clock.advance(6_000);
-    await nextTurn();
+    await nextIteration();
 
     expect([served().length, failed().length]).toEqual([1_304, 2_696]);
     expect(messagesOf(failed())).toEqual([expect.stringContaining('session of this process is full')]);
@@ -323,7 +323,7 @@ describe('with keys of which the session has room for 1,304', () => {
     jest.spyOn(sessions.current.backlog, 'isFull', 'get').mockReturnValue(true);
     start(1);
     await clock.advance(0);
-    await nextTurn();
+    await nextIteration();
 
     expect(messagesOf(failed())).toEqual([expect.stringContaining('session of this process is full')]);
   });

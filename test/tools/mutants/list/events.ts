@@ -59,7 +59,7 @@ export const events: readonly Mutant[] = [
     name: 'commit-rule-overtaken',
     breaks: "The waiting calls queue before the next call of the transaction's caller.",
     file: 'core/transactions/watch-library.ts',
-    from: 'if (this.#last?.mayHaveWaiters) await nextTurn();',
+    from: 'if (this.#last?.mayHaveWaiters) await nextIteration();',
     to: '',
     suspects: EVENTS,
   },

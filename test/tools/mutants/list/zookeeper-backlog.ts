@@ -261,7 +261,7 @@ export const zookeeperBacklog: readonly Mutant[] = [
     name: 'budget-refusal-blocks-event-loop',
     breaks: 'A retry loop on a full session does not block the event loop.',
     file: 'backends/zookeeper/claim-node.ts',
-    from: 'await nextTurn();',
+    from: 'await nextIteration();',
     to: '',
     suspects: ['backends/zookeeper/node-budget.test.ts'],
   },

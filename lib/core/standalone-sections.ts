@@ -1,6 +1,5 @@
 import { randomInt } from 'node:crypto';
 import type { LockBackend } from './backend';
-import { borrow } from './calls/borrow';
 import type { NestedCalls, Nesting } from './calls/nested-calls';
 import { LockConflictError, LockTimeoutError, LockTransactionError } from './errors';
 import type { Hold } from './holding/hold';
@@ -9,9 +8,10 @@ import type { LockedBy } from './lock-call';
 import type { Lock } from './lock';
 import type { LockEngine } from './lock-engine';
 import { sleep } from './runtime/clock';
-import type { Loan } from './sections/retained-locks';
+import { waitUnlessAborted } from './runtime/signals';
+import type { Loan, RetainedLocks } from './sections/retained-locks';
 import type { RunCall } from './sections/run-call';
-import { currentRetained, type Sections } from './sections/sections';
+import { byKey, currentRetained, type Sections } from './sections/sections';
 import type { CommitRule } from './transactions/commit-rule';
 import { outsideEndedTransactions, watchedTransactions } from './transactions/watched-transactions';
 import type { WaitTerms } from './waiting/caller';
@@ -26,7 +26,7 @@ const CONFLICT_PAUSE_MS = 10;
  * Implements `run` and `acquire` of `LockService`, after validation.
  * With the option `transactions`, `TransactionSections` implements `run` instead.
  */
-export class LeaseSections {
+export class StandaloneSections {
   constructor(
     private readonly engine: LockEngine,
     private readonly backend: LockBackend,
@@ -57,20 +57,19 @@ export class LeaseSections {
   async #run<T>(call: RunCall<T>, nesting: Nesting, conflict?: LockConflictError): Promise<T> {
     const { engine } = this;
     const { joined, reentry, missing, isPart } = nesting;
-    const retained = currentRetained();
+    const { options, origin } = call;
+    const retained = this.canRetain ? currentRetained() : undefined;
 
     let own: readonly Hold[] | undefined; // stays unset if the locks cannot be acquired
     let loan: Loan | undefined;
     try {
-      if (retained && this.canRetain) {
-        const borrowed = await borrow(engine, retained, missing, call);
-        own = borrowed.own;
-        loan = borrowed.loan;
-      } else if (missing.length === 1) {
-        own = [await engine.hold(missing[0]!, call)];
-      } else {
-        own = await engine.holdAll(missing, call);
-      }
+      // Reuse the locks that the request has kept from earlier calls, once no other call uses them.
+      while (retained?.isInUse(engine, missing, options)) await this.#nextReturn(retained, missing, call);
+      loan = retained?.lend(engine, missing, options, origin.retains === true);
+
+      const keys = loan?.missing ?? missing;
+      own = keys.length === 1 ? [await engine.hold(keys[0]!, call)] : await engine.holdAll(keys, call);
+      if (loan && loan.holds.length > 0) own = byKey([...loan.holds, ...own]);
 
       const end = await this.sections.run(call, { own, joined, reentry, isPart, loan });
       if (!end.conflict) return end.result;
@@ -82,10 +81,20 @@ export class LeaseSections {
       throw notRepeated(call.keys);
     } catch (error) {
       if (own) throw error;
+
+      const notKept = loan?.end(loan.holds, { error }) ?? [];
+      for (const hold of notKept) void hold.end({ error });
+
       // If a retry times out, throw the conflict that caused the retry.
       if (conflict && error instanceof LockTimeoutError) throw conflict;
-      throw await this.explain(error, call.origin.method);
+      throw await this.explain(error, origin.method);
     }
+  }
+
+  /** Waits until another call of the request has stopped using its locks. */
+  #nextReturn(retained: RetainedLocks, keys: readonly string[], call: RunCall<unknown>): Promise<void> {
+    const returned = (signal: AbortSignal): Promise<void> => waitUnlessAborted(retained.nextReturn(), signal);
+    return this.engine.waitOutside(keys, call, returned, { isInside: true });
   }
 
   /** Acquires the keys, and returns a lock that the caller must release. @throws the errors of `LockService.acquire` */

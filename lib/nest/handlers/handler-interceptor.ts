@@ -5,8 +5,8 @@ import { LockInterceptor } from './lock.interceptor';
 import { injectRef, providedLocks } from '../container/lock-service-ref';
 import { getServiceRefToken, importAdvice } from '../container/lock.tokens';
 
-/** Marks the interceptor classes that `checkSetup` creates, in all copies of nestlock. */
-export const SETUP_CHECK = sharedSymbol('setup check');
+/** Marks the interceptor classes that `useHandlerInterceptor` creates, in all copies of nestlock. */
+export const HANDLER_INTERCEPTOR = sharedSymbol('handler interceptor');
 
 /**
  * Returns a decorator that adds a `LockInterceptor` to the method. Nest instantiates the interceptor in each module
@@ -16,10 +16,14 @@ export const SETUP_CHECK = sharedSymbol('setup check');
  * @param needsModule - requires `LockModule` even if a `LockService` is provided directly, since only the module starts
  *   leader elections
  */
-export function checkSetup(where: string, instance: string | undefined, { needsModule = false } = {}): MethodDecorator {
+export function useHandlerInterceptor(
+  where: string,
+  instance: string | undefined,
+  { needsModule = false } = {},
+): MethodDecorator {
   @Injectable()
-  class SetupCheck extends LockInterceptor implements OnModuleInit {
-    static readonly [SETUP_CHECK] = true;
+  class HandlerInterceptor extends LockInterceptor implements OnModuleInit {
+    static readonly [HANDLER_INTERCEPTOR] = true;
 
     @Optional()
     @Inject(getServiceRefToken(instance))
@@ -36,6 +40,7 @@ export function checkSetup(where: string, instance: string | undefined, { needsM
     }
   }
 
-  injectRef(SetupCheck.prototype, instance); // for the locks with scope: 'request', which the interceptor acquires
-  return UseInterceptors(SetupCheck);
+  // The interceptor acquires the locks with scope: 'request'.
+  injectRef(HandlerInterceptor.prototype, instance);
+  return UseInterceptors(HandlerInterceptor);
 }

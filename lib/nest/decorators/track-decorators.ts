@@ -10,12 +10,12 @@ import { lockOfWrapper, locksAt } from '../methods/method-locks';
 import { OuterCall, type OuterDecorator } from '../methods/outer-call';
 import { ownMetadata, proxyMethod } from '../methods/proxy-method';
 
-const covers = new WeakSet<object>();
+const trackers = new WeakSet<object>();
 let lastLevel = 0;
 
-/** Covers the decorators that are applied after this lock. */
-export function coverDecoratorsAbove(locked: LockedMethod, descriptor: PropertyDescriptor): void {
-  coverAssignments(locked, descriptor);
+/** Tracks the decorators that are applied after this lock. */
+export function trackDecoratorsAbove(locked: LockedMethod, descriptor: PropertyDescriptor): void {
+  trackAssignments(locked, descriptor);
 
   // A decorator may also return a new descriptor, or wrap the methods of its class. All have run after one microtask.
   void Promise.resolve().then(() => {
@@ -23,28 +23,28 @@ export function coverDecoratorsAbove(locked: LockedMethod, descriptor: PropertyD
     const method: unknown = Object.getOwnPropertyDescriptor(target, property)?.value;
     if (typeof method !== 'function') return;
 
-    Reflect.defineProperty(target, property, { value: coverDecorator(method as AnyMethod, locked) });
+    Reflect.defineProperty(target, property, { value: trackDecorator(method as AnyMethod, locked) });
   });
 }
 
 /** Wraps the method if it is another decorator's wrapper around the locks that have been applied so far. */
-export function coverDecorator(method: AnyMethod, { target, property }: LockedMethod): AnyMethod {
+export function trackDecorator(method: AnyMethod, { target, property }: LockedMethod): AnyMethod {
   const locks = locksAt(target, property).filter(({ returns }) => returns === 'promise');
-  if (locks.length === 0 || lockOfWrapper(method) || covers.has(method)) return method;
+  if (locks.length === 0 || lockOfWrapper(method) || trackers.has(method)) return method;
 
   lastLevel++;
   const decorator: OuterDecorator = { locks, level: lastLevel, withoutResult: new Set(), repeating: new Set() };
-  const cover = proxyMethod(method, (self, args) => {
+  const tracker = proxyMethod(method, (self, args) => {
     const outer = new OuterCall(decorator, args, openTransactions(locks[0]!, self, args));
     return outer.run(() => Reflect.apply(method, self, args));
   });
 
-  covers.add(cover);
-  return cover;
+  trackers.add(tracker);
+  return tracker;
 }
 
-/** Covers each wrapper that a later decorator assigns to `descriptor.value`. */
-function coverAssignments(locked: LockedMethod, descriptor: PropertyDescriptor): void {
+/** Tracks each wrapper that a later decorator assigns to `descriptor.value`. */
+function trackAssignments(locked: LockedMethod, descriptor: PropertyDescriptor): void {
   let value: unknown = descriptor.value;
   let updateMetadata: (() => void) | undefined;
 
@@ -54,20 +54,20 @@ function coverAssignments(locked: LockedMethod, descriptor: PropertyDescriptor):
       return value;
     },
     set(wrapper: unknown): void {
-      value = typeof wrapper === 'function' ? coverDecorator(wrapper as AnyMethod, locked) : wrapper;
+      value = typeof wrapper === 'function' ? trackDecorator(wrapper as AnyMethod, locked) : wrapper;
       updateMetadata = value === wrapper ? undefined : followMetadata(wrapper as AnyMethod, value as AnyMethod);
     },
   });
 }
 
 /** Returns a function that copies the metadata which a decorator has set on its wrapper after assigning it. */
-function followMetadata(wrapper: AnyMethod, cover: AnyMethod): () => void {
+function followMetadata(wrapper: AnyMethod, tracker: AnyMethod): () => void {
   let copied = ownMetadata(wrapper);
 
   return () => {
     const current = ownMetadata(wrapper);
     for (const [key, value] of current) {
-      if (copied.get(key) !== value) Reflect.defineMetadata(key, value, cover);
+      if (copied.get(key) !== value) Reflect.defineMetadata(key, value, tracker);
     }
     copied = current;
   };

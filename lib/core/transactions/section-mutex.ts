@@ -1,39 +1,39 @@
-import type { Turn } from '../sections/sections';
+import type { RunPermission } from '../sections/sections';
 import { KeyedMutex } from '../waiting/keyed-mutex';
 
 interface Waiting {
   readonly queue: string;
-  /** The turns of the call and its enclosing critical sections. All stay held while the call waits. */
-  readonly inside: readonly Turn[];
+  /** The permissions of the call and its enclosing critical sections. All stay held while the call waits. */
+  readonly inside: readonly RunPermission[];
 }
 
 /**
  * Serialises the critical sections within one transaction, and detects deadlocks between them.
  * The database cannot detect those, since it sees a single session.
  */
-export class SectionTurns {
+export class SectionMutex {
   readonly #mutex = new KeyedMutex();
   /** The call at the head of each queue. */
-  readonly #current = new Map<string, Turn>();
+  readonly #current = new Map<string, RunPermission>();
   readonly #waiting = new Set<Waiting>();
 
   /**
    * Waits until the call is at the head of each queue, in the given order.
    *
-   * @param inside - the turns that the enclosing critical sections hold
+   * @param inside - the permissions that the enclosing critical sections hold
    * @throws the result of `deadlockError()` on a deadlock, or the abort reason of the signal
    */
   async take(
     queues: readonly string[],
     signal: AbortSignal,
-    { inside, deadlockError }: { inside: readonly Turn[]; deadlockError: () => Error },
-  ): Promise<Turn> {
+    { inside, deadlockError }: { inside: readonly RunPermission[]; deadlockError: () => Error },
+  ): Promise<RunPermission> {
     const ends: (() => void)[] = [];
-    const turn = {
+    const permission = {
       hasWaited: false,
       end: (): void => {
         for (const queue of queues) {
-          if (this.#current.get(queue) === turn) this.#current.delete(queue);
+          if (this.#current.get(queue) === permission) this.#current.delete(queue);
         }
         for (const end of ends) end();
       },
@@ -41,10 +41,10 @@ export class SectionTurns {
 
     try {
       for (const queue of queues) {
-        const waiting = { queue, inside: [...inside, turn] };
+        const waiting = { queue, inside: [...inside, permission] };
         if (this.#isDeadlock(waiting)) throw deadlockError();
 
-        turn.hasWaited ||= this.#current.has(queue);
+        permission.hasWaited ||= this.#current.has(queue);
         this.#waiting.add(waiting);
         try {
           const end = await this.#mutex.take([queue], signal);
@@ -52,11 +52,11 @@ export class SectionTurns {
         } finally {
           this.#waiting.delete(waiting);
         }
-        this.#current.set(queue, turn);
+        this.#current.set(queue, permission);
       }
-      return turn;
+      return permission;
     } catch (error) {
-      turn.end();
+      permission.end();
       throw error;
     }
   }
@@ -65,7 +65,7 @@ export class SectionTurns {
    * Checks for a deadlock: the call at the head of the queue encloses this call, or waits, even indirectly, for a call
    * that encloses it.
    */
-  #isDeadlock({ queue, inside }: Waiting, seen = new Set<Turn>()): boolean {
+  #isDeadlock({ queue, inside }: Waiting, seen = new Set<RunPermission>()): boolean {
     const current = this.#current.get(queue);
     if (!current || seen.has(current)) return false;
     if (inside.includes(current)) return true;
