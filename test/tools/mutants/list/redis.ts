@@ -68,17 +68,17 @@ export const redis: readonly Mutant[] = [
   {
     name: 'redis-shared-lock-during-grace',
     breaks: 'After a failover, new shared locks wait until all processes have restored their locks.',
-    file: 'backends/redis/failover-gate.ts',
-    from: "'acquireShared', ",
-    to: '',
+    file: 'backends/redis/operations.ts',
+    from: "acquireShared: { keys: 5, args: 5, effect: 'grants'",
+    to: "acquireShared: { keys: 5, args: 5, effect: 'writes'",
     suspects: ['backends/redis/grace.test.ts'],
   },
   {
     name: 'redis-release-grants-during-grace',
     breaks: 'After a failover, a release grants nothing until all processes have restored their locks.',
-    file: 'backends/redis/batcher.ts',
-    from: 'operation.isRelease && this.#blocksNewLocks',
-    to: 'false',
+    file: 'backends/redis/dropped-releases.ts',
+    from: ' || this.gate.blockReason !== undefined',
+    to: '',
     suspects: ['backends/redis/grace.test.ts'],
   },
   {

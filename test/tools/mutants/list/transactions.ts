@@ -397,8 +397,8 @@ export const transactions: readonly Mutant[] = [
     name: 'super-drops-once-in-transaction',
     breaks: "Under `transactions`, a call of `super` keeps the base method's `once`.",
     file: 'nest/methods/enclosing-calls.ts',
-    from: 'method.job || isRecordedByOverride',
-    to: 'true',
+    from: 'isJobOfOverride || isRecordedByOverride',
+    to: 'isSuperCall',
     suspects: ['backends/sql/transactions/overrides.test.ts'],
   },
 ];
