@@ -41,7 +41,13 @@ export const systems = {
           goal: 2.1,
         }),
       unlocked: (bench) => unlockedRoute(bench, { title: 'Nest route without a lock, 32 connections', goal: 0.95 }),
-      route: (bench) => route(bench, { title: 'Nest route, 32 connections', goal: guard(0.65) }),
+      route: (bench) => route(bench, { title: 'Nest route, 32 connections', goal: 1 }),
+      'route-interceptor': (bench) =>
+        route(bench, {
+          title: 'Nest route with another global interceptor, 32 connections',
+          flags: ['--interceptor'],
+          goal: 1,
+        }),
       cycle: (bench) =>
         freeLock(bench, {
           title: 'Uncontended, sequential',

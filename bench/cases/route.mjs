@@ -16,11 +16,12 @@ export const route = (bench, row) =>
   compare(bench, { ...row, libraries: ['nestlock', 'murlock', 'no-lock'], plan: bench.plan.route });
 
 /** Compares the request rate of the first of the `libraries` with the others. `goal` is the minimum ratio to the second library. */
-async function compare(bench, { title, goal, libraries, plan: { warmUpRequests, requests, ...repetitions } }) {
+async function compare(bench, { title, goal, libraries, flags = [], plan }) {
+  const { warmUpRequests, requests, ...repetitions } = plan;
   const [own, base, ...others] = libraries;
   const rounds = await alternate(libraries, {
     ...repetitions,
-    workersOf: bench.app,
+    workersOf: (library) => bench.app(library, flags),
     warmUp: (app) => load(app, warmUpRequests),
     measure: (app) => load(app, requests),
   });

@@ -44,7 +44,7 @@ export async function openRedis({ url: given, plan }) {
     variants: [{ library: 'nestlock-sqlite', variant: 'SQLite' }],
     server: { system: 'redis', url, ttl: TTL },
     workers: workersAt(url),
-    app: (library) => new Workers(library, 1, () => fork(APP, [library, url], { execArgv })),
+    app: (library, flags) => new Workers(library, 1, () => fork(APP, [library, url, ...flags], { execArgv })),
 
     /** Returns the same context, with all connections going through the proxy. */
     async withLatency() {

@@ -92,6 +92,28 @@ it.each<[string, (fn: object) => object]>([
   expect(await counter.count()).toBe(2);
 });
 
+it("a subclass may change a decorator's options for each call", async () => {
+  let tenant = 'first';
+  class Labelling extends LockService {
+    override run<T>(key: LockKey, fn: (lock: Lock) => T | PromiseLike<T>, options: RunOptions = {}): Promise<T> {
+      return super.run(key, fn, Object.assign(options, { label: tenant }));
+    }
+  }
+  const locks = new Labelling({ backend: memoryBackend() });
+  class Reports {
+    @DistributedLock('report')
+    async holder(): Promise<string | undefined> {
+      const holder = await locks.whoHolds('report');
+      return holder?.label;
+    }
+  }
+  const reports = attachLocks(new Reports(), locks);
+
+  expect(await reports.holder()).toBe('first');
+  tenant = 'second';
+  expect(await reports.holder()).toBe('second');
+});
+
 it('a mock may be a Proxy that puts the names of its properties into strings', async () => {
   const mock = new Proxy({} as LockService, {
     get: (_, name: string) => jest.fn().mockName(`LockService.${name}`).mockResolvedValue({ ran: true }),

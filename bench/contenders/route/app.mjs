@@ -1,9 +1,10 @@
-// Serves one Nest route: `node app.mjs <library> <Redis URL>`. Answers every message with its port and its CPU time so far, in µs.
+// Serves one Nest route: `node app.mjs <library> <Redis URL> [--interceptor]`. The flag adds a global interceptor that does nothing.
+// Answers every message with its port and its CPU time so far, in µs.
 import 'reflect-metadata';
 import { Controller, Module, Param, Post } from '@nestjs/common';
 import { NestFactory } from '@nestjs/core';
 
-const [library, url] = process.argv.slice(2);
+const [library, url, flag] = process.argv.slice(2);
 const { imports, decorators } = (await import(`./${library}.mjs`)).create(url);
 
 class OrderController {
@@ -23,6 +24,7 @@ Controller('orders')(OrderController);
 Module({ imports, controllers: [OrderController] })(AppModule);
 
 const app = await NestFactory.create(AppModule, { logger: ['error', 'warn'] });
+if (flag === '--interceptor') app.useGlobalInterceptors({ intercept: (_, next) => next.handle() });
 await app.listen(0, '127.0.0.1');
 const { port } = app.getHttpServer().address();
 

@@ -1,4 +1,5 @@
 import { redisBackend } from '../../../lib/backends/redis';
+import { until } from '../../support/servers/until';
 import { claimOf, serviceOn, useRedis } from './support';
 
 const redis = useRedis();
@@ -19,4 +20,21 @@ it('the limit of a dead holder ends with its lease', async () => {
   expect(third).not.toBeNull();
 
   for (const lock of [first, second, third!]) await lock.release();
+});
+
+it('a free permit is not taken past a waiting writer', async () => {
+  const locks = await serviceOn(redis.server.url);
+  const others = await serviceOn(redis.server.url);
+  const reader = await locks.acquire('queued', { permits: 3 });
+  const writing = others.acquire('queued', { waitTimeout: Infinity });
+  await until(
+    'the writer to wait',
+    async () => Number(await redis.server.command('zcard', '{nestlock:queued}:queue')) === 1,
+  );
+
+  expect(await locks.tryAcquire('queued', { permits: 3 })).toBeNull();
+
+  await reader.release();
+  const writer = await writing;
+  await writer.release();
 });

@@ -24,7 +24,7 @@ export const redisRestarts: readonly Mutant[] = [
     ['restart-delays-new-process', 'A first connection delays nothing.', DELAY, '!isFirstAttempt && !isSameServer', '!isSameServer'],
     ['restart-sends-plain-info', 'Locks work behind a proxy that disconnects on INFO.', 'backends/redis/server-info.ts', `client.eval("return redis.call('INFO')", 1, key)`, 'client.info()'],
     ['restart-resends-commands', 'A release whose reply is lost in a restart does not fail its call.', 'backends/redis/connection/connect.ts', 'maxRetriesPerRequest: 0, ', ''],
-    ['restart-release-grants', 'A release during the delay grants nothing.', 'backends/redis/batcher.ts', 'this.gate.isDelaying || ', ''],
+    ['restart-release-grants', 'A release during the delay grants nothing.', 'backends/redis/dropped-releases.ts', 'this.gate.isDelaying || ', ''],
     ['restart-restores-late-reader', 'A reader is not restored after a writer has run.', RECOVERY, 'elseif permits and isStrict and', 'elseif false and'],
     ['restart-loses-older-reader', 'Readers are restored in any order.', RECOVERY, "redis.call('HSET', claims, 'restored', int(last))", ''],
     ['restart-revives-ticket', 'A ticket that was resumed and released does not come back.', 'core/holding/hold.ts', 'leave(this.#lease);\n    this.#lease.grant.onAbandoned?.();', 'leave(this.#lease);'],
@@ -35,15 +35,15 @@ export const redisRestarts: readonly Mutant[] = [
     ['restart-revives-lost-lock-store', 'A lost lock of lockStore() does not come back.', 'backends/redis/store.ts', '!grant && claim.isRepeated', 'false'],
     ['restart-revives-hung-worker', 'A lock does not come back after maxHold.', 'core/holding/hold.ts', 'isLeftToExpire) this.#lease.grant.onAbandoned?.()', 'isLeftToExpire) void 0'],
     ['restart-displaces-old-holder', 'An expired fence key lets no old holder displace another.', RECOVERY, 'known == 0 and hasRival', 'false'],
-    ['restart-waits-for-replicas', 'Restoring needs no replica.', 'backends/redis/batcher.ts', " && args[0] !== 'reclaimStrictly'", ''],
-    ['restart-blocks-reads', 'A server that accepts no writes answers reads.', DELAY, ' || READS.has(operation)', ''],
+    ['restart-waits-for-replicas', 'Restoring needs no replica.', 'backends/redis/operations.ts', "'restores', replicated: false", "'restores', replicated: true"],
+    ['restart-blocks-reads', 'A server that accepts no writes answers reads.', DELAY, " || effect === 'reads'", ''],
     ['restart-repeats-delay', 'A lost connection does not begin the delay again.', DELAY, 'server === this.#server', 'server === this.#server && systemClock.now() > this.#delayedUntil'],
     ['restart-revives-lock-store', 'A released lock of lockStore() does not come back.', HELD_LOCKS, 'attempt.continuesLock ?', 'claim.from ?'],
     ['restart-revives-lost-lock', 'A lock whose loss is known does not come back.', 'backends/redis/store.ts', 'this.heldLocks?.forget(grant);', ''],
     ['restart-revives-freed-min-hold', 'A force-released minHold does not come back.', 'backends/redis/lua/operator.ts', " or left > redis.call('PTTL', fence)", ''],
     ['restart-keeps-released-lock', 'A released lock does not come back from a snapshot.', 'backends/redis/background-releases.ts', 'isRecent || mayStillExist', 'isRecent'],
     ['repeated-release-ends-newer-lock', 'A repeated release leaves a newer lock of the same owner alone.', 'backends/redis/background-releases.ts', 'Number(value) < 0', 'false'],
-    ['restart-delays-shutdown', 'Closing during the delay shortens a lock to its minHold.', DELAY, 'continuesLock || !NEEDS', '!NEEDS'],
+    ['restart-delays-shutdown', 'Closing during the delay shortens a lock to its minHold.', DELAY, 'continuesLock || effect', 'effect'],
     ['restart-strands-waiter', 'Closing during the delay passes a released lock on.', 'backends/redis/lua/locking.ts', "notify(waiter, claim, 'retry', 0, now)", ''],
     ['restart-waits-for-dead-shard', 'A dead shard does not stop the others.', DELAY, 'cause !== undefined && !isTemporary(cause)', 'false'],
   ]),
@@ -87,7 +87,13 @@ export const redisRestarts: readonly Mutant[] = [
     ['managed-ignores-growth', 'A check that sees evictions always refuses.', FINDINGS, 'hasGrown || ', ''],
   ]),
   ...suspecting('unit/background-releases', [
-    ['cluster-repeats-old-releases', 'A dead Cluster node causes no flood of releases.', 'backends/redis/background-releases.ts', '!this.batcher.hasSeveralSlots', 'true'],
+    ['cluster-repeats-old-releases', 'A dead Cluster node causes no flood of releases.', 'backends/redis/background-releases.ts', '!this.batcher.topology.hasSeveralSlots', 'true'],
+  ]),
+  ...suspecting('unit/batcher', [
+    ['batch-skips-replicas', 'A lock request waits for the replicas, whatever precedes it in its batch.', 'backends/redis/batcher.ts', 'batch.some(', 'batch.every('],
+  ]),
+  ...suspecting('permits', [
+    ['free-permit-overtakes', 'A free permit is not taken past a waiting writer.', 'backends/redis/lua/locking.ts', 'if not last[1] then', 'if true then'],
   ]),
   ...suspecting('records', [
     ['record-has-cache-key', 'A record survives the clearing of a cache.', 'backends/redis/keys.ts', '`${lock}::done`', '`${lock}:done2`'],
@@ -102,7 +108,7 @@ export const redisRestarts: readonly Mutant[] = [
   ...suspecting('configuration/refused-database', [
     ['refused-database-stays-connected', 'Nothing is locked in database 0 after a refused SELECT.', 'backends/redis/connection/connect.ts', 'if (isFailedSelect(error)) disconnect(true);', ''],
     ['refused-database-gets-first-request', 'The first lock request waits for the reply to SELECT.', DELAY, "Stage = 'unknown';", "Stage = 'open';"],
-    ['refused-database-boots', 'A refused database fails the startup.', 'backends/redis/check-server.ts', 'if (failedSelect) throw failedSelect as Error;', ''],
+    ['refused-database-boots', 'A refused database fails the startup.', 'backends/redis/check-server.ts', 'if (errors.refusedDatabase) throw errors.refusedDatabase as Error;', ''],
   ]),
   ...suspecting('configuration/grace', [
     ['grace-accepted-on-cluster', '"grace" is refused on a Cluster.', 'backends/redis/connection/options.ts', 'grace !== undefined && namesCluster(given)', 'false'],

@@ -172,7 +172,7 @@ export const redis: readonly Mutant[] = [
   {
     name: 'redis-cli-takes-proxy-for-node',
     breaks: 'The CLI works with several shards behind one address.',
-    file: 'backends/redis/url-store.ts',
+    file: 'backends/redis/cluster-detection.ts',
     from: ' && !(await this.#hidesShards())',
     to: '',
     suspects: ['backends/redis/single-endpoint.test.ts'],
@@ -212,9 +212,9 @@ export const redis: readonly Mutant[] = [
   {
     name: 'batch-for-any-server',
     breaks: 'Different locks share a script only on a single Redis.',
-    file: 'backends/redis/batcher.ts',
-    from: " || this.#topology !== 'single'",
-    to: '',
+    file: 'backends/redis/topology.ts',
+    from: " && this.#finding === 'single';",
+    to: ';',
     suspects: ['backends/redis/sharding-proxy.test.ts'],
   },
   {
@@ -228,16 +228,16 @@ export const redis: readonly Mutant[] = [
   {
     name: 'topology-kept-after-reconnect',
     breaks: 'The topology is checked again after a reconnection.',
-    file: 'backends/redis/batcher.ts',
-    from: "=== 'single') this.#topology = undefined;",
-    to: "=== 'single') this.#topology = 'single';",
+    file: 'backends/redis/topology.ts',
+    from: "=== 'single') this.#finding = undefined;",
+    to: "=== 'single') this.#finding = 'single';",
     suspects: ['backends/redis/sharding-proxy.test.ts'],
   },
   {
     name: 'topology-never-rechecked',
     breaks: 'A topology check that fails with a temporary error is repeated.',
-    file: 'backends/redis/batcher.ts',
-    from: 'forgetTopology, RECHECK_AFTER',
+    file: 'backends/redis/topology.ts',
+    from: 'forget, RECHECK_AFTER',
     to: '() => undefined, RECHECK_AFTER',
     suspects: ['backends/redis/sharding-proxy.test.ts'],
   },

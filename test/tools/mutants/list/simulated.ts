@@ -8,12 +8,12 @@ const ATTEMPT = 'backends/redis/attempt.ts';
 
 // prettier-ignore
 const FAULTS: readonly (readonly [name: string, breaks: string, file: string, from: string, to: string])[] = [
-  ['grace-grants-while-closed', 'A new primary grants no lock while a member is missing.', MEMBERSHIP, '!NEEDS_ALL_LOCKS.has(operation)', 'true'],
+  ['grace-grants-while-closed', 'A new primary grants no lock while a member is missing.', MEMBERSHIP, "effect !== 'grants'", 'true'],
   ['grace-restores-nothing', 'A process restores its locks before it joins.', MEMBERSHIP, 'await this.settings.restoreLocks();', 'await null;'],
   ['grace-trusts-old-primary', 'Only a confirmed primary is used.', MEMBERSHIP, 'if (needsNoConfirmation) {', 'if (true) {'],
-  ['grace-renews-while-contested', 'No lease is renewed while an old primary may grant it.', MEMBERSHIP, "operation.startsWith('renew')", 'false'],
-  ['grace-accepts-late-grant', 'A grant counts only while its server is confirmed.', ATTEMPT, 'context.gate?.isPrimary === false', 'false'],
-  ['grace-release-grants', 'A release grants nothing while a member is missing.', 'backends/redis/batcher.ts', 'operation.isRelease && this', 'false && this'],
+  ['grace-renews-while-contested', 'No lease is renewed while an old primary may grant it.', MEMBERSHIP, "effect === 'renews'", 'false'],
+  ['grace-accepts-late-grant', 'A grant counts only while its server is confirmed.', ATTEMPT, '!context.gate.isPrimary', 'false'],
+  ['grace-release-grants', 'A release grants nothing while a member is missing.', 'backends/redis/dropped-releases.ts', ' || this.gate.blockReason !== undefined', ''],
   ['grace-forgets-failed-detach', 'A lock is restored with its renewed deadline after a failed detach.', 'backends/redis/failover/held-locks.ts', 'grant.hasTicket = true;', 'this.forget(grant);'],
   ['grace-ends-early', 'A new primary waits until the locks of a missing member have expired.', REGISTRY, 'now + ms, each', 'now + 100, each'],
   ['grace-ignores-unknown-members', 'A server that has lost its member registry waits for the whole grace period.', REGISTRY, "lost[#lost + 1] = 'others'", ''],

@@ -252,7 +252,7 @@ export const sqliteAndCli: readonly Mutant[] = [
   {
     name: 'nest-log-not-escaped',
     breaks: 'The log of a skipped call escapes control characters.',
-    file: 'nest/container/nest-copies.ts',
+    file: 'nest/container/logger.ts',
     from: '(escape(text))',
     to: '(text)',
     suspects: ['nest/log.test.ts'],
@@ -341,7 +341,7 @@ export const sqliteAndCli: readonly Mutant[] = [
     name: 'cli-late-sigterm-ignored',
     breaks: 'The lock is held for child processes if SIGTERM is reported in the same turn as the exit.',
     file: 'cli/command.ts',
-    from: 'await endOfTurn();',
+    from: 'await endOfIteration();',
     to: '',
     suspects: ['cli/late-signals.test.ts'],
   },
