@@ -23,7 +23,7 @@ import type { WaitTerms } from './waiting/caller';
 const CONFLICT_PAUSE_MS = 10;
 
 /**
- * Implements `run` and `acquire` of `LockService`, after validation.
+ * Implements `run` and `acquire` of `LockService`, after validation, for locks outside the application's transactions.
  * With the option `transactions`, `TransactionSections` implements `run` instead.
  */
 export class StandaloneSections {

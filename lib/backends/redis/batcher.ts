@@ -141,7 +141,7 @@ export class Batcher implements OperationOwner {
   }
 
   /**
-   * Queues an operation for the end of this iteration of the event loop, or holds it back while the client is disconnected.
+   * Queues an operation for the end of this event loop iteration, or holds it back while the client is disconnected.
    */
   enqueue(operation: Operation): void {
     if (this.#isClosed) {

@@ -136,7 +136,7 @@ export class ClaimNode implements BudgetedNode {
     }
   }
 
-  /** Rejects in the next iteration of the event loop, or a caller's retry loop would block the replies that make room. */
+  /** Rejects in the next event loop iteration, or a caller's retry loop would block the replies that make room. */
   async #refuse(): Promise<never> {
     const error = sessionFull(this.session.budget.count);
     await nextIteration();

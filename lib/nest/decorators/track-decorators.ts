@@ -1,5 +1,5 @@
-// Wraps each decorator above a lock, so that `OuterCall` sees when it begins and finishes. One wrapper around all of them
-// would not suffice: a debounce or a queue finishes before the `@Transactional()` below it has begun. Only the
+// Wraps each decorator above a lock, so that `OuterCall` sees when it begins and finishes. One wrapper around all of
+// them would not suffice: a debounce or a queue finishes before the `@Transactional()` below it has begun. Only the
 // decorators from one that returns a new descriptor outwards share a wrapper, because their assignments cannot be seen.
 import { coreOf } from '../../core/service-core';
 import { ambientTransactions, passedTransactions } from '../../core/transactions/open-transactions';

@@ -6,7 +6,7 @@ import type { RedisSettings } from './options';
 
 /**
  * Keeps the errors that a client emits, to explain why a request has failed.
- * ioredis also calls a connection ready if its database was refused, and ioredis 5 reports that refusal only afterwards.
+ * ioredis also calls a connection ready if its database was refused, and ioredis 5 reports the refusal afterwards.
  */
 export class ConnectionErrors {
   /** The last error, with the server's address. Cleared when the connection works again. */
