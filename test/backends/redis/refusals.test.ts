@@ -1,7 +1,7 @@
 import { mkdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { redisBackend } from '../../../lib/backends/redis';
-import { LockUnavailableError } from '../../../lib/core/errors';
+import { LockLostError, LockUnavailableError } from '../../../lib/core/errors';
 import { until } from '../../support/servers/until';
 import { claimOf, queued, serviceOn, timed, useRedis } from './support';
 
@@ -72,4 +72,18 @@ it('locks are renewed while Redis is out of memory', async () => {
   }
   await Promise.all(grants.map((grant) => grant!.release({ ok: true })));
   await backend.close!();
+});
+
+it('a lost lock is reported at its release while Redis accepts no writes', async () => {
+  const locks = await serviceOn(redis.server.url, { warn: jest.fn() });
+  const running = locks.run('lost', async () => {
+    await command('del', '{nestlock:lost}');
+    await command('config', 'set', 'min-replicas-to-write', 1);
+  });
+
+  try {
+    await expect(running).rejects.toThrow(LockLostError);
+  } finally {
+    await command('config', 'set', 'min-replicas-to-write', 0);
+  }
 });

@@ -92,6 +92,9 @@ export const redisRestarts: readonly Mutant[] = [
   ...suspecting('unit/batcher', [
     ['batch-skips-replicas', 'A lock request waits for the replicas, whatever precedes it in its batch.', 'backends/redis/batcher.ts', 'batch.some(', 'batch.every('],
   ]),
+  ...suspecting('refusals', [
+    ['lost-release-writes', 'The release of a lost lock needs no write.', 'backends/redis/lua/fast-path.ts', 'if not hasOtherData and', 'if false and'],
+  ]),
   ...suspecting('permits', [
     ['free-permit-overtakes', 'A free permit is not taken past a waiting writer.', 'backends/redis/lua/locking.ts', 'if not last[1] then', 'if true then'],
   ]),
