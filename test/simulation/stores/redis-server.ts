@@ -91,6 +91,7 @@ export class RedisServer {
         return entry ? 1 : 0;
       }
       case 'ZADD':
+        if (args[0] === 'NX' && fields.has(args[2]!)) return 0;
         return args[0] === 'XX' && !fields.has(args[2]!) ? 0 : change((copy) => copy.set(args.at(-1)!, args.at(-2)!));
       case 'HSET':
         return change((copy) => copy.set(args[0]!, args[1]!));
