@@ -20,8 +20,8 @@ describe('the performance figures', () => {
     return { own, other, ratio };
   }
 
-  /** Returns the highest rate in a detailed table, among the other libraries that starve no process. */
-  function fastestRivalIn(heading: string): number {
+  /** Returns the rates of the fastest other libraries in a detailed table that starve no process. Rounded ratios can tie. */
+  function fastestRivalsIn(heading: string): number[] {
     const section = results.text.slice(results.text.indexOf(`### ${heading}\n`));
     const [head, ...rows] = parsePage('x.md', section).tables[0]!.rows;
     const columnOf = (pattern: RegExp): number => head!.findIndex((title) => pattern.test(title));
@@ -31,8 +31,9 @@ describe('the performance figures', () => {
 
     // Uncontended cases rank the libraries by their ratios within a round, and the others by their rates.
     const rank = Math.max(rate, columnOf(/^ratio/));
-    const fastest = rivals.reduce((best, cells) => (numberIn(cells[rank]!) > numberIn(best[rank]!) ? cells : best));
-    return numberIn(fastest[rate]!);
+    const best = Math.max(...rivals.map((cells) => numberIn(cells[rank]!)));
+    const fastest = rivals.filter((cells) => numberIn(cells[rank]!) === best);
+    return fastest.map((cells) => numberIn(cells[rate]!));
   }
 
   it('of the comparison are those of bench/results.md', () => {
@@ -75,7 +76,7 @@ describe('the performance figures', () => {
     [MANY_CALLERS, 'Hot key, 4 processes × 25: burst, 1 ms critical section'],
     ['Uncontended, sequential', 'Uncontended, sequential'],
   ])('compare with the fastest library that starves no process: %s', (name, heading) => {
-    expect(summaryOf(name).other).toBe(fastestRivalIn(heading));
+    expect(fastestRivalsIn(heading)).toContain(summaryOf(name).other);
   });
 });
 
