@@ -7,7 +7,7 @@ const MIN_GROWTH = 100;
  * Schedules sweeps, which delete the rows of expired locks and of crashed processes. Such rows would otherwise stay
  * until their key is used again. A sweep runs at startup or after the first new row. The next one runs when this
  * process has doubled the number of rows that the last sweep left. A release deletes the lock's row, so released locks
- * do not count towards this number.
+ * do not count towards this number. The file does not shrink, but SQLite reuses its space.
  */
 export class Sweeper {
   /** How many rows this process may add before the next sweep. */

@@ -71,7 +71,7 @@ export class ClaimNode implements BudgetedNode {
       throwIfSettled();
 
       // A session's requests run in order, so a new key costs no further round trip.
-      // With `auth`, the node must first be restricted.
+      // With `auth`, the node must first be restricted, which takes three more round trips.
       if (store.settings.auth === undefined && store.isNew(lockPath)) {
         // The next request fails too if the node is needed.
         requests.create(lockPath, '', Flags.container).catch(() => undefined);

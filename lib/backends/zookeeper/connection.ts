@@ -99,7 +99,7 @@ export class Connection {
     this.#client.close();
   }
 
-  /** Closes the connection without ending the session, which `close()` alone would do. */
+  /** Closes the connection without ending the session. `set_servers` is the driver's only call that can do this. */
   abandon(): void {
     if (this.#isOver) return;
     // These addresses are never contacted. One must resolve, and a machine may lack either family.

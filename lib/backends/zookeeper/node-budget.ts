@@ -1,12 +1,16 @@
 // When a session ends, the servers log the paths of all its nodes in one entry. By default, they cannot read an entry
-// of more than 2,097,150 bytes (twice `jute.maxbuffer`), and then fail to restart (ZOOKEEPER-4306).
-// A node therefore counts from its create request until it is known not to exist.
+// of more than 2,097,150 bytes (twice `jute.maxbuffer`), and then fail to restart (ZOOKEEPER-4306). In an ensemble,
+// such an entry also disrupts the running servers at once.
+// A node therefore counts from its create request until it is known not to exist. A claim is checked when it
+// arrives, and again when it leaves the backlog. It takes no bytes in the backlog, so a burst of short calls can have
+// more keys than the budget.
 
 /** The limit for the nodes of holders and waiters, in bytes. */
 const MAX_IN_USE = 1_400_000;
 /**
  * The limit that includes the nodes being deleted, in bytes. It is higher because callers do not wait for a release,
- * and their next call must not be refused for a lock that has ended.
+ * and their next call must not be refused for a lock that has ended. The rest of the log entry is left for the
+ * heartbeat node, and for duplicates that no listing has shown yet.
  */
 const MAX_EXISTING = 1_800_000;
 /** The bytes that a node needs beyond its requested path: 10 for its sequence number, and 4 for the path's length. */

@@ -1,7 +1,11 @@
 import { setImmediate, systemClock } from '../../../core/runtime/clock';
 import { isCluster, type OwnRedisClient } from './client';
 
-/** Replaces connections that have died silently. ioredis would use them until TCP times out, after about 15 minutes. */
+/**
+ * Replaces connections that have died silently, for example behind a firewall while a serverless function was frozen.
+ * ioredis would use them until TCP times out, after about 15 minutes. Its `socketTimeout` would need a timer per
+ * command.
+ */
 export class ConnectionProbe {
   /** When the running check began, and when a reply to an earlier command last arrived. */
   #startedAt = -Infinity;

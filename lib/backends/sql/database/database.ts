@@ -43,7 +43,8 @@ export abstract class Connection<Client extends DriverConnection = DriverConnect
   abstract readonly isBusy: boolean | undefined;
   /**
    * Emits the event on the application's pool, so that its listeners can configure the connection, for example for the
-   * current tenant.
+   * current tenant. `acquire` is emitted when a critical section first asks for its transaction, and `release` when
+   * that critical section ends.
    */
   abstract announce(event: 'acquire' | 'release', application: object): void;
   /**

@@ -36,7 +36,10 @@ export const BATCH_WAIT = 50;
  */
 export const CHANNEL = 'nestlock';
 
-/** An always-true WHERE condition. As a side effect, it limits the statement's wait for a row lock to `$1` ms. */
+/**
+ * An always-true WHERE condition. As a side effect, it limits the statement's wait for a row lock to `$1` ms.
+ * `statement_timeout` would need an extra statement.
+ */
 export const LIMIT_WAIT = "set_config('lock_timeout', $1, true) <> ''";
 
 /**
