@@ -1,4 +1,24 @@
-// Tests each row of the table in docs/internals/decisions/0023-locks-around-handlers.md.
+// Tests each row of this table. A fallback is a timeout whose response succeeds, also because an outer interceptor
+// hides its error. "Both global" means that no `LockInterceptor` is between the two.
+// docs/internals/decisions/0023-locks-around-handlers.md gives the reasons.
+//
+// Row | Interceptors, outermost first         | The timeout or response comes | The transaction          | Records once
+// 1   | timeout that throws, transaction      | before or during the method   | rolls back               | no
+// 2   | fallback, transaction                 | before or during the method   | rolls back               | no
+// 3   | fallback, transaction, both global    | during the method             | COMMITS WITHOUT THE LOCK | yes
+// 4   | timeout, transaction                  | during the commit             | commits under the lock   | yes (a)
+// 5   | timeout, transaction, both global     | during the commit             | COMMITS WITHOUT THE LOCK | yes (a)
+// 6   | fallback, no interceptor inside it    | during the method             | none                     | yes (b)
+// 7   | early success (c), transaction        | during the method             | COMMITS WITHOUT THE LOCK | yes
+// 8   | early failure (c), transaction        | during the method             | rolls back               | no
+// 9   | retry, timeout, transaction           | during the first attempt      | only the retry commits   | yes
+// 10  | timeout, retry, transaction           | in a failed commit's retry    | rolls back               | no
+// 11  | transaction, timeout that throws      | during the method             | rolls back               | no
+// 12  | timeout, transaction, scope: 'method' | during the method             | COMMITS WITHOUT THE LOCK | yes
+//
+// (a) Only if nestlock sees no error.
+// (b) An interceptor of the controller or the method inside the timeout might have rolled the work back.
+// (c) The interceptor responds, and stays subscribed.
 import {
   applyDecorators,
   Controller,

@@ -1,4 +1,4 @@
-// The origins of a job's call: one `describe` for each row of the table in decision 25.
+// The origins of a job's call: one `describe` for each `Origin` of lib/core/jobs/tick.ts, and for no tick.
 import { applyDecorators, Controller, Get, Injectable, Module } from '@nestjs/common';
 import { Cron, Interval, ScheduleModule, SchedulerRegistry } from '@nestjs/schedule';
 import { CronJob } from 'cron';

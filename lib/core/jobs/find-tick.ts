@@ -1,6 +1,8 @@
-// Decides which tick a call of a job belongs to, and who made the call. Decision 25 has the table of origins. An
-// origin decides whether a call is retried and what is reported. Only the job's lock and its record decide whether a
-// call of a tick runs.
+// Decides which tick a call of a job belongs to, and who made the call. An origin decides whether a call is
+// retried and what is reported. Only the job's lock and its record decide whether a call of a tick runs.
+//
+// A call within five minutes after a tick belongs to that tick, unless a request makes it. With `period`, every call
+// does. Any other call takes only the job's lock, and is neither recorded nor retried. A request waits for that lock.
 import { MAX_SKEW, type Origin, type TickSchedule, type TickTimes } from './tick';
 
 /** The timers that call a job on one object. */

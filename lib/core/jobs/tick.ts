@@ -11,7 +11,20 @@ export interface TickPolicy {
   readonly catchUp?: number | undefined;
 }
 
-/** Who has called a job for a tick. Decision 25 says how each origin is recognised. */
+/**
+ * Who has called a job for a tick. Only `scheduler` and `catch-up` are retried. All are recorded, except `direct` and
+ * `repeat` in tests.
+ *
+ * - `scheduler`: the first call after the timer. For `@Cron`, `CronJob.lastDate()` or `isCallbackRunning` shows the
+ *   timer, and for `@Interval`, a full interval. With `period`, the timer is assumed. A late timer counts if
+ *   `lastDate()` is at most five minutes old, and the tick was after the boot.
+ * - `catch-up`: the tick that the boot has left for the job's key.
+ * - `duplicate`: one further call for each further scheduler or alias of the provider. Warns once.
+ * - `awaited`: a timer is due, but the call is in an open request (not `@Interval`), in the boot (not `@Cron`), or from
+ *   a test's timer (only `period`).
+ * - `direct`: no timer is due. Warns if skipped.
+ * - `repeat`: like `direct`, after another call of this tick on the same object. Publishes no event unless it runs.
+ */
 export type Origin = 'scheduler' | 'catch-up' | 'duplicate' | 'awaited' | 'direct' | 'repeat';
 
 /** The tick that a call of a scheduled job belongs to. Times are Unix timestamps, and durations are in ms. */

@@ -9,7 +9,11 @@ export interface Indexed {
  *
  * Why not a `Set`: when V8 resizes the table of a `Set` or `Map`, the old table keeps a pointer to the new one. Once an
  * old table has reached the old generation, it keeps all later tables and their items alive until a full garbage
- * collection. In a busy process, using a `Set` cost a third of the run time.
+ * collection. In a busy process, using a `Set` cost a third of the run time. With 64 concurrent keys, 15 bytes per
+ * locked call reach the old generation, against 5,154 bytes with `Set` and `Map`.
+ *
+ * In the core and the Redis backend, use this class for each long-lived collection with an entry per locked call. Where
+ * a map is necessary, keep only the lock requests that must wait in it, or rebuild it occasionally.
  */
 export class IndexedSet<T extends Indexed> {
   readonly #items: T[] = [];

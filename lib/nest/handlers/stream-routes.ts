@@ -1,6 +1,7 @@
 // Chooses the unlocked routes that keep their `LockInterceptor` although the guard replaces it elsewhere: those that
 // may add operators to a service's locked Observable. Only an interceptor keeps their `timeout()` running after a
 // disconnect. On a route that is missed here, the Observable still finishes under its lock: see unfinished-streams.ts.
+// A route is missed if its service comes from `ModuleRef` or a `#private` field, or if the locked method is `async`.
 import { types } from 'node:util';
 import type { NestInterceptor } from '@nestjs/common';
 import type { ModulesContainer } from '@nestjs/core';

@@ -18,7 +18,17 @@ import { type CronOptions, cronOptionsOf, INTERVAL_TOLERANCE, intervalOf } from 
 /** In a test, a call of a job with `period` counts as a tick for this many ms after a `CronJob` has fired. */
 export const TEST_TICK_WINDOW = 1_000;
 
-/** Finds the timers with which the application's schedulers call a job. */
+/**
+ * Finds the timers with which the application's schedulers call a job.
+ *
+ * If `SchedulerRegistry` has timers, a test's own call counts as a timer's call in these cases:
+ * - `@Cron`: between the firing of the timer and the timer's own call.
+ * - `@Interval`: once 90 % of the interval has passed since the boot or the last tick.
+ * - `period`, beside a `CronJob`: for one second after any `CronJob` has fired, and while its callback runs.
+ * - `period`, beside an interval: once 90 % of `period` has passed since the boot.
+ * - `period`, on a route handler, or beside any timer if several applications share the backend: always.
+ * - A provider with a `useExisting` alias: possibly the first direct call after a tick.
+ */
 export class TimerFinder {
   readonly #createdAt = scheduleNow();
   /** Built at the first call, so that later calls do not visit every provider. */
