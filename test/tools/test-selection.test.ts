@@ -1,6 +1,6 @@
 // Checks the lists in scripts/test-selection.cjs, which decide what `npm test` and `.ci/run` leave out.
 import { execFileSync } from 'node:child_process';
-import { readFileSync } from 'node:fs';
+import { existsSync, readFileSync } from 'node:fs';
 import { join, relative } from 'node:path';
 import { nonEmpty } from '../support/non-empty';
 import { MUTANTS } from './mutants/mutants';
@@ -14,6 +14,7 @@ const { MAIN_TESTS, LINUX_TESTS, RELEASE_TESTS, PHASES, matches, programsFor } =
 >('../../scripts/test-selection.cjs');
 
 const root = join(__dirname, '../..');
+const read = (path: string): string => readFileSync(join(root, path), 'utf8');
 
 /** Asks Jest which test files it would run. */
 function listTests(tier: '' | 'ci' | 'portable', ...args: string[]): string[] {
@@ -28,6 +29,11 @@ const [all, ci] = [listTests(''), listTests('ci')];
 it('each pattern matches a test file', () => {
   const patterns = [...MAIN_TESTS, ...LINUX_TESTS, ...RELEASE_TESTS];
   expect(patterns.filter((pattern) => !all.some((file) => matches([pattern], file)))).toEqual([]);
+});
+
+it('test/README.md names only paths that exist', () => {
+  const paths = read('test/README.md').match(/(?<=`)(test|lib)\/[\w/.-]+(?=`)/g) ?? [];
+  expect(nonEmpty(paths, 'a path').filter((path) => !existsSync(join(root, path)))).toEqual([]);
 });
 
 describe('npm run test:ci', () => {
@@ -47,9 +53,9 @@ describe('npm run test:ci', () => {
     expect(inPhases.sort()).toEqual(ci);
   });
 
-  it('runs the tests that the page of the guarantees cites, except four long ones', () => {
-    const page = readFileSync(join(root, 'docs/internals/guarantees.md'), 'utf8');
-    const cited = new Set(page.match(/test\/[\w/-]+\.test\.ts/g));
+  it('runs the tests of the guarantees, faults and assumptions, except four long ones', () => {
+    const text = read('test/README.md') + read('docs/internals/guarantees.md');
+    const cited = new Set(text.match(/test\/[\w/-]+\.test\.ts/g));
     expect([...cited].filter((file) => !ci.includes(file)).sort()).toEqual([
       'test/backends/all/once.test.ts',
       'test/backends/all/tickets.test.ts',
