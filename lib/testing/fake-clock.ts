@@ -11,7 +11,7 @@ export class FakeClock implements Clock {
   #now: number;
   readonly #timers = new Set<FakeTimer>();
 
-  /** @param start - the initial value of `now()`, in ms */
+  /** @param start - the initial value of `now()`, in ms. Default: 1,000 */
   constructor(start = 1_000) {
     this.#now = start;
   }

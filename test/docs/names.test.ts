@@ -76,25 +76,35 @@ describe('the reference', () => {
     expect([...entries.keys()].sort()).toEqual(published.map((path) => manifest.name + path.slice(1)).sort());
   });
 
-  it.each([...entries.keys()])('lists every export of %s', (entry) => {
-    // The guide to errors lists the error classes, which the main entry points export.
-    const exportsErrors = entry === 'nestlock' || entry === 'nestlock/core';
-    const errors = exportsErrors ? pages.flatMap(({ tables }) => marked('errors', tables)) : [];
-    const tables = marked('exports').filter((table) => valuesOf(table, 'exports').includes(entry));
-    const listed = [...tables, ...errors].flatMap(listedIn);
-    const names = exportsOf(entry).map(({ name }) => name);
-    expect(names.filter((name) => !listed.includes(name))).toEqual([]);
+  // The page omits most types. `test/package/public-api.test.ts` checks that every export and member has a docstring.
+  it.each([...entries.keys()])('names every class, function and constant of %s', (entry) => {
+    // The guide to errors lists the error classes.
+    const errors = pages.flatMap(({ tables }) => marked('errors', tables)).flatMap(listedIn);
+    const named = [...reference.codes.flatMap(({ code }) => namesIn(`\`${code}\``)), ...errors];
+    const values = exportsOf(entry).filter(({ name }) => exported.get(name)!.flags & ts.SymbolFlags.Value);
+    expect(
+      nonEmpty(values, 'a value')
+        .filter(({ name }) => !named.includes(name))
+        .map(({ name }) => name),
+    ).toEqual([]);
   });
 
-  it('lists no export or member that does not exist', () => {
-    const unknown = (table: Table, known: readonly ts.Symbol[]): string[] =>
+  it('lists each export with entry points that export it', () => {
+    const rows = marked('exports').flatMap(({ rows }) => rows.slice(1));
+    for (const [names, from] of nonEmpty(rows, 'a row of exports')) {
+      for (const entry of from!.replaceAll('`', '').split(', ')) {
+        expect(exportsOf(entry).map(({ name }) => name)).toEqual(expect.arrayContaining(namesIn(names)));
+      }
+    }
+  });
+
+  it('lists no member that does not exist', () => {
+    const unknown = memberTables.flatMap((table) =>
       listedIn(table)
-        .filter((name) => !known.some((symbol) => symbol.name === name))
-        .map((name) => `${table.where}: ${name}`);
-    expect([
-      ...marked('exports').flatMap((table) => unknown(table, valuesOf(table, 'exports').flatMap(exportsOf))),
-      ...memberTables.flatMap((table) => unknown(table, membersIn(table))),
-    ]).toEqual([]);
+        .filter((name) => !membersIn(table).some((member) => member.name === name))
+        .map((name) => `${table.where}: ${name}`),
+    );
+    expect(unknown).toEqual([]);
   });
 
   it('lists every option, and every public member of LockService and Lock', () => {
@@ -142,9 +152,9 @@ describe('the reference', () => {
     expect(Object.fromEntries(listed)).toEqual(Object.fromEntries(accepted));
   });
 
-  it('gives a type and a default for every option', () => {
+  it('gives a default and a description for every option', () => {
     for (const table of nonEmpty(marked('options'), 'a table of options')) {
-      expect([table.where, columnsOf(table)]).toEqual([table.where, ['option', 'type', 'default', 'description']]);
+      expect([table.where, columnsOf(table)]).toEqual([table.where, ['option', 'default', 'description']]);
       expect(table.rows.filter((cells) => cells.includes(''))).toEqual([]);
     }
   });

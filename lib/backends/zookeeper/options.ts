@@ -27,7 +27,7 @@ export interface ZooKeeperBackendOptions {
    */
   connect: string;
   /**
-   * How long the locks of a crashed process stay held, regardless of their `ttl`.
+   * How long the locks of a crashed process stay held, regardless of their `ttl`. At least 100 ms.
    * The server can adjust this value: by default, it allows 2 to 20 times its `tickTime`. Default: `'10s'`.
    */
   sessionTimeout?: Duration;
@@ -44,8 +44,8 @@ export interface ZooKeeperBackendOptions {
    */
   curator?: 'readWrite' | 'mutex';
   /**
-   * How long to wait for a response before the call rejects with `LockUnavailableError`. Default: `'2s'`.
-   * While ZooKeeper answers, a call behind a burst can wait for twice as long, or for its `waitTimeout`.
+   * How long to wait for a response before the call rejects with `LockUnavailableError`. While ZooKeeper answers, a
+   * call behind a burst can wait for twice as long, or for its `waitTimeout`. At least 10 ms. Default: `'2s'`.
    */
   commandTimeout?: Duration;
   /** Additional options for the ZooKeeper client, such as `host_order_deterministic` or `debug_level`. */

@@ -36,8 +36,9 @@ export interface DistributedLockOptions extends Omit<RunOptions, 'signal'> {
   once?: Duration;
   /**
    * The extent of the lock when the method handles a request or message. Default: `'handler'`, but `'method'` for
-   * `@Sse` handlers. Locks held by a database transaction support only `'method'`. When your own code calls the method,
-   * the lock covers only the method. If the key names an entity that a pipe loads, the startup fails without `scope`.
+   * `@Sse` handlers. The SQL strategies `'transaction'` and `'optimistic'` support only `'method'`, which is their
+   * default. When your own code calls the method, the lock covers only the method. If the key names an entity that a
+   * pipe loads, the startup fails without `scope`.
    *
    * - `'method'`: acquired after the pipes, and released when the method has settled. If the request has a timeout,
    *   use this scope. Read the data, and begin and commit the transaction, inside the method.
@@ -48,8 +49,8 @@ export interface DistributedLockOptions extends Omit<RunOptions, 'signal'> {
    */
   scope?: 'method' | 'handler' | 'request';
   /**
-   * Whether the method returns a promise or an Observable.
-   * Default: its declared return type, or `'promise'` if there is none.
+   * Whether the method returns a promise or an Observable. Set `'observable'` if the method returns an Observable
+   * without declaring that type. Default: its declared return type, or `'promise'` if there is none.
    */
   returns?: 'promise' | 'observable';
 }

@@ -49,6 +49,7 @@ export interface RedisBackendOptions {
   name?: string;
   /**
    * Additional ioredis options: for `Cluster` if `cluster` is set, otherwise for `Redis`. Not allowed with `client`.
+   * `sentinelRetryStrategy`, `sentinelReconnectStrategy` and `sentinelMaxConnections` have no effect.
    */
   options?: object;
   /**
@@ -59,13 +60,16 @@ export interface RedisBackendOptions {
   replicas?: { atLeast: number; timeout?: Duration };
   /**
    * After a restart or failover, new locks wait until all processes have restored their locks, or for at least this
-   * period if a process does not reconnect. Set it in all processes, to at least the longest `ttl`.
+   * period if a process does not reconnect. Set it in all processes, to at least the longest `ttl` and 1 s.
    *
    * Failovers are protected only with Sentinel and `min-replicas-to-write`. The option is refused on a Cluster, and has
    * no effect with several shards behind one address. Default: new locks wait for 2 s, even if a holder needs longer.
    */
   grace?: Duration;
-  /** How long to wait for a response before the call rejects with `LockUnavailableError`. Default: `'2s'`. */
+  /**
+   * How long to wait for a response before the call rejects with `LockUnavailableError`. At least 10 ms.
+   * Default: `'2s'`.
+   */
   commandTimeout?: Duration;
   /**
    * Whether waiters are notified through pub/sub. Set it to `false` behind a proxy without pub/sub.

@@ -33,14 +33,18 @@ export type SqlStrategy = 'lease' | 'transaction' | 'optimistic';
 export interface SqlBackendOptions<Pool> {
   /** Your connection pool or TypeORM `DataSource`. nestlock copies its settings and opens separate connections. */
   pool?: Pool;
-  /** The connection string from which the backend creates its own pool. */
+  /**
+   * The connection string from which the backend creates its own pool: `postgres://user:password@host:5432/database` or
+   * `mysql://user:password@host:3306/database`.
+   */
   url?: string;
   /** Driver options for the backend's own pool, with or without `url`. Not allowed with `pool`. */
   options?: object;
   /** The locking strategy. See `SqlStrategy`. Default: `'lease'`. */
   strategy?: SqlStrategy;
   /**
-   * The name of the lock table, optionally with a schema, such as `'app.locks'`. Default: `'nestlock'`.
+   * The name of the lock table, optionally with a schema or MySQL database, such as `'app.locks'`.
+   * Default: `'nestlock'`.
    *
    * In PostgreSQL, a table without a schema is created in the current schema, or in the schema `nestlock` if Prisma
    * Migrate or Drizzle Kit manages the database.
@@ -51,7 +55,10 @@ export interface SqlBackendOptions<Pool> {
    * With `false`, create it in a migration with the DDL from `postgresTable()` or `mysqlTable()`. Default: `true`.
    */
   createTable?: boolean;
-  /** How long to wait for a response before the call rejects with `LockUnavailableError`. Default: `'2s'`. */
+  /**
+   * How long to wait for a response before the call rejects with `LockUnavailableError`. At least 10 ms.
+   * Default: `'2s'`.
+   */
   commandTimeout?: Duration;
   /**
    * The maximum number of connections that locks can occupy in this process.
