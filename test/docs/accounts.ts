@@ -1,18 +1,18 @@
 // The table of accounts that the SQL examples of the guides change.
 import type { Type } from '@nestjs/common';
-import { DataSource, EntitySchema } from 'typeorm';
+import { DataSource } from 'typeorm';
+import { Account } from '../../sample-app/payments/account.entity';
 
-export class Account {
-  id!: string;
-  balance!: number;
-}
-
-const columns = { id: { type: String, primary: true }, balance: { type: Number } } as const;
-const entity = new EntitySchema({ name: 'account', target: Account, columns });
+export { Account };
 
 /** Connects to the database, and sets the balance of account 7 to 100. `others` are further entities. */
 export async function openAccounts(type: 'postgres' | 'mysql', url: string, ...others: Type[]): Promise<DataSource> {
-  const dataSource = await new DataSource({ type, url, entities: [entity, ...others], synchronize: true }).initialize();
+  const dataSource = await new DataSource({
+    type,
+    url,
+    entities: [Account, ...others],
+    synchronize: true,
+  }).initialize();
   await dataSource.manager.save(Account, { id: '7', balance: 100 });
   return dataSource;
 }

@@ -15,7 +15,7 @@ beforeEach(async () => {
   await dataSource.query(`
     DROP TABLE IF EXISTS orders, customers;
     CREATE TABLE orders (customer_id text, amount int);
-    CREATE TABLE customers AS SELECT 'ann' AS id, 0 AS total`);
+    CREATE TABLE customers AS SELECT 'ann' AS id, 0 AS order_count`);
   toClose.push(() => dataSource.destroy());
 });
 
@@ -26,15 +26,13 @@ async function startShop(replace: Record<string, string> = {}) {
   return { app, orders: app.get<any>(OrderService) };
 }
 
-const total = async (): Promise<number> => (await dataSource.query('SELECT total FROM customers'))[0].total;
-
-it("the listener counts every order in the customer's total", async () => {
+it('the listener counts every order of the customer', async () => {
   const { app, orders } = await startShop();
 
   await Promise.all([1, 2, 3, 4, 5, 6].map((amount) => orders.place('ann', amount)));
   await app.close(); // waits for the listeners
 
-  expect(await total()).toBe(21);
+  expect(await dataSource.query('SELECT order_count FROM customers')).toEqual([{ order_count: 6 }]);
   expect(log.errors).toEqual([]);
 });
 
@@ -47,7 +45,7 @@ it('the order fails if it awaits emitAsync()', async () => {
 
 it('the event handler and the command of the saga take their locks after the commit', async () => {
   const { OrderPlaced, ...classes } = await load(example('domain-events', 'class OrderSagas'));
-  const providers = [classes['BestsellerProjection'], classes['OrderSagas'], classes['ReserveStockHandler']];
+  const providers = [classes['BestsellerProjection'], classes['OrderSagas'], classes['ReindexProductHandler']];
   const app = await boot({ imports: [clsModule(dataSource), CqrsModule.forRoot(), locked()], providers });
 
   let keysInTransaction: string[] = [];
@@ -62,7 +60,7 @@ it('the event handler and the command of the saga take their locks after the com
   });
 
   expect(keysInTransaction).toEqual([]);
-  expect(keys.toSorted()).toEqual(['bestsellers', 'stock:pen']);
+  expect(keys.toSorted()).toEqual(['bestsellers', 'search-index:pen']);
 });
 
 expectAllToHaveRun('domain-events');

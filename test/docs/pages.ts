@@ -69,6 +69,21 @@ export function blockWith(path: string, text: string): Block {
 /** Returns the only TypeScript block of a guide that contains `text`. */
 export const example = (guide: string, text: string): Block => blockWith(`docs/guide/${guide}.md`, text);
 
+/** Reads a file of an example in sample-app/ as a code block, which names its place in a reader's project. */
+export function exampleFile(folder: string, name: string): Block {
+  const page = `sample-app/${folder}`;
+  const path = `${page}/${name}`;
+  const source = readFileSync(join(root, path), 'utf8');
+  const text = `// src/${name}\n${source}`;
+  return { page, lang: 'ts', text, line: 0, notes: new Map(), where: path };
+}
+
+/** Reads all files of an example in sample-app/. */
+export function exampleFiles(folder: string): Block[] {
+  const names = readdirSync(join(root, 'sample-app', folder));
+  return names.map((name) => exampleFile(folder, name));
+}
+
 /** Returns the only block of a page that follows a marker such as `<!-- run: quick start -->`. */
 export function blockToRun(path: string, marker: string): Block {
   const found = readPage(path).blocks.filter(({ notes }) => notes.get('run') === marker);

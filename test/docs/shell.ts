@@ -18,6 +18,8 @@ const SHELL_COMMANDS = ['cat', 'curl', 'echo', 'export', 'node', 'seq', 'wait'];
 
 /** The packages that the guides install, besides nestlock's peer dependencies and Nest's own packages. */
 const OTHER_PACKAGES = [
+  '@nestjs-cls/transactional',
+  '@nestjs-cls/transactional-adapter-typeorm',
   '@opentelemetry/api',
   '@opentelemetry/sdk-node',
   '@types/pg',
@@ -27,6 +29,7 @@ const OTHER_PACKAGES = [
   'cron-parser',
   'drizzle-orm',
   'keyv',
+  'nestjs-cls',
   'prom-client',
   'typeorm',
 ];

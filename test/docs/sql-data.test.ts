@@ -1,4 +1,5 @@
-// Tests what the table of sql-data.md says about a paused holder. fencing.test.ts tests the row for work outside the database.
+// Tests what the table of sql-data.md says about a paused holder, and the services of sample-app/payments.
+// fencing.test.ts tests the table's row for work outside the database.
 import type { Type } from '@nestjs/common';
 import { getLockServiceToken, LockLostError, LockService } from 'nestlock';
 import { DataSource, type QueryRunner } from 'typeorm';
@@ -7,24 +8,39 @@ import { startMariaDb } from '../support/servers/mariadb';
 import { startPostgres } from '../support/servers/postgres';
 import { until } from '../support/servers/until';
 import { Account, balanceOf, openAccounts } from './accounts';
+import { typeErrors } from './compile';
 import { loadLedgerModules } from './ledger-modules';
-import { type Block, example } from './pages';
-import { expectAllToHaveRun, run } from './run';
+import { type Block, example, exampleFile, exampleFiles } from './pages';
+import { run } from './run';
 
 const ROW_LOCK = example('database-locks', 'pessimistic_write');
 const WITHIN = example('transactions', 'findOneByOrFail');
 
-/** Turns the page's top-up into a payout, which the balance can refuse. The page warns against that order. */
+/** Turns the top-up into a payout, which the balance can refuse. The page warns against that order. */
 const PAYOUT_BEFORE_DEBIT = {
   'await tx.findOneByOrFail': 'const account = await tx.findOneByOrFail',
   'await tx.increment': "if (account.balance < amount) throw new Error('Too little money'); await tx.decrement",
 };
 
-/** Follows the comment for MySQL in the page's entity. */
+/** Follows the comment for MySQL in the entity. */
 const BINARY_IDS = {
-  "@PrimaryColumn() paymentId!: string; // in MySQL, pass { collation: 'utf8mb4_bin' }":
-    "@PrimaryColumn({ collation: 'utf8mb4_bin' }) paymentId!: string; //",
+  "@PrimaryColumn() // in MySQL, pass { collation: 'utf8mb4_bin' }": "@PrimaryColumn({ collation: 'utf8mb4_bin' }) //",
 };
+
+/** Loads the files of sample-app/payments. */
+async function loadPayments(type: string, topUpChanges: Record<string, string>) {
+  const payoutChanges = type === 'mysql' ? BINARY_IDS : {};
+  const { Payout } = await run(exampleFile('payments', 'payout.entity.ts'), { replace: payoutChanges });
+
+  const modules = { './account.entity.js': { Account }, './payout.entity.js': { Payout } };
+  const { TopUpService } = await run(exampleFile('payments', 'top-up.service.ts'), { modules, replace: topUpChanges });
+  const { PayoutService } = await run(exampleFile('payments', 'payout.service.ts'), { modules });
+  return { Payout, TopUpService, PayoutService };
+}
+
+it('the payments compile in a project of Nest CLI 11, and of 12', () => {
+  expect(typeErrors(exampleFiles('payments'))).toEqual([]);
+});
 
 const DATABASES = [
   {
@@ -51,12 +67,10 @@ describe.each(DATABASES)('in $type', ({ type, start, sessionId, endSession, wait
   });
   afterAll(() => server?.stop());
 
-  /** Boots the modules of transactions.md and the service of sql-data.md, as one instance. */
+  /** Boots the modules of sql-data.md and the payment services, as one instance. */
   async function startInstance(replace: Record<string, string> = {}) {
     const AppModule = await loadLedgerModules(type, server.url);
-    const { TopUpService } = await run(example('sql-data', 'TopUpService'), { context: { Account }, replace });
-    const { Payout } = await run(example('sql-data', 'class Payout '), { replace: type === 'mysql' ? BINARY_IDS : {} });
-    const { PayoutService } = await run(example('sql-data', 'PayoutService'), { context: { Account, Payout } });
+    const { Payout, TopUpService, PayoutService } = await loadPayments(type, replace);
     const dataSource = await openAccounts(type, server.url, Payout);
     const providers = [TopUpService as Type, PayoutService as Type, { provide: DataSource, useValue: dataSource }];
     const app = await boot({ imports: [AppModule], providers });
@@ -322,5 +336,3 @@ describe.each(DATABASES)('in $type', ({ type, start, sessionId, endSession, wait
     });
   });
 });
-
-expectAllToHaveRun('sql-data');

@@ -1,4 +1,4 @@
-// Runs the wallets of sql-data.md on two instances, with the real Drizzle and Prisma.
+// Runs the wallets of sql-data.md and prisma.md on two instances, with the real Drizzle and Prisma.
 import { ConflictException, Controller, NotFoundException, Post, type Type } from '@nestjs/common';
 import { getLockServiceToken, type LockService } from 'nestlock';
 import { useServer } from '../advice/support';
@@ -41,7 +41,7 @@ async function loadDrizzle(replace: Replacements): Promise<LoadedWallet> {
 
 async function loadPrisma8(replace: Replacements): Promise<LoadedWallet> {
   const db = closeLater(prisma8Client(server().url));
-  const { WalletService } = await run(example('sql-data', 'tx.orm.public'), { context: { db }, replace });
+  const { WalletService } = await run(example('prisma', 'tx.orm.public'), { context: { db }, replace });
   return { WalletService, providers: [] };
 }
 
@@ -60,7 +60,7 @@ async function loadPrisma7(replace: Replacements): Promise<LoadedWallet> {
     }
   }
 
-  const { WalletService } = await run(example('sql-data', 'PrismaService'), {
+  const { WalletService } = await run(example('prisma', 'PrismaService'), {
     context: { PrismaService },
     replace: { ...replace, '15_000': '240_000' }, // for busy machines
   });

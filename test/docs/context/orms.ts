@@ -5,12 +5,6 @@ export declare class Account {
   id: string;
   balance: number;
 }
-export declare class Payout {
-  paymentId: string;
-  accountId: string;
-  amount: number;
-  status: 'pending' | 'paid' | 'declined';
-}
 export declare const locks: LockService;
 export declare const dataSource: DataSource;
 export declare const id: string;
