@@ -1,4 +1,4 @@
-// Tests that an application cannot notice `LockModule`, apart from the differences in "The global interceptor" of docs/guide/handlers.md.
+// Tests that an application cannot notice `LockModule`, apart from the side effects under "Routes" in docs/limits.md.
 import { fork } from 'node:child_process';
 import { join } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';

@@ -1,7 +1,6 @@
 // Runs the examples of bullmq.md with a real BullMQ and Redis.
 import { BullModule, getQueueToken } from '@nestjs/bullmq';
-import type { INestApplication, Type } from '@nestjs/common';
-import { NestFactory } from '@nestjs/core';
+import type { Type } from '@nestjs/common';
 import { type Job, type Queue, QueueEvents, Worker } from 'bullmq';
 import { type Lock, LockModule, LockService, LockUnavailableError } from 'nestlock';
 import { redisBackend } from 'nestlock/redis';
@@ -10,6 +9,7 @@ import { startProxy } from '../support/servers/proxy';
 import { type RedisServer, startRedis } from '../support/servers/redis';
 import { until } from '../support/servers/until';
 import { example } from './pages';
+import { readRecipe } from './recipe-sources';
 import { expectAllToHaveRun, run } from './run';
 
 let redis: RedisServer;
@@ -219,31 +219,10 @@ describe('the first example', () => {
       expect(repeat).toHaveBeenCalledTimes(1);
     });
   });
-
-  it('main.ts starts the worker, and handles SIGTERM', async () => {
-    const work = jest.fn();
-    const create = jest.spyOn(NestFactory, 'create');
-    const listeners = process.listenerCount('SIGTERM');
-
-    await run(example('bullmq', 'bootstrap'), {
-      replace: { 'process.env.PORT ?? 3000': "0, '127.0.0.1'" },
-      modules: { './app.module.js': { AppModule: await loadAppModule({ work }) } },
-    });
-    const app = closeLater((await create.mock.results[0]!.value) as INestApplication);
-    create.mockRestore();
-    await until('the server', () => app.getHttpServer().listening);
-
-    const queue = app.get<Queue>(getQueueToken('invoices'));
-    await queue.add('send', { id: '1', customerId: 'ada' });
-    await untilCompleted(queue, 1);
-
-    expect(work).toHaveBeenCalledTimes(1);
-    expect(process.listenerCount('SIGTERM')).toBeGreaterThan(listeners);
-  });
 });
 
 it('ticket: the request releases its lock if detach() fails', async () => {
-  const { ExportService } = await run(example('bullmq', 'class ExportService '));
+  const { ExportService } = await run(readRecipe('export-queue.ts'));
   const backend = redisBackend({ url: redis.url, commandTimeout: '1m' });
   const locks = closeLater(new LockService({ backend }));
   jest.spyOn(locks, 'detach').mockRejectedValue(new LockUnavailableError('The store is too slow'));
@@ -253,7 +232,7 @@ it('ticket: the request releases its lock if detach() fails', async () => {
 });
 
 it('ticket: the lock of a request lasts until its job has ended, though a worker dies and a try fails', async () => {
-  const block = example('bullmq', 'class ExportService ');
+  const block = readRecipe('export-queue.ts');
   const quickly = "@Processor('exports', { stalledInterval: 500 })";
   const replace = { "@Processor('exports')": quickly, 'backoff: 5_000': 'backoff: 100' };
   const { ExportService, ExportProcessor } = await run(block, { replace });

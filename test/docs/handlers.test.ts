@@ -1,23 +1,43 @@
-import { LockService } from 'nestlock';
+import { Controller, type NestInterceptor, Param, ParseIntPipe, Post, Req, UseInterceptors } from '@nestjs/common';
+import { initContract } from '@ts-rest/core';
+import { TsRestHandler, tsRestHandler } from '@ts-rest/nest';
+import { DistributedLock, LockService } from 'nestlock';
 import type { ServerResponse } from 'node:http';
-import { DataSource } from 'typeorm';
+import { lastValueFrom, of } from 'rxjs';
+import { DataSource, type EntityManager } from 'typeorm';
 import { get, log, serve, until } from '../nest/support';
 import { load, locked, postgres, printed, service, toClose } from './examples';
-import { blockToRun, example } from './pages';
+import { example } from './pages';
+import { readRecipe } from './recipe-sources';
 import { expectAllToHaveRun } from './run';
 
-it('two instances lose no update behind the transaction interceptor', async () => {
+it('two instances lose no update behind a transaction interceptor', async () => {
   const source = await new DataSource({ type: 'postgres', url: postgres.url }).initialize();
   toClose.push(() => source.destroy());
   await source.query("CREATE TABLE article AS SELECT '' AS tags");
-  const addTag = `async addTag(@Param('id') id: string, @Req() { tx }: any) {
-    const [{ tags }] = await tx.query('SELECT tags FROM article');
-    await tx.query('UPDATE article SET tags = $1', [tags + 'x']);
-  }`;
-  const replace = { "async addTag(@Param('id', ParseIntPipe) id: number) {}": addTag, 'Post, Use': 'Post, Req, Use' };
-  const { ArticlesController } = await load(example('handlers', 'class ArticlesController'), replace);
-  const providers = [{ provide: DataSource, useValue: source }];
-  const start = () => serve({ imports: [locked({ waitTimeout: '1m' })], controllers: [ArticlesController], providers });
+
+  const transaction: NestInterceptor = {
+    async intercept(context, next) {
+      const result = await source.transaction(async (tx) => {
+        context.switchToHttp().getRequest().tx = tx;
+        return lastValueFrom(next.handle());
+      });
+      return of(result);
+    },
+  };
+
+  @Controller('articles')
+  @UseInterceptors(transaction)
+  class ArticlesController {
+    @Post(':id/tags')
+    @DistributedLock('article:{id}')
+    async addTag(@Param('id', ParseIntPipe) id: number, @Req() { tx }: { tx: EntityManager }) {
+      const [{ tags }] = await tx.query('SELECT tags FROM article');
+      await tx.query('UPDATE article SET tags = $1', [`${tags}x`]);
+    }
+  }
+
+  const start = () => serve({ imports: [locked({ waitTimeout: '1m' })], controllers: [ArticlesController] });
   const instances = [await start(), await start()];
   const tag = (_: unknown, i: number) => fetch(`${instances[i % 2]!.url}/articles/7/tags`, { method: 'POST' });
   await Promise.all(Array.from({ length: 20 }, tag));
@@ -25,9 +45,26 @@ it('two instances lose no update behind the transaction interceptor', async () =
 });
 
 it('a ts-rest handler runs under the lock of its device', async () => {
-  const restart = async (device: string) => ({ device, keys: app.get(LockService).current()?.keys });
-  const { DevicesController } = await load(example('handlers', 'TsRestHandler'), {}, { context: { restart } });
-  const { app, url } = await serve({ imports: [locked({ waitTimeout: 0 })], controllers: [DevicesController] });
+  const c = initContract();
+  const contract = c.router({
+    restart: { method: 'POST', path: '/devices/:id', body: c.noBody(), responses: { 201: c.type<object>() } },
+  });
+
+  @Controller()
+  class DevicesController {
+    constructor(private readonly locks: LockService) {}
+
+    @TsRestHandler(contract.restart)
+    handler() {
+      return tsRestHandler(contract.restart, async ({ params }) => {
+        const device = params.id.toUpperCase();
+        const body = await this.locks.run(`device:${device}`, () => ({ device, keys: this.locks.current()?.keys }));
+        return { status: 201, body };
+      });
+    }
+  }
+
+  const { url } = await serve({ imports: [locked({ waitTimeout: 0 })], controllers: [DevicesController] });
   const post = (device: string) => fetch(`${url}/devices/${device}`, { method: 'POST' });
   expect(await (await post('7a')).json()).toEqual({ device: '7A', keys: ['device:7A'] });
   await service().acquire('device:8', { onShutdown: 'release' });
@@ -58,7 +95,7 @@ it("with scope: 'request', the pipe rejects another spelling of the id", async (
 
 describe('a long poll', () => {
   async function startPoll(replace = {}) {
-    const { CommandsController } = await load(blockToRun('docs/guide/handlers.md', 'long poll'), replace);
+    const { CommandsController } = await load(readRecipe('commands.controller.ts'), replace);
     const { app, url } = await serve({ imports: [locked()], controllers: [CommandsController] });
     const { commands } = app.get(CommandsController);
     const responses: ServerResponse[] = [];

@@ -1,4 +1,4 @@
-// Tests the warning of messages.md about events that wait behind a transaction interceptor, and its two remedies.
+// Tests the known limit of events that wait behind a transaction interceptor, and its two remedies.
 import { Controller, type NestInterceptor, UseInterceptors } from '@nestjs/common';
 import { NestFactory } from '@nestjs/core';
 import { ClientProxyFactory, EventPattern, Transport } from '@nestjs/microservices';

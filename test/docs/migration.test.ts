@@ -8,7 +8,7 @@ import { type PostgresServer, startPostgres } from '../support/servers/postgres'
 import { type RedisServer, startRedis } from '../support/servers/redis';
 import { until } from '../support/servers/until';
 import { OldLock, oldLock } from './context/old-module';
-import { blockWith } from './pages';
+import { blockWith, readPage } from './pages';
 import { expectAllToHaveRun, run } from './run';
 
 const GUIDE = 'docs/guide/migrating-from-other-libraries.md';
@@ -150,15 +150,15 @@ it('a cooldown ends after minHold, whereas an unreleased lock is renewed', async
   const clock = new FakeClock();
   const backend = new TestLockBackend({ clock });
   const [locks, elsewhere] = [new LockService({ backend }), new LockService({ backend })];
-  const load = (service: LockService) =>
-    run(blockWith(GUIDE, 'minHold'), { context: { locks: service, send: async () => 'sent' } });
-  const [one, other] = [await load(locks), await load(elsewhere)];
+  const { code } = readPage(GUIDE).codes.find((each) => each.code.startsWith('locks.tryRun(key, send'))!;
+  const attempt = new Function('locks', 'key', 'send', `return ${code}`);
+  const remind = async (service: LockService) => (await attempt(service, 'reminder:7', async () => 'sent')).ran;
   const unreleased = await locks.tryAcquire('unreleased', { ttl: '1m' });
-  expect(await one.remind('7')).toBe(true);
+  expect(await remind(locks)).toBe(true);
   await clock.advance(59_000);
-  expect([await one.remind('7'), await other.remind('7')]).toEqual([false, false]);
+  expect([await remind(locks), await remind(elsewhere)]).toEqual([false, false]);
   await clock.advance(2_000);
-  expect(await other.remind('7')).toBe(true);
+  expect(await remind(elsewhere)).toBe(true);
   expect(await elsewhere.tryAcquire('unreleased')).toBeNull();
   await unreleased!.release();
 });

@@ -4,6 +4,7 @@ import { PostgreSqlDriver } from '@mikro-orm/postgresql';
 import type { Type } from '@nestjs/common';
 import { NestFactory } from '@nestjs/core';
 import { drizzle } from 'drizzle-orm/node-postgres';
+import { migrate } from 'drizzle-orm/node-postgres/migrator';
 import knexOf, { type Knex } from 'knex';
 import { LockConfigError, LockModule, LockService } from 'nestlock';
 import { postgresBackend } from 'nestlock/postgres';
@@ -15,6 +16,7 @@ import { DataSource, type QueryRunner } from 'typeorm';
 import { closeLater, errorOf, moduleOf } from '../nest/support';
 import { type PostgresServer, startPostgres } from '../support/servers/postgres';
 import { until } from '../support/servers/until';
+import { typeErrors } from './compile';
 import { type Block, blockWith, readPage } from './pages';
 import { expectAllToHaveRun, run } from './run';
 
@@ -73,7 +75,17 @@ interface Variant {
   readonly failingChecks?: boolean;
 }
 
-/** Runs the guide's `main.ts`, and the functions for the other ORMs in place of `app.listen()`. */
+/** Returns the statements of `main.ts` that migrate, as each row of the page's table changes them. */
+function statementsOfOtherOrms(): string {
+  const [, ...rows] = page.tables[0]!.rows.map((cells) => cells.map((cell) => cell.replaceAll('`', '')));
+  const [statements] = /const hasPending.*?\n {2}}/s.exec(example('src/main.ts').text)!;
+  const changed = rows.map(([, hasPending, migrate]) =>
+    statements.replace(/await dataSource.*true\)/, hasPending!).replace('() => dataSource.runMigrations()', migrate!),
+  );
+  return changed.map((each) => `{ ${each} }`).join('\n');
+}
+
+/** Runs the guide's `main.ts`, and the statements for the other ORMs in place of `app.listen()`. */
 async function runMain(
   AppModule: Type,
   tools: object,
@@ -81,29 +93,30 @@ async function runMain(
 ): Promise<void> {
   const check = (call: string) => ({ [call]: failingChecks ? 'Promise.reject(new Error())' : call });
   const initialize = page.codes.find(({ code }) => /initialize/.test(code))!.code;
-  const migrators = {
-    ...(await run(example('migrateWithKnex'), { replace: check('knex.migrate.status()') })),
-    ...(await run(example('migrateWithMikroOrm'), { replace: check('migrator.getPending()') })),
-    ...(await run(example('migrateWithDrizzle'), { replace: { "'drizzle'": `'${folder}'` } })),
-  };
-  const calls = page.codes.map(({ code }) => code).filter((code) => code.startsWith('await migrateWith'));
-  const imports = `const { knex, db, MikroORM, ${Object.keys(migrators).join(', ')} } = require('tools');`;
+  const main = example('src/main.ts');
+  const otherOrms = `const { knex, orm, db, migrate } = require('tools');\n${statementsOfOtherOrms()}`;
+  const text = main.text.replace('await app.listen(process.env.PORT ?? 3000);', otherOrms);
   const create = async (module: Type) =>
     closeLater(await NestFactory.create(module, { logger: false, abortOnError: false }));
 
-  await run(example('src/main.ts'), {
-    modules: {
-      '@nestjs/core': { NestFactory: { create } },
-      './app.module.js': { AppModule },
-      tools: { ...tools, ...migrators, MikroORM },
+  await run(
+    { ...main, text },
+    {
+      modules: {
+        '@nestjs/core': { NestFactory: { create } },
+        './app.module.js': { AppModule },
+        tools,
+      },
+      replace: {
+        ...check('dataSource.showMigrations()'),
+        ...check('knex.migrate.status()'),
+        ...check('orm.migrator.getPending()'),
+        ...(withoutTypeOrmModule && { '// initialised by TypeOrmModule': initialize }),
+        "'drizzle'": `'${folder}'`,
+        'void bootstrap()': 'await bootstrap()',
+      },
     },
-    replace: {
-      ...check('dataSource.showMigrations()'),
-      ...(withoutTypeOrmModule && { '// initialised by TypeOrmModule': initialize }),
-      'await app.listen(process.env.PORT ?? 3000);': [imports, ...calls].join('\n'),
-      'void bootstrap()': 'await bootstrap()',
-    },
-  });
+  );
 }
 
 /** Starts one application instance, and runs the guide's migration examples in it. */
@@ -126,17 +139,29 @@ async function start(variant: Variant = {}, options: { createTable?: boolean; ta
   const AppModule = moduleOf({
     imports: [LockModule.forRoot({ backend: postgresBackend({ url, commandTimeout: '1m', ...options }) })],
     providers: [
-      { provide: MikroORM, useValue: orm },
       // `TypeOrmModule` provides an initialised `DataSource`.
       { provide: DataSource, useFactory: () => (variant.withoutTypeOrmModule ? dataSource : dataSource.initialize()) },
     ],
   });
   try {
-    await runMain(AppModule, { knex, db: drizzle(pool) }, variant);
+    await runMain(AppModule, { knex, orm, db: drizzle(pool), migrate }, variant);
   } finally {
     await Promise.all([dataSource.isInitialized && dataSource.destroy(), knex.destroy(), orm.close(), pool.end()]);
   }
 }
+
+test("the table's code compiles", () => {
+  const text = `import type { MikroORM } from '@mikro-orm/core';
+    import type { NodePgDatabase } from 'drizzle-orm/node-postgres';
+    import { migrate } from 'drizzle-orm/node-postgres/migrator';
+    import type { Knex } from 'knex';
+    import type { LockService } from 'nestlock';
+
+    export async function migrateAll(locks: LockService, knex: Knex, orm: MikroORM, db: NodePgDatabase) {
+      ${statementsOfOtherOrms()}
+    }`;
+  expect(typeErrors([{ ...example('src/main.ts'), text }])).toEqual([]);
+});
 
 test('three instances that start at once all succeed, with each tool, and run each migration once', async () => {
   await Promise.all([start(), start(), start({ withoutTypeOrmModule: true })]);

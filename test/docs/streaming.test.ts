@@ -1,4 +1,5 @@
-// Runs the CSV export of streaming.md, and each form of its chat on two instances that share one history.
+// Runs the CSV export of streaming.md, and each form of the chat, from that page and from sample-app/recipes,
+// on two instances that share one history.
 import type { ModuleMetadata } from '@nestjs/common';
 import { type ModelMessage, simulateReadableStream, tool } from 'ai';
 import { MockLanguageModelV4 } from 'ai/test';
@@ -11,6 +12,7 @@ import { contended, gate, type Platform, serve, settle, withBackend } from '../n
 import { until } from '../support/servers/until';
 import { load, locked, printed, service } from './examples';
 import { example } from './pages';
+import { readRecipe } from './recipe-sources';
 import { expectAllToHaveRun } from './run';
 
 const KEY = 'chat:7';
@@ -72,9 +74,11 @@ const savedQuestions = () => history.filter(({ role }) => role === 'user').map((
 /** Waits for the running turn, which can still be saving after its response has ended. */
 const untilChatIsFree = () => service().run(KEY, () => undefined, { waitTimeout: '1m' });
 
-async function loadController(name: string, replace: Record<string, string> = {}): Promise<ModuleMetadata> {
-  const page = await load(example('streaming', `class ${name}`), replace, { context });
-  return { controllers: [page[name]] };
+async function loadController(file: string, replace: Record<string, string> = {}): Promise<ModuleMetadata> {
+  const comment = '// Replace these declarations';
+  const imports = { [comment]: `const { ${Object.keys(context).join(', ')} } = require('chat'); ${comment}` };
+  const exports = await load(readRecipe(file), { ...imports, ...replace }, { modules: { chat: context } });
+  return { controllers: Object.values(exports) };
 }
 
 async function loadGenerator(replace: Record<string, string> = {}): Promise<ModuleMetadata> {
@@ -102,13 +106,13 @@ interface Form {
 
 const RESPONSE: Form = {
   name: '@Res()',
-  loadParts: (replace) => loadController('TextController', replace),
+  loadParts: (replace) => loadController('text.controller.ts', replace),
   send: post,
   savesAfterDisconnect: true,
 };
 const SDK: Form = {
   name: 'the AI SDK',
-  loadParts: (replace) => loadController('AssistantController', replace),
+  loadParts: (replace) => loadController('assistant.controller.ts', replace),
   send: post,
   savesAfterDisconnect: true,
 };

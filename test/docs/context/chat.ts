@@ -1,7 +1,5 @@
-import type { LanguageModel, ModelMessage, ToolSet } from 'ai';
+import type { ModelMessage } from 'ai';
 
 export declare function loadHistory(id: number): Promise<ModelMessage[]>;
 export declare function saveHistory(id: number, messages: ModelMessage[]): Promise<void>;
 export declare function generate(messages: ModelMessage[], signal: AbortSignal): AsyncGenerator<string>;
-export declare const model: LanguageModel;
-export declare const tools: ToolSet;
