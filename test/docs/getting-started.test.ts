@@ -9,6 +9,7 @@ import { type LockBackend, LockService, getLockBackendToken } from 'nestlock';
 import { type RedisServer, startRedis } from '../support/servers/redis';
 import { until } from '../support/servers/until';
 import { GENERATED_FILES } from './generated-files';
+import { lockedWishlists } from './locked-wishlists';
 import { blockWith, readPage } from './pages';
 import { run, runSync } from './run';
 
@@ -20,7 +21,7 @@ const wishlistFile = join(folder, 'wishlist-7.json');
 /** Moves the wishlists from the working directory to the temporary folder. */
 const IN_FOLDER = { 'wishlist-': `${folder}/wishlist-` };
 
-const wishlists = runSync(blockWith(PAGE, '@DistributedLock('), { replace: { ...IN_FOLDER, '1_000': '100' } });
+const wishlists = runSync(lockedWishlists(), { replace: { ...IN_FOLDER, '1_000': '100' } });
 
 beforeAll(() => Logger.overrideLogger(false));
 afterAll(() => rmSync(folder, { recursive: true, force: true }));

@@ -1,4 +1,5 @@
 import { nameOf } from '../docs/compile';
+import { lockedWishlists } from '../docs/locked-wishlists';
 import { type Block, readPage } from '../docs/pages';
 import type { ReaderProject } from './reader-project';
 import { commandsIn, commandsOf } from './steps';
@@ -20,11 +21,12 @@ export async function followTutorial(project: ReaderProject): Promise<void> {
   const compared: Block[] = [];
 
   for (const [index, block] of tutorial.blocks.entries()) {
-    const name = nameOf(block);
+    const file = block.lang === 'diff' ? lockedWishlists() : block;
+    const name = nameOf(file);
     const step = block.notes.get('step');
 
     if (name !== undefined) {
-      await project.paste(name, forBusyMachines(block.text));
+      await project.paste(name, forBusyMachines(file.text));
     } else if (step === 'generate') {
       for (const command of commandsIn(block)) await project.follow(command);
     } else if (step === 'send') {
