@@ -1,8 +1,8 @@
-// Follows docs/backends/custom.md in a project that has only the packed package, so the page cannot use an internal export.
+// Follows docs/backends/custom.md in a project that has only the packed package, so its files cannot use an internal export.
+import { readdirSync, readFileSync } from 'node:fs';
 import { mkdir, readFile, writeFile } from 'node:fs/promises';
-import { basename, join } from 'node:path';
-import { nameOf } from '../docs/compile';
-import { readPage } from '../docs/pages';
+import { join } from 'node:path';
+import { readPage, root } from '../docs/pages';
 import { type RedisServer, startRedis } from '../support/servers/redis';
 import { makeProject, type Project, run } from './project';
 import { RUNNERS } from './runners';
@@ -13,7 +13,23 @@ interface VitestReport {
   readonly testResults: readonly { readonly assertionResults: readonly { readonly failureMessages: string[] }[] }[];
 }
 
-const BLOCKS = readPage('docs/backends/custom.md').blocks.filter(({ lang }) => lang === 'ts');
+const EXAMPLE = join(root, 'sample-app/custom-backend');
+const registration = readPage('docs/backends/custom.md').codes.find(({ code }) => code.includes('forRoot('))!.code;
+
+const APP_MODULE = `
+  import { Module } from '@nestjs/common';
+  import { LockModule } from 'nestlock';
+  import { LockStore } from './lock-store.js';
+  import { PollingBackend } from './polling.backend.js';
+
+  @Module({ imports: [${registration}] })
+  export class AppModule {}
+`;
+
+const FILES = [
+  ...readdirSync(EXAMPLE).map((name) => ({ name, text: readFileSync(join(EXAMPLE, name), 'utf8') })),
+  { name: 'app.module.ts', text: APP_MODULE },
+];
 
 const APPLICATION_TEST = `
   import { setTimeout as sleep } from 'node:timers/promises';
@@ -58,7 +74,7 @@ beforeAll(async () => {
 });
 afterAll(() => Promise.all([project?.remove(), redis?.stop()]));
 
-/** Saves the page's files in a folder of the project, with longer times for busy machines. Returns their paths. */
+/** Saves the example's files in a folder of the project, with longer times for busy machines. Returns their paths. */
 async function paste(folder: string, changes: Record<string, string> = {}): Promise<string[]> {
   const replacements = Object.entries({
     'redis://localhost:6379': redis.url,
@@ -66,12 +82,12 @@ async function paste(folder: string, changes: Record<string, string> = {}): Prom
     'ttl: 3_000,': 'ttl: 3_000, renewedTtl: 9_000,',
     ...changes,
   });
-  for (const [original] of replacements) expect(BLOCKS.map(({ text }) => text).join()).toContain(original);
+  for (const [original] of replacements) expect(FILES.map(({ text }) => text).join()).toContain(original);
 
   await mkdir(join(project.dir, folder));
-  const saving = BLOCKS.map(async (block) => {
-    const path = join(project.dir, folder, basename(nameOf(block)!));
-    const text = replacements.reduce((source, [original, changed]) => source.replaceAll(original, changed), block.text);
+  const saving = FILES.map(async (file) => {
+    const path = join(project.dir, folder, file.name);
+    const text = replacements.reduce((source, [original, changed]) => source.replaceAll(original, changed), file.text);
     await writeFile(path, text);
     return path;
   });
@@ -96,7 +112,7 @@ async function runTests(folder: string, ...args: string[]): Promise<{ passed: nu
 
 it('the backend compiles against the published declarations', async () => {
   const files = await paste('types');
-  const sources = files.filter((file) => !file.endsWith('.spec.ts')); // test/docs compiles that file, with a runner's globals
+  const sources = files.filter((file) => !file.endsWith('.spec.ts')); // `npm run typecheck` compiles that file, with a runner's globals
   expect(typeErrors(sources, RESOLUTIONS.bundler)).toEqual([]);
 });
 
