@@ -14,12 +14,17 @@ import { join } from 'node:path';
 import { type INestApplicationContext, Module, type Type } from '@nestjs/common';
 import { NestFactory } from '@nestjs/core';
 import { sql as drizzleSql } from 'drizzle-orm';
+import { Redis } from 'ioredis';
 import { knex } from 'knex';
 import { sql as kyselySql } from 'kysely';
+import { createPool } from 'mysql2/promise';
 import { type Lock, type LockBackend, LockModule, LockService, getLockServiceToken, memoryBackend } from 'nestlock';
-import { transactionOf as mysqlTransactionOf } from 'nestlock/mysql';
+import { mysqlBackend, transactionOf as mysqlTransactionOf } from 'nestlock/mysql';
 import { postgresBackend, postgresTable, transactionOf } from 'nestlock/postgres';
+import { redisBackend } from 'nestlock/redis';
 import { zookeeperBackend } from 'nestlock/zookeeper';
+import { Pool } from 'pg';
+import { createClient } from 'redis';
 import { startCluster } from '../support/servers/cluster';
 import { type MariaDbServer, startMariaDb } from '../support/servers/mariadb';
 import { startMongo } from '../support/servers/mongodb';
@@ -32,7 +37,7 @@ import { type RedisServer, startRedis } from '../support/servers/redis';
 import { type SentinelGroup, startSentinel } from '../support/servers/sentinel';
 import { unprivilegedUser } from '../support/servers/unprivileged-user';
 import { type ZooKeeperServer, startZooKeeper } from '../support/servers/zookeeper';
-import { blockWith } from './pages';
+import { blockWith, readPage } from './pages';
 import { run } from './run';
 
 type Replacements = Readonly<Record<string, string>>;
@@ -100,6 +105,18 @@ async function serviceOf(page: string, text: string, replace: Replacements = {})
   return serviceOn(backend);
 }
 
+/** Returns the options that a page gives as inline code, such as `grace: '30s'`. */
+function inlineOptions(page: string, start: string): string {
+  const found = readPage(`docs/${page}.md`).codes.find(({ code }) => code.startsWith(start));
+  if (!found) throw new Error(`Expected ${page}.md to have ${start}`);
+  return found.code;
+}
+
+/** Returns a replacement that adds a page's inline options to the backend of an example. */
+const adding = (page: string, start: string): Replacements => ({
+  'Backend({': `Backend({ ${inlineOptions(page, start)},`,
+});
+
 function serviceOn(backend: LockBackend): LockService {
   const service = new LockService({ backend, ttl: '10m', shutdownTimeout: 0, warn: () => undefined });
   cleanups.push(() => service.close());
@@ -123,6 +140,16 @@ async function expectSharedLocks(create: () => Promise<LockService>): Promise<vo
   const waiting = other.run('order:7', ({ fencingToken }) => fencingToken, { waitTimeout: '2m' });
   await lock.release();
   expect(await waiting).toBeGreaterThan(lock.fencingToken);
+}
+
+/** Returns the `AppModule` that registers the module 'ledger', with the lock table of the other examples. */
+async function ledgerModule(url: string, changes: Replacements = {}): Promise<Type> {
+  process.env['DATABASE_URL'] = url;
+  const replace = { "'nestlock.nestlock'": "'nestlock'", ...changes };
+  const modules = { ...patientBackends(), './wallet.service.js': { WalletService: class {} } };
+
+  const { AppModule } = await run(blockWith('docs/guide/sql-data.md', 'class AppModule'), { replace, modules });
+  return AppModule as Type;
 }
 
 /** Checks that an `AppModule` has leases by default, and transactions in the module 'ledger'. */
@@ -198,30 +225,32 @@ describe('Redis', () => {
     });
 
     it('TLS with a private CA', async () => {
-      const replace = { 'cache:6380': `${HOST}:${tlsPort}`, 'ca.pem': CERTIFICATE };
+      const options = inlineOptions('backends/redis', 'options: { tls').replace('ca.pem', CERTIFICATE);
+      const settings = new Function('readFileSync', `return { ${options} }`)(readFileSync) as object;
+      const url = `rediss://user:password@${HOST}:${tlsPort}`;
 
-      await expectSharedLocks(() => redisService('rediss://', replace));
+      await expectSharedLocks(async () => serviceOn(redisBackend({ url, ...settings, commandTimeout: '1m' })));
     });
 
     it('a client of ioredis', async () => {
-      await expectSharedLocks(async () => {
-        const replace = { 'redis://cache:6379': server.url, 'const ': 'export const ' };
-        const { client, backend } = await example('backends/redis', 'new Redis(', replace);
-        cleanups.push(() => client.disconnect());
-        return serviceOn(backend);
-      });
+      const client = new Redis(server.url);
+      cleanups.push(() => client.disconnect());
+
+      await expectSharedLocks(async () => serviceOn(redisBackend({ client, commandTimeout: '1m' })));
     });
 
     it('a client of node-redis', async () => {
-      await expectSharedLocks(() => redisService('createClient', { 'redis://cache:6379': server.url }));
+      const client = createClient({ url: server.url });
+
+      await expectSharedLocks(async () => serviceOn(redisBackend({ client, commandTimeout: '1m' })));
     });
 
     it('a server without pub/sub', async () => {
       await server.command('acl', 'setuser', 'proxy', 'on', '>password', '~*', '+@all', '-@pubsub');
       await server.command('acl', 'log', 'reset');
-      const replace = { 'proxy:6379': `proxy:password@${server.host}:${server.port}` };
+      const url = `redis://proxy:password@${server.host}:${server.port}`;
 
-      await expectSharedLocks(() => redisService('notifications: false', replace));
+      await expectSharedLocks(async () => serviceOn(redisBackend({ url, notifications: false, commandTimeout: '1m' })));
 
       expect(await server.command('acl', 'log')).toEqual([]);
     });
@@ -247,7 +276,9 @@ describe('Redis', () => {
     });
 
     it('with grace', async () => {
-      await expectSharedLocks(() => redisService('grace:', { ...replace, "'30s'": "'10m'" }));
+      const withGrace = { ...replace, 'Backend({': "Backend({ grace: '10m'," };
+
+      await expectSharedLocks(() => redisService('sentinelPassword', withGrace));
 
       expect(await group.nodes[0]!.command('exists', '{nestlock:}:members')).toBe(1);
     });
@@ -276,9 +307,9 @@ describe('PostgreSQL', () => {
   afterAll(() => server?.stop());
 
   it('an existing pool', async () => {
-    process.env['DATABASE_URL'] = server.url;
+    const pool = new Pool({ connectionString: server.url });
 
-    await expectSharedLocks(() => serviceOf('backends/postgres', 'new Pool('));
+    await expectSharedLocks(async () => serviceOn(postgresBackend({ pool, commandTimeout: '1m' })));
   });
 
   it('TLS with a private CA', async () => {
@@ -290,19 +321,19 @@ describe('PostgreSQL', () => {
   it('PgBouncer', async () => {
     const bouncer = await startPgBouncer(server);
     cleanups.push(() => bouncer.stop());
-    const replace = { 'postgres://user:password@pgbouncer:6432/app': bouncer.url };
+    const options = { url: bouncer.url, notifications: false, commandTimeout: '1m' } as const;
 
-    await expectSharedLocks(() => serviceOf('backends/postgres', 'pgbouncer', replace));
+    await expectSharedLocks(async () => serviceOn(postgresBackend(options)));
   });
 
   it('transactions in a named module, beside leases', async () => {
-    const { AppModule } = await example('guide/transactions', 'class AppModule', here);
+    const AppModule = await ledgerModule(server.url);
 
     await expectBothStrategies(AppModule, transactionOf);
   });
 
   it('five held transaction locks block a free key of their module, but not the leases', async () => {
-    const { AppModule } = await example('guide/transactions', 'class AppModule', here);
+    const AppModule = await ledgerModule(server.url);
     const app = await boot(AppModule);
     const ledger = app.get<LockService>(getLockServiceToken('ledger'));
     const held: Lock[] = [];
@@ -318,7 +349,9 @@ describe('PostgreSQL', () => {
   });
 
   it('maxConnections allows more held locks', async () => {
-    const ledger = await serviceOf('sql', 'maxConnections', here);
+    const ledger = serviceOn(
+      postgresBackend({ url: server.url, strategy: 'transaction', maxConnections: 20, commandTimeout: '1m' }),
+    );
     const held: Lock[] = [];
 
     for (let i = 0; i < 20; i++) held.push(await ledger.acquire(`job:${i}`));
@@ -361,12 +394,13 @@ describe('PostgreSQL', () => {
     });
 
     it('is left to a migration with createTable: false', async () => {
-      const early = await serviceOf('sql', 'createTable: false', here);
+      const replace = { ...here, ...adding('sql', 'createTable: false') };
+      const early = await serviceOf('sql', '// schema.table', replace);
       await expect(early.open()).rejects.toThrow(/createTable/);
 
       await server.query(postgresTable('nestlock.nestlock'));
 
-      await expectSharedLocks(() => serviceOf('sql', 'createTable: false', here));
+      await expectSharedLocks(() => serviceOf('sql', '// schema.table', replace));
     });
   });
 });
@@ -380,9 +414,10 @@ describe('MySQL', () => {
   afterAll(() => server?.stop());
 
   it('an existing pool', async () => {
-    process.env['DATABASE_URL'] = server.url;
+    const pool = createPool({ uri: server.url });
+    cleanups.push(() => pool.end());
 
-    await expectSharedLocks(() => serviceOf('backends/mysql', 'createPool'));
+    await expectSharedLocks(async () => serviceOn(mysqlBackend({ pool, commandTimeout: '1m' })));
   });
 
   it('TLS with a private CA', async () => {
@@ -394,8 +429,7 @@ describe('MySQL', () => {
   });
 
   it('transactions in a named module, beside leases', async () => {
-    const replace = { 'postgres://user:password@db/app': server.url, postgres: 'mysql' };
-    const { AppModule } = await example('guide/transactions', 'class AppModule', replace);
+    const AppModule = await ledgerModule(server.url, { postgres: 'mysql' });
 
     await expectBothStrategies(AppModule, mysqlTransactionOf);
   });
@@ -438,7 +472,10 @@ describe('ZooKeeper', () => {
   });
 
   it('a longer sessionTimeout', async () => {
-    await expectSharedLocks(() => serviceOf('backends/zookeeper', 'sessionTimeout', here));
+    const replace = { 'zk1,zk2,zk3/app': server.connectString, ...adding('backends/zookeeper', 'sessionTimeout:') };
+    process.env['ZOOKEEPER_PASSWORD'] = 'secret';
+
+    await expectSharedLocks(() => serviceOf('backends/zookeeper', 'auth:', replace));
 
     expect(await server.fourLetter('cons')).toContain('to=40000');
   });

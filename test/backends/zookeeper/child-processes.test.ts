@@ -75,7 +75,7 @@ async function afterMove(): Promise<unknown> {
 
 it("after the manual's command, a child inherits no socket, and its parent is idle after a move", async () => {
   expect(await afterMove()).toMatchObject({ inherited: 1, held: true }); // the default build
-  const [, command] = /`([^`]*CPPFLAGS=[^`]+)`/.exec(readPage('docs/backends/zookeeper.md').text)!;
+  const [, command] = /`([^`]*CPPFLAGS=[^`]+)`/.exec(readPage('docs/limits.md').text)!;
   const env = {
     ...process.env,
     JOBS: 'max',
