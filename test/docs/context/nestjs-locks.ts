@@ -1,4 +1,4 @@
-// Fakes of the two classes of `@nestjs/locks` that the examples in docs/guide/nestjs-locks.md use.
+// Fakes of the two classes of `@nestjs/locks` 1.0.1 that the examples in docs/guide/nestjs-locks.md use.
 import { type DynamicModule, Module } from '@nestjs/common';
 import type { LockStore } from 'nestlock/lock-store';
 
