@@ -1,26 +1,15 @@
-import { SpanStatusCode, context, metrics, trace } from '@opentelemetry/api';
+import { SpanStatusCode, context, trace } from '@opentelemetry/api';
 import { AsyncLocalStorageContextManager } from '@opentelemetry/context-async-hooks';
-import {
-  AggregationTemporality,
-  type DataPoint,
-  type Histogram,
-  InMemoryMetricExporter,
-  MeterProvider,
-  PeriodicExportingMetricReader,
-} from '@opentelemetry/sdk-metrics';
 import { InMemorySpanExporter, SimpleSpanProcessor, TracerProvider } from '@opentelemetry/sdk-trace';
-import { DistributedLock, LockLostError, LockService, LockTimeoutError } from 'nestlock';
+import { DistributedLock, LockService, LockTimeoutError } from 'nestlock';
 import { TestLockBackend, attachLocks } from 'nestlock/testing';
 import diagnostics, { type TracingChannel } from 'node:diagnostics_channel';
 import { until } from '../support/servers/until';
 import { readPage } from './pages';
 import { expectAllToHaveRun, run } from './run';
-import { recordSubscriptions } from './subscriptions';
 
-const [traceFile, metricsFile, start] = readPage('docs/guide/tracing.md').blocks.filter(({ lang }) => lang === 'ts');
+const [traceFile, start] = readPage('docs/guide/tracing.md').blocks.filter(({ lang }) => lang === 'ts');
 const traceExporter = new InMemorySpanExporter();
-const metricExporter = new InMemoryMetricExporter(AggregationTemporality.CUMULATIVE);
-const reader = new PeriodicExportingMetricReader({ exporter: metricExporter });
 
 /** A minimal fake of `NodeSDK`, because the real package would install 70 packages. */
 class NodeSDK {
@@ -28,7 +17,6 @@ class NodeSDK {
     const spanProcessors = [new SimpleSpanProcessor({ exporter: traceExporter })];
     context.setGlobalContextManager(new AsyncLocalStorageContextManager().enable());
     trace.setGlobalTracerProvider(new TracerProvider({ spanProcessors }));
-    metrics.setGlobalMeterProvider(new MeterProvider({ readers: [reader] }));
   }
 }
 
@@ -59,17 +47,7 @@ function spans(): string[] {
   return [...all.keys()].map((id) => path(id).join(' < '));
 }
 
-/** Returns the data points of the metric `name` for the locks that are labelled `report`. */
-async function reports(name: string) {
-  await reader.forceFlush();
-  const { scopeMetrics } = metricExporter.getMetrics().at(-1)!;
-  const metric = scopeMetrics.flatMap((scope) => scope.metrics).find(({ descriptor }) => descriptor.name === name);
-  const isReport = ({ attributes }: DataPoint<unknown>) => attributes['nestlock.name'] === 'report';
-  return metric!.dataPoints.filter(isReport).map(({ attributes, value }) => ({ ...attributes, value }));
-}
-
-const unsubscribe = recordSubscriptions();
-// Records the subscriptions to tracing channels too.
+// Records the subscriptions to tracing channels.
 const subscribeAll = jest.spyOn(
   Object.getPrototypeOf(diagnostics.tracingChannel('any')) as TracingChannel,
   'subscribe',
@@ -83,15 +61,12 @@ beforeAll(async () => {
   const modules = {
     '@opentelemetry/sdk-node': { NodeSDK },
     './trace-locks.js': await run(traceFile!),
-    './measure-locks.js': await run(metricsFile!),
   };
-  await run(start!, { context: { traceExporter, metricReaders: [reader] }, modules });
+  await run(start!, { context: { traceExporter }, modules });
 });
 afterEach(() => traceExporter.reset());
 afterAll(async () => {
-  unsubscribe();
   subscribeAll.mock.calls.forEach(([all], i) => subscribeAll.mock.contexts[i]!.unsubscribe(all));
-  await reader.shutdown();
   await locks.close();
 });
 
@@ -128,26 +103,6 @@ it('the spans of a timeout and of a failed section contain their errors', async 
     { name: 'acquire lock', status: { code: SpanStatusCode.UNSET } },
     { name: 'hold lock', attributes: { 'error.type': 'RangeError' }, status: { message: 'RangeError: mine' } },
   ]);
-});
-
-it('metrics contain the names of locks, not their keys', async () => {
-  const run = (key: string, work: () => unknown) => locks.run(key, work, { label: 'report', waitTimeout: 0 });
-  const release = await backend.holdElsewhere('report:1');
-  await expect(run('report:1', () => 1)).rejects.toThrow(LockTimeoutError);
-  await release();
-  await run('report:2', () => new Promise((resolve) => setTimeout(resolve, 20)));
-  await expect(run('report:3', () => backend.lose('report:3'))).rejects.toThrow(LockLostError);
-
-  const name = { 'nestlock.name': 'report' };
-  expect(await reports('nestlock.errors')).toEqual([
-    { ...name, 'error.type': 'LOCK_TIMEOUT', value: 1 },
-    { ...name, 'error.type': 'LOCK_LOST', value: 1 },
-  ]);
-  expect(await reports('nestlock.wait.duration')).toMatchObject([{ ...name, value: { count: 2 } }]);
-  const [{ value }] = (await reports('nestlock.hold.duration')) as unknown as [{ value: Histogram }];
-  expect(value.count).toBe(1);
-  expect(value.sum).toBeGreaterThan(0.015); // seconds
-  expect(value.sum).toBeLessThan(15);
 });
 
 expectAllToHaveRun('tracing');
