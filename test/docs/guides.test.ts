@@ -1,17 +1,13 @@
 // Runs the examples of the guides about errors and operations.
-import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { get } from 'node:http';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
-import { createInterface } from 'node:readline';
+import { get, type ServerResponse } from 'node:http';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { ApolloDriver } from '@nestjs/apollo';
-import { Controller, type ExceptionFilter, Get, Module } from '@nestjs/common';
-import { NestFactory } from '@nestjs/core';
+import { Controller, type ExceptionFilter, Get, type INestApplication, ParseIntPipe, UseFilters } from '@nestjs/common';
+import { HttpAdapterHost } from '@nestjs/core';
 import { GraphQLModule, Query } from '@nestjs/graphql';
-import { DistributedLock, LockModule, LockService, memoryBackend } from 'nestlock';
+import { MessageBody, SubscribeMessage, WebSocketGateway } from '@nestjs/websockets';
+import { DistributedLock, LockExceptionFilter, LockLostError, LockModule, LockService, memoryBackend } from 'nestlock';
 import { postgresBackend } from 'nestlock/postgres';
 import { LockTestingModule, TestLockBackend } from 'nestlock/testing';
 import { io } from 'socket.io-client';
@@ -22,7 +18,7 @@ import { until } from '../support/servers/until';
 import * as nestjsLocks from './context/nestjs-locks';
 import { load, locked, postgres, printed, service, toClose } from './examples';
 import { blockWith, readPage, example } from './pages';
-import { codeOf, expectAllToHaveRun } from './run';
+import { expectAllToHaveRun } from './run';
 import { recordSubscriptions } from './subscriptions';
 
 it("nestjs-locks.md: the store is registered, and excludes nestlock's locks", async () => {
@@ -40,12 +36,19 @@ describe('errors.md', () => {
   it('work that fails after its lock was lost is told apart', async () => {
     const backend = new TestLockBackend();
     const locks = new LockService({ backend });
-    const work = async (end: unknown) => {
-      backend.lose('report:7');
-      if (end) throw new Error('aborted');
-    };
-    await load(example('errors', 'was lost'), {}, { context: { locks, work } });
-    expect(printed).toEqual([expect.stringMatching(/^report:7 was lost \(stolen\)\. Its work returned undefined$/)]);
+    const call = locks.run('report:7', async (lock) => {
+      try {
+        backend.lose('report:7');
+        await Promise.reject(new Error('aborted'));
+      } catch (error) {
+        lock.assertHeld();
+        throw error;
+      }
+    });
+
+    const error = (await call.catch((error: unknown) => error)) as LockLostError;
+    expect(error).toBeInstanceOf(LockLostError);
+    expect([error.key, error.reason, error.result]).toEqual(['report:7', 'stolen', undefined]);
   });
 
   @Controller('shop')
@@ -77,10 +80,11 @@ describe('errors.md', () => {
   });
 
   it('a catch-all filter hides the status, unless LockExceptionFilter follows it', async () => {
-    const { useFilters } = await load(example('errors', 'useFilters'));
     const catchAll: ExceptionFilter = { catch: (_, host) => host.switchToHttp().getResponse().status(500).end() };
     const alone = await busyResponse({ prepare: (app) => app.useGlobalFilters(catchAll) });
-    const followed = await busyResponse({ prepare: (app) => useFilters(app, catchAll) });
+    const followed = await busyResponse({
+      prepare: (app) => app.useGlobalFilters(catchAll, new LockExceptionFilter(app.get(HttpAdapterHost))),
+    });
     expect([alone.status, followed.status]).toEqual([500, 423]);
   });
 
@@ -98,12 +102,21 @@ describe('errors.md', () => {
           .send({ query: `mutation { restart(id: "${id}") }` })
       ).body;
     expect(await restart('7')).toEqual({ data: { restart: true } });
-    const [, block] = readPage('docs/guide/errors.md').blocks.filter(({ lang }) => lang === 'json');
-    expect(await restart('8')).toMatchObject(JSON.parse(block!.text));
+    const error = { message: 'The resource is busy. Try again later.', extensions: { code: 'LOCK_TIMEOUT' } };
+    expect(await restart('8')).toMatchObject({ errors: [error] });
   });
 
   it('a gateway answers, and says that it is busy', async () => {
-    const { DevicesGateway } = await load(example('errors', 'DevicesGateway'));
+    @WebSocketGateway()
+    @UseFilters(LockExceptionFilter)
+    class DevicesGateway {
+      @SubscribeMessage('restart')
+      @DistributedLock('device:{id}')
+      async restart(@MessageBody('id', ParseIntPipe) id: number) {
+        return { event: 'restarted', data: id };
+      }
+    }
+
     const imports = [LockTestingModule.forRoot({ waitTimeout: 0 })];
     const { app, url } = await serve({ imports, providers: [DevicesGateway] });
     const socket = io(url, { transports: ['websocket'] });
@@ -119,37 +132,31 @@ describe('errors.md', () => {
   });
 });
 
-describe('graceful-shutdown.md', () => {
-  it('main.ts listens, and hears signals', async () => {
-    const create = jest.spyOn(NestFactory, 'create');
-    const listeners = process.listenerCount('SIGTERM');
-    @Module({ imports: [locked()] })
-    class AppModule {}
-    await load(
-      example('graceful-shutdown', 'bootstrap'),
-      { 'process.env.PORT ?? 3000': "0, '127.0.0.1'" },
-      { modules: { './app.module.js': { AppModule } } },
-    );
-    const app = await create.mock.results[0]!.value;
-    toClose.push(() => app.close());
-    await until('it listens', () => app.getHttpServer().listening);
-    expect(process.listenerCount('SIGTERM')).toBeGreaterThan(listeners);
-  });
+it('limits.md: keep-alive connections are closed after a signal', async () => {
+  function closeConnections(app: INestApplication) {
+    let isClosing = false;
+    process.once('SIGTERM', () => {
+      isClosing = true;
+      app.getHttpServer().keepAliveTimeout = 1_000; // for the requests in progress
+    });
 
-  it('connections are closed after a signal', async () => {
-    const { closeConnections } = await load(example('graceful-shutdown', 'closeConnections'));
-    const { app, url } = await serve({}, { prepare: closeConnections });
-    const connection = () =>
-      new Promise((resolve, reject) => {
-        get(url, { headers: { Connection: 'keep-alive' } }, (response) =>
-          resolve(response.resume().headers.connection),
-        ).on('error', reject);
-      });
-    expect(await connection()).toBe('keep-alive');
-    process.emit('SIGTERM');
-    expect(await connection()).toBe('close');
-    expect(app.getHttpServer().keepAliveTimeout).toBe(1_000);
-  });
+    app.use((_: unknown, response: ServerResponse, next: () => void) => {
+      if (isClosing) response.setHeader('Connection', 'close');
+      next();
+    });
+  }
+
+  const { app, url } = await serve({}, { prepare: closeConnections });
+  const connection = () =>
+    new Promise((resolve, reject) => {
+      get(url, { headers: { Connection: 'keep-alive' } }, (response) =>
+        resolve(response.resume().headers.connection),
+      ).on('error', reject);
+    });
+  expect(await connection()).toBe('keep-alive');
+  process.emit('SIGTERM');
+  expect(await connection()).toBe('close');
+  expect(app.getHttpServer().keepAliveTimeout).toBe(1_000);
 });
 
 describe('leadership.md', () => {
@@ -217,23 +224,6 @@ it('sql.md: locks are in the table that the migration has created', async () => 
   await dataSource.undoLastMigration();
 });
 
-it('one-machine.md: the cluster has four workers, replaces one that crashes, and ends after them', async () => {
-  const folder = mkdtempSync(join(tmpdir(), 'nestlock-cluster-'));
-  toClose.push(() => rmSync(folder, { recursive: true }));
-  writeFileSync(join(folder, 'cluster.js'), codeOf(example('one-machine', 'cluster.fork')));
-  writeFileSync(join(folder, 'main.js'), 'console.log(process.pid); setInterval(() => undefined, 1_000);');
-  const primary = spawn(process.execPath, [join(folder, 'cluster.js')], { stdio: ['ignore', 'pipe', 'inherit'] });
-  const ended = new Promise((resolve) => primary.once('close', resolve));
-  toClose.push(() => primary.kill('SIGKILL') && ended);
-  const workers: number[] = [];
-  createInterface(primary.stdout).on('line', (pid) => workers.push(Number(pid)));
-  await until('four workers', () => workers.length === 4);
-  process.kill(workers[0]!, 'SIGKILL');
-  await until('a fifth', () => workers.length === 5);
-  primary.kill('SIGTERM');
-  expect(await ended).toBe(0);
-});
-
 it('events.md: events can be logged', async () => {
   toClose.push(recordSubscriptions());
   await load(example('events', 'subscribe('));
@@ -241,4 +231,4 @@ it('events.md: events can be logged', async () => {
   expect(printed).toEqual([expect.stringMatching(/^nestlock:k \(exclusive\) after [\d.]+ ms$/)]);
 });
 
-expectAllToHaveRun('errors', 'events', 'graceful-shutdown', 'leadership', 'nestjs-locks', 'one-machine');
+expectAllToHaveRun('errors', 'events', 'leadership', 'nestjs-locks');

@@ -75,8 +75,8 @@ it('a client that connects during the shutdown receives a stream before it is di
   await expect(late.answer).rejects.toThrow('aborted');
 });
 
-it("with the page's variant for proxies, the response ends before the disconnect", async () => {
-  const { codes } = readPage('docs/guide/graceful-shutdown.md');
+it('with the variant of limits.md for proxies, the response ends before the disconnect', async () => {
+  const { codes } = readPage('docs/limits.md');
   const variant = codes.find(({ code }) => code.startsWith('const disconnect'))!;
   const { app, stream, finish } = await start({ endsStreams: true, disconnect: variant.code });
   finish();

@@ -1,11 +1,13 @@
-// Runs the blocks that are marked `<!-- run: operations example -->`, in the guides to errors, leader election and one
-// machine. Also tests the advice that the guides to shutdown and health checks give without code.
+// Runs the blocks that are marked `<!-- run: operations example -->`, in the guides to errors and leader election.
+// Also tests the advice that the pages on shutdown, health checks and SQLite give without code.
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Controller, Get, type INestApplication, Injectable, type Type } from '@nestjs/common';
+import { Cron, ScheduleModule } from '@nestjs/schedule';
 import { Queue } from 'bullmq';
-import { type Lock, LockService, LockTimeoutError, LockUnavailableError } from 'nestlock';
+import { type Lock, LockModule, LockService, LockTimeoutError, LockUnavailableError, OncePerTick } from 'nestlock';
+import { sqliteBackend } from 'nestlock/sqlite';
 import { boot, closeLater, gate, log, moduleOf, serve, settle, withBackend } from '../nest/support';
 import { nonEmpty } from '../support/non-empty';
 import { until } from '../support/servers/until';
@@ -216,14 +218,20 @@ it('graceful-shutdown.md: a loop finishes its step before the database closes', 
   expect(step.notes).toEqual(['step starts', 'step ends', 'database closes']);
 });
 
-it('one-machine.md: of two applications that share the file, one runs the tick', async () => {
+it('sqlite.md: of two applications that share the file, one runs the tick', async () => {
   const send = jest.fn();
   const start = async () => {
-    const { AppModule, ReportJob } = await load('one-machine', 'sqliteBackend', {
-      "'/var/lib/shop/locks.db'": JSON.stringify(join(folder, 'locks.db')),
-      'async send() {}': 'async send() { this.onSend(); }',
-    });
-    return Object.assign((await boot(AppModule)).get(ReportJob), { onSend: send });
+    @Injectable()
+    class ReportJob {
+      @Cron('0 3 * * *', { timeZone: 'UTC' })
+      @OncePerTick('nightly-report')
+      async send() {
+        send();
+      }
+    }
+
+    const locks = LockModule.forRoot({ backend: sqliteBackend(join(folder, 'locks.db')) });
+    return (await boot({ imports: [ScheduleModule.forRoot(), locks], providers: [ReportJob] })).get(ReportJob);
   };
   const jobs = [await start(), await start()];
 
