@@ -1,5 +1,6 @@
 // Runs the examples of the guides that a new user reads first.
-import { LockService } from 'nestlock';
+import { Injectable } from '@nestjs/common';
+import { DistributedLock, LockService } from 'nestlock';
 import { boot, serve } from '../nest/support';
 import { nonEmpty } from '../support/non-empty';
 import { keysOf, load, locked, printed, provided, redis, serveText, service } from './examples';
@@ -18,16 +19,17 @@ describe('set-up.md', () => {
   });
 
   it('a method has its own ttl', async () => {
-    const printTtl = 'async importCatalogue() { console.log((await this.inspect()).holders[0].remainingTime); }';
-    const { ImportService } = await load(example('set-up', 'ImportService'), {
-      'async importCatalogue() {}': printTtl,
-    });
+    @Injectable()
+    class ImportService {
+      @DistributedLock('catalogue', { ttl: '10s', maxHold: '5m' })
+      async importCatalogue() {
+        const { holders } = await service().inspect('catalogue');
+        return holders[0]!.remainingTime;
+      }
+    }
     const imports = await provided(ImportService);
-    imports.inspect = () => service().inspect('catalogue');
 
-    await imports.importCatalogue();
-
-    expect(Number(printed[0])).toBeLessThanOrEqual(10_000);
+    expect(await imports.importCatalogue()).toBeLessThanOrEqual(10_000);
   });
 
   it('the banner of a bundle is text', async () => {
@@ -92,7 +94,7 @@ it('keys.md: the error for a computed key with null names the remedy', async () 
 describe('service.md', () => {
   const work = async () => 'done';
 
-  it.each(['tryRun', 'tryAcquire', "mode: 'shared'"])('%s', async (text) => {
+  it.each(['tryRun', 'lock.release()', "mode: 'shared'"])('%s', async (text) => {
     const locks = service();
     await load(example('service', text), {}, { context: { locks, work } });
     expect(printed).toEqual(text === 'tryRun' ? ['done'] : []);

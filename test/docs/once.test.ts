@@ -3,6 +3,7 @@ import { getLockServiceToken, type LockService, LockTimeoutError } from 'nestloc
 import { boot, contended, serve, withBackend } from '../nest/support';
 import { Account, balanceOf, openAccounts, openConnections } from './accounts';
 import { load, locked, postgres, printed, provided, service, toClose } from './examples';
+import { loadLedgerModules } from './ledger-modules';
 import { example } from './pages';
 import { expectAllToHaveRun } from './run';
 
@@ -135,7 +136,7 @@ describe('exactly once in a SQL transaction', () => {
   async function startBank() {
     const dataSource = await openAccounts('postgres', postgres.url);
     toClose.push(() => dataSource.destroy());
-    const { AppModule } = await load(example('transactions', 'class AppModule'));
+    const AppModule = await loadLedgerModules('postgres', postgres.url);
     const app = await boot(AppModule);
     const locks = app.get<LockService>(getLockServiceToken('ledger'));
 
