@@ -1,13 +1,12 @@
-import type { ServerResponse } from 'node:http';
+import type { IncomingMessage, ServerResponse } from 'node:http';
 import { extname } from 'node:path';
-import { Controller, Get, Header, HttpStatus, Param, Query, Redirect, Res, StreamableFile } from '@nestjs/common';
+import { Controller, Get, Header, HttpStatus, Param, Query, Redirect, Req, Res, StreamableFile } from '@nestjs/common';
 import { CONTENTS, FILES, isPage, MEDIA_TYPES, pagesIn, read, readPages, urlOf } from './manual/files';
+import { CONTENT_SECURITY_POLICY } from './manual/layout';
 import { renderFolder, renderNotFound, renderPage } from './manual/page';
 import { SearchIndex } from './manual/search-index';
 import { renderSearchPage } from './manual/search-page';
 import { STYLE } from './manual/style';
-
-const CONTENT_SECURITY_POLICY = "default-src 'none'; style-src 'self' 'unsafe-inline'; img-src 'self' data:";
 
 const MAX_QUERY_LENGTH = 200;
 
@@ -39,10 +38,21 @@ export class ManualController {
 
   @Get('*path')
   @Header('content-security-policy', CONTENT_SECURITY_POLICY)
-  file(@Param('path') parts: string[], @Res({ passthrough: true }) response: ServerResponse): StreamableFile | string {
-    const path = parts.join('/').replace(/\/$/, '');
+  file(
+    @Param('path') parts: string[],
+    @Req() request: IncomingMessage,
+    @Res({ passthrough: true }) response: ServerResponse,
+  ): StreamableFile | string {
+    const path = parts.join('/').replace(/\/+$/, '');
 
     if (FILES.has(path)) {
+      const location = redirectFor(request, path);
+      if (location !== undefined) {
+        response.statusCode = HttpStatus.FOUND;
+        response.setHeader('location', location);
+        return '';
+      }
+
       const content = read(path);
       if (isPage(path)) return renderPage(path, content.toString());
       return new StreamableFile(content, { type: MEDIA_TYPES[extname(path)]! });
@@ -54,4 +64,16 @@ export class ManualController {
     response.statusCode = HttpStatus.NOT_FOUND;
     return renderNotFound(path);
   }
+}
+
+/**
+ * Returns the file's own address, with the request's query, if the request spells the path differently. After a trailing
+ * or an encoded slash, a browser would resolve the page's relative links in the wrong folder.
+ */
+function redirectFor(request: IncomingMessage, file: string): string | undefined {
+  const { pathname, search } = new URL(request.url!, 'http://localhost');
+
+  // Build the address from the file's name, not from the request, so that it cannot name another host.
+  const ownPath = encodeURI(urlOf(file));
+  return pathname === ownPath ? undefined : ownPath + search;
 }

@@ -43,18 +43,75 @@ describe('the code on the page', () => {
   });
 });
 
+/** Serves the live page and the manual, without starting the shop instances. */
+async function serve(service: Partial<LiveService>): Promise<INestApplication> {
+  const module = await Test.createTestingModule({ imports: [LiveModule.forRoot(readSettings({}))] })
+    .overrideProvider(LiveService)
+    .useValue(service)
+    .compile();
+  const app = module.createNestApplication();
+  await app.listen(0, '127.0.0.1');
+  return app;
+}
+
+describe('a wrong address', () => {
+  const BROWSER_ACCEPT = 'text/html,application/xhtml+xml,application/xml;q=0.9,*/*;q=0.8';
+  let app: INestApplication;
+  let url: string;
+
+  beforeAll(async () => {
+    app = await serve({});
+    url = await app.getUrl();
+  });
+  afterAll(() => app.close());
+
+  async function request(path: string, accept: string, method = 'GET') {
+    const response = await fetch(url + path, { method, headers: { accept }, redirect: 'manual' });
+    return { status: response.status, headers: response.headers, text: await response.text() };
+  }
+
+  it.each(['/missing', '/docs/guide/cron.md/?a=1', '/live/rush', '//other.example/', '/100%', '/manual/100%'])(
+    'shows a browser a page that links to the manual and the demo: %s',
+    async (path) => {
+      const { status, headers, text } = await request(path, BROWSER_ACCEPT);
+
+      expect([status, headers.get('content-type')]).toEqual([404, 'text/html; charset=utf-8']);
+      expect(headers.get('content-security-policy')).toContain("default-src 'none'");
+      expect(headers.get('vary')).toBe('Accept');
+      expect(text).toContain('<h1>Page not found</h1>');
+      expect(text).toContain('href="/manual/docs/README.md"');
+      expect(text).toContain('href="/"');
+    },
+  );
+
+  it('is shown as text', async () => {
+    const { text } = await request(`/${encodeURIComponent('"><img>&amp;')}`, BROWSER_ACCEPT);
+
+    expect(text).toContain('<code>/&quot;&gt;&lt;img&gt;&amp;amp;</code>');
+    expect(text).not.toContain('<img>');
+  });
+
+  it.each([
+    ['POST', '/live/missing', '*/*', 404],
+    ['GET', '/missing', '*/*', 404],
+    ['GET', '/missing', 'application/json, text/html;q=0.1', 404],
+    ['GET', '/live/missing', 'text/event-stream', 404],
+    ['GET', '/manual/100%', '*/*', 400],
+  ])('is a JSON error for %s %s that accepts %s', async (method, path, accept, statusCode) => {
+    const { status, text } = await request(path, accept, method);
+
+    expect(status).toBe(statusCode);
+    expect(JSON.parse(text)).toMatchObject({ statusCode });
+  });
+});
+
 describe.each(['crash', 'rush'])('POST /live/%s', (action) => {
   const rush = jest.fn();
   let app: INestApplication;
   let url: string;
 
   beforeAll(async () => {
-    const module = await Test.createTestingModule({ imports: [LiveModule.forRoot(readSettings({}))] })
-      .overrideProvider(LiveService)
-      .useValue({ rush })
-      .compile();
-    app = module.createNestApplication();
-    await app.listen(0, '127.0.0.1');
+    app = await serve({ rush });
     url = await app.getUrl();
   });
   afterAll(() => app.close());

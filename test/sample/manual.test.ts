@@ -48,6 +48,51 @@ describe('the manual of npm start', () => {
     expect([status, headers.get('location')]).toEqual([302, CONTENTS_URL]);
   });
 
+  it('redirects every page with a trailing slash to the address at which its relative links work', async () => {
+    for (const url of pages.keys()) {
+      const { status, headers } = await get(`${url}/`);
+      expect([status, headers.get('location')]).toEqual([302, url]);
+    }
+  });
+
+  it.each([
+    [`${CONTENTS_URL}//`, CONTENTS_URL],
+    [`${CONTENTS_URL}%2F`, CONTENTS_URL],
+    ['/manual/docs%2FREADME.md', CONTENTS_URL],
+    [`${CONTENTS_URL}/?a=1&b=%2F/`, `${CONTENTS_URL}?a=1&b=%2F/`],
+    [`${CONTENTS_URL}/?//other.example/`, `${CONTENTS_URL}?//other.example/`],
+  ])('redirects %s to %s', async (path, location) => {
+    const { status, headers } = await get(path);
+    expect([status, headers.get('location')]).toEqual([302, location]);
+
+    const target = await get(location);
+    expect(target.status).toBe(200);
+  });
+
+  it.each([
+    ['/manual/docs/guide/', '/manual/docs/guide'],
+    ['/manual/docs/guide//?a=1', '/manual/docs/guide'],
+    ['/manual/search/?q=lease', '/manual/search?q=lease'],
+    ['/manual/missing/', '/manual/missing'],
+  ])('has the same links at %s as at %s', async (withSlash, withoutSlash) => {
+    async function linksAt(path: string): Promise<string[]> {
+      const { text } = await get(path);
+      const links = capturesOf(/ (?:href|action)="([^"]+)"/g, text);
+      return links.map((link) => new URL(link, origin + path).href);
+    }
+
+    const expected = nonEmpty(await linksAt(withoutSlash), 'a link');
+    expect(await linksAt(withSlash)).toEqual(expected);
+  });
+
+  it.each(['/manual//other.example/', '/manual/%2F%2Fother.example/', '/manual/%5Cother.example/', '//other.example/'])(
+    'does not redirect %s',
+    async (path) => {
+      const { status, headers } = await get(path);
+      expect([status, headers.get('location')]).toEqual([404, null]);
+    },
+  );
+
   it.each([
     [CONTENTS_URL, 'text/html; charset=utf-8'],
     ['/manual/style.css', 'text/css; charset=utf-8'],

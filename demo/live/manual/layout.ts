@@ -2,6 +2,9 @@ import { CONTENTS, read, urlOf } from './files';
 import { escapeHtml } from './markdown';
 import { renderNavigation, sectionsOf } from './navigation';
 
+/** Allows the styles and pictures of a page, and no script. */
+export const CONTENT_SECURITY_POLICY = "default-src 'none'; style-src 'self' 'unsafe-inline'; img-src 'self' data:";
+
 interface PageParts {
   readonly path: string;
   readonly title: string;

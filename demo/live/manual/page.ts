@@ -33,7 +33,7 @@ export function renderNotFound(path: string): string {
   const title = 'Page not found';
   const content = `
     <h1>${title}</h1>
-    <p>The manual has no page <code>${escapeHtml(path)}</code>.</p>
-    <p>Use the search, or open <a href="${urlOf(CONTENTS)}">the contents</a>.</p>`;
+    <p>There is no page <code>${escapeHtml(path)}</code>.</p>
+    <p>Use the search, or open <a href="${urlOf(CONTENTS)}">the manual</a> or <a href="/">the live demo</a>.</p>`;
   return layout({ path, title, content });
 }
