@@ -64,6 +64,46 @@ describe('the search index', () => {
     expect(pathsFound(pages, 'wait timeout')).toEqual(['docs/b.md', 'docs/a.md']);
   });
 
+  it('ranks the results for a plural like those for its singular', () => {
+    const pages = { 'docs/a.md': 'Two tickets.', 'docs/b.md': '# Locks\n\n## The ticket\n\nText.' };
+    expect(pathsFound(pages, 'ticket')).toEqual(['docs/b.md', 'docs/a.md']);
+    expect(pathsFound(pages, 'tickets')).toEqual(['docs/b.md', 'docs/a.md']);
+  });
+
+  it('ranks a phrase that begins with a plural above its scattered words', () => {
+    const pages = { 'docs/a.md': 'Run jobs.', 'docs/b.md': 'All jobs run.' };
+    expect(pathsFound(pages, 'jobs run')).toEqual(['docs/b.md', 'docs/a.md']);
+  });
+
+  describe('for a kind of option', () => {
+    const filler = 'word '.repeat(50);
+    const headings = { 'docs/a.md': '# Delay\n\nA delay.', 'docs/b.md': '# Other\n\n## A delay\n\nText.' };
+
+    it.each([
+      ['a table row', (name: string) => `| Option | Effect |\n| - | - |\n| \`${name}\` | ${filler} |`],
+      ['a list item', (name: string) => `- **\`${name}\`** is ${filler}`],
+    ])('lists the options that %s defines after the best match, the most mentioned first', (_, define) => {
+      const pages = {
+        ...headings,
+        'docs/start.md': define('startDelay'),
+        'docs/retry.md': define('retryDelay'),
+        'docs/mention.md': `Set \`retryDelay\`. ${filler}`,
+      };
+      expect(pathsFound(pages, 'delays')).toEqual([
+        'docs/a.md',
+        'docs/retry.md',
+        'docs/start.md',
+        'docs/b.md',
+        'docs/mention.md',
+      ]);
+    });
+
+    it('does not promote the only option that ends with the word', () => {
+      const pages = { ...headings, 'docs/start.md': `- \`startDelay\` is ${filler}` };
+      expect(pathsFound(pages, 'delay')).toEqual(['docs/a.md', 'docs/b.md', 'docs/start.md']);
+    });
+  });
+
   it('requires all words, each in any form', () => {
     const pages = { 'docs/a.md': 'Caching a cache.', 'docs/b.md': 'A cached stream.' };
     expect(pathsFound(pages, 'caching streams')).toEqual(['docs/b.md']);
@@ -108,10 +148,19 @@ describe('the first result in the manual', () => {
     ['streaming', 'guide/streaming'],
     ['caching', 'guide/recipes'],
     ['wait timeout', 'guide/errors'],
+    ['known limits', 'limits'],
   ])('for "%s" is on the page %s', (query, page) => {
     expect(index.search(query)[0]?.path).toBe(`docs/${page}.md`);
   });
 });
+
+it.each(['timeouts', 'timeout'])(
+  'for "%s", one of the first three results in the manual shows waitTimeout',
+  (query) => {
+    const results = new SearchIndex(readPages()).search(query);
+    expect(renderSearchPage(query, results.slice(0, 3))).toContain('<mark>waitTimeout</mark>');
+  },
+);
 
 describe('the page of search results', () => {
   const render = (text: string, query: string): string =>

@@ -3,7 +3,7 @@ import { CONTENTS } from './files';
 import { parse, titleOf } from './markdown';
 import { sectionsOf } from './navigation';
 import { type PageSection, splitIntoSections } from './sections';
-import { formsOf, termsOf, wordsOf } from './terms';
+import { formsOf, kindOf, singularOf, termsOf, wordsOf } from './terms';
 
 interface IndexedSection extends PageSection {
   readonly path: string;
@@ -21,6 +21,9 @@ const BACKGROUND_PAGES = /^(docs\/internals\/|bench\/|(CHANGELOG|CONTRIBUTING|RE
 
 const MIN_PREFIX_LENGTH = 3;
 const PHRASE_BOOST = 2;
+
+/** The most options that are listed for a kind of option. More would push the other results off the screen. */
+const MAX_OPTIONS = 3;
 
 /** A full-text index with one entry for each section of a page. */
 export class SearchIndex {
@@ -45,13 +48,43 @@ export class SearchIndex {
 
   /** Returns the sections that contain all words of the query, or else some of them, with the best match first. */
   search(query: string): SearchResult[] {
-    const words = wordsOf(query.toLowerCase());
+    // A phrase keeps its plurals, or it would no longer match the text exactly.
+    const typedWords = wordsOf(query.toLowerCase());
+    const words = typedWords.length === 1 ? typedWords.map(singularOf) : typedWords;
+
     const withAllWords = this.#find(words, 'AND');
     const results = withAllWords.length > 0 ? withAllWords : this.#find(words, 'OR');
 
-    const documentation = results.filter(({ path }) => !BACKGROUND_PAGES.test(path));
-    const background = results.filter(({ path }) => BACKGROUND_PAGES.test(path));
-    return [...documentation, ...background];
+    const documentation = results.filter(isDocumentation);
+    const background = results.filter((result) => !isDocumentation(result));
+
+    // The best match stays first, because the word may also be the subject of a page.
+    const best = documentation.slice(0, 1);
+    const definitions = this.#definitionsOfKind(words.join(' '));
+    return withoutRepeats([...best, ...definitions, ...documentation, ...background]);
+  }
+
+  /**
+   * Finds the sections that define the options of one kind, such as `waitTimeout` and `commandTimeout` for "timeout", with the most
+   * mentioned option first. By their scores, these long lists of options would follow every section that has the word in its heading.
+   */
+  #definitionsOfKind(kind: string): SearchResult[] {
+    const allOptions = this.#sections.filter(isDocumentation).flatMap(({ options }) => options);
+    const optionsOfKind = new Set(allOptions.filter((option) => kindOf(option) === kind));
+
+    // The last word of a single option, as in `allowInTransaction`, is no kind.
+    if (optionsOfKind.size < 2) return [];
+
+    const searches = [...optionsOfKind].map((option) => {
+      const mentions = this.#find([option.toLowerCase()], 'AND').filter(isDocumentation);
+      return { option, mentions };
+    });
+    searches.sort((a, b) => b.mentions.length - a.mentions.length);
+
+    const mostMentioned = searches.slice(0, MAX_OPTIONS);
+    return mostMentioned.flatMap(
+      ({ option, mentions }) => mentions.find(({ options }) => options.includes(option)) ?? [],
+    );
   }
 
   #find(words: readonly string[], combineWith: 'AND' | 'OR'): SearchResult[] {
@@ -66,6 +99,14 @@ export class SearchIndex {
     );
     return matches.map(({ id, terms }) => ({ ...this.#sections[id as number]!, terms }));
   }
+}
+
+const isDocumentation = ({ path }: IndexedSection): boolean => !BACKGROUND_PAGES.test(path);
+
+/** Keeps the first result for each section. */
+function withoutRepeats(results: readonly SearchResult[]): SearchResult[] {
+  const bySection = Map.groupBy(results, ({ path, anchor }) => `${path}#${anchor}`);
+  return [...bySection.values()].map(([first]) => first!);
 }
 
 /** Builds the query that matches a word or its stem. A section that has both ranks higher. */

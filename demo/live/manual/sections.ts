@@ -6,7 +6,12 @@ export interface PageSection {
   readonly heading: string;
   readonly anchor: string;
   readonly text: string;
+  /** The names of the options that the section defines. */
+  readonly options: readonly string[];
 }
+
+/** Matches the name of an option, but not a class, a call or a quoted message. */
+const OPTION_NAME = /^[a-z]\w*$/;
 
 /** Splits the tokens of a page at each heading. */
 export function splitIntoSections(tokens: readonly Token[]): PageSection[] {
@@ -23,13 +28,16 @@ export function splitIntoSections(tokens: readonly Token[]): PageSection[] {
 
 function toSection(tokens: readonly Token[]): PageSection {
   const [open, heading, ...body] = tokens;
-  if (open?.type !== 'heading_open') return { level: 0, heading: '', anchor: '', text: textOf(tokens) };
+  if (open?.type !== 'heading_open') {
+    return { level: 0, heading: '', anchor: '', text: textOf(tokens), options: optionsIn(tokens) };
+  }
 
   return {
     level: Number(open.tag.slice(1)),
     heading: textOf([heading!]),
     anchor: String(open.attrGet('id')),
     text: textOf(body),
+    options: optionsIn(body),
   };
 }
 
@@ -37,4 +45,17 @@ function toSection(tokens: readonly Token[]): PageSection {
 function textOf(tokens: readonly Token[]): string {
   const parts = tokens.map(({ type, content, children }) => (type === 'fence' ? content : plainText(children ?? [])));
   return parts.join(' ').replace(/\s+/g, ' ').trim();
+}
+
+/** Finds the names in code font with which a table row or a list item begins, as in a list of options. */
+function optionsIn(tokens: readonly Token[]): string[] {
+  return tokens.flatMap(({ children }, index) => {
+    const container = tokens[index - 2]?.type;
+    const beginsEntry = container === 'tr_open' || container === 'list_item_open';
+    if (!beginsEntry) return [];
+
+    const first = children?.find(({ content }) => content !== '');
+    const isOption = first?.type === 'code_inline' && OPTION_NAME.test(first.content);
+    return isOption ? [first.content] : [];
+  });
 }

@@ -25,3 +25,20 @@ export function termsOf(word: string): string[] {
   const terms = [word, ...parts].flatMap(formsOf);
   return [...new Set(terms)];
 }
+
+/**
+ * Removes the "s" of a regular plural from a word in lower case. A plural is usually the rarer form, so a section that happens to use it
+ * would outrank the sections on the subject.
+ */
+export function singularOf(word: string): string {
+  const wordStem = stem(word);
+  return word === `${wordStem}s` ? wordStem : word;
+}
+
+/** Returns the last word of a camelCase name, such as "timeout" for `waitTimeout`, or `undefined` if the name is one word. */
+export function kindOf(name: string): string | undefined {
+  const parts = name.split(CAMEL_CASE_BOUNDARY);
+  if (parts.length === 1) return undefined;
+
+  return singularOf(parts.at(-1)!.toLowerCase());
+}
