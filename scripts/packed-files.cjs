@@ -13,7 +13,7 @@ const PROJECT_FILES = [
 
 /** Matches the pages of the manual, their pictures, and the source files that they link to. */
 const MANUAL_FILE =
-  /^(docs\/.+\.md|docs\/pictures\/[^/]+\.(png|svg)|sample-app\/(custom-backend|dispatcher|payments)\/[^/]+\.ts)$/;
+  /^(docs\/.+\.md|docs\/pictures\/[^/]+\.(png|svg)|sample-app\/(custom-backend|dispatcher|payments|snippets)\/[^/]+\.ts)$/;
 
 /** Returns the paths to which the build compiles a file of `lib/`. */
 function outputsOf(source) {

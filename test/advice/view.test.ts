@@ -1,23 +1,15 @@
-// Follows the steps in the changelog of 0.5.0 for the view that nestlock 0.4.4 and earlier may have left in PostgreSQL.
+// Follows the manual's steps for the view that nestlock 0.4.4 and earlier may have left in PostgreSQL.
 import type { LockService } from 'nestlock';
 import { postgresTable } from 'nestlock/postgres';
 import { urlWith } from '../backends/sql/configuration/databases';
 import { DATABASES, type Options } from '../backends/sql/databases';
 import { repeatAfterLockTimeout, runScript } from '../backends/sql/repairs';
 import { useDatabase } from '../backends/sql/support';
+import { blockToRun } from '../docs/pages';
 import { runsOnce } from './support';
 
 const at = useDatabase(DATABASES[0]!);
-const drop = `
-  BEGIN;
-  SET LOCAL lock_timeout = '500ms';
-  DROP VIEW public.nestlock;
-  SELECT pg_advisory_xact_lock(hashtext('nestlock_fence'));
-  SELECT setval('nestlock.nestlock_fence', last_value) FROM public.nestlock_fence
-    WHERE last_value > (SELECT last_value FROM nestlock.nestlock_fence);
-  DROP SEQUENCE public.nestlock_fence;
-  COMMIT;
-`;
+const drop = blockToRun('docs/sql-repairs.md', 'drop the view').text;
 
 const start = (options: Options): Promise<LockService> => at().service(options, { ttl: '10m' });
 const tokenOf = (locks: LockService): Promise<bigint> => locks.run('account', (lock) => lock.fencingToken);

@@ -8,8 +8,7 @@ import { boot, closeLater, gate } from '../nest/support';
 import { startProxy } from '../support/servers/proxy';
 import { type RedisServer, startRedis } from '../support/servers/redis';
 import { until } from '../support/servers/until';
-import { example } from './pages';
-import { readRecipe } from './recipe-sources';
+import { example, exampleFile } from './pages';
 import { expectAllToHaveRun, run } from './run';
 
 let redis: RedisServer;
@@ -222,7 +221,7 @@ describe('the first example', () => {
 });
 
 it('ticket: the request releases its lock if detach() fails', async () => {
-  const { ExportService } = await run(readRecipe('export-queue.ts'));
+  const { ExportService } = await run(exampleFile('snippets', 'export-queue.ts'));
   const backend = redisBackend({ url: redis.url, commandTimeout: '1m' });
   const locks = closeLater(new LockService({ backend }));
   jest.spyOn(locks, 'detach').mockRejectedValue(new LockUnavailableError('The store is too slow'));
@@ -232,7 +231,7 @@ it('ticket: the request releases its lock if detach() fails', async () => {
 });
 
 it('ticket: the lock of a request lasts until its job has ended, though a worker dies and a try fails', async () => {
-  const block = readRecipe('export-queue.ts');
+  const block = exampleFile('snippets', 'export-queue.ts');
   const quickly = "@Processor('exports', { stalledInterval: 500 })";
   const replace = { "@Processor('exports')": quickly, 'backoff: 5_000': 'backoff: 100' };
   const { ExportService, ExportProcessor } = await run(block, { replace });

@@ -7,8 +7,7 @@ import { lastValueFrom, of } from 'rxjs';
 import { DataSource, type EntityManager } from 'typeorm';
 import { get, log, serve, until } from '../nest/support';
 import { load, locked, postgres, printed, service, toClose } from './examples';
-import { example } from './pages';
-import { readRecipe } from './recipe-sources';
+import { example, exampleFile } from './pages';
 import { expectAllToHaveRun } from './run';
 
 it('two instances lose no update behind a transaction interceptor', async () => {
@@ -95,7 +94,7 @@ it("with scope: 'request', the pipe rejects another spelling of the id", async (
 
 describe('a long poll', () => {
   async function startPoll(replace = {}) {
-    const { CommandsController } = await load(readRecipe('commands.controller.ts'), replace);
+    const { CommandsController } = await load(exampleFile('snippets', 'commands.controller.ts'), replace);
     const { app, url } = await serve({ imports: [locked()], controllers: [CommandsController] });
     const { commands } = app.get(CommandsController);
     const responses: ServerResponse[] = [];

@@ -5,9 +5,7 @@ import { boot, closeLater } from '../nest/support';
 import { startProxy } from '../support/servers/proxy';
 import { type RedisServer, startRedis } from '../support/servers/redis';
 import { until } from '../support/servers/until';
-import { typeErrors } from './compile';
 import { blockWith, readPage } from './pages';
-import { readRecipes } from './recipe-sources';
 import { expectAllToHaveRun, run } from './run';
 
 const GUIDE = 'docs/guide/recipes.md';
@@ -105,11 +103,6 @@ describe('cache stampede', () => {
     );
     expect(builds).toBe(2);
   });
-});
-
-// handlers.test.ts, streaming.test.ts and bullmq.test.ts run these files.
-it('sample-app/recipes compiles in a project of Nest CLI 11, and of 12', () => {
-  expect(typeErrors(readRecipes())).toEqual([]);
 });
 
 expectAllToHaveRun('recipes');

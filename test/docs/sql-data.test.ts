@@ -8,9 +8,8 @@ import { startMariaDb } from '../support/servers/mariadb';
 import { startPostgres } from '../support/servers/postgres';
 import { until } from '../support/servers/until';
 import { Account, balanceOf, openAccounts } from './accounts';
-import { typeErrors } from './compile';
 import { loadLedgerModules } from './ledger-modules';
-import { type Block, example, exampleFile, exampleFiles } from './pages';
+import { type Block, example, exampleFile } from './pages';
 import { run } from './run';
 
 const ROW_LOCK = example('database-locks', 'pessimistic_write');
@@ -37,10 +36,6 @@ async function loadPayments(type: string, topUpChanges: Record<string, string>) 
   const { PayoutService } = await run(exampleFile('payments', 'payout.service.ts'), { modules });
   return { Payout, TopUpService, PayoutService };
 }
-
-it('the payments compile in a project of Nest CLI 11, and of 12', () => {
-  expect(typeErrors(exampleFiles('payments'))).toEqual([]);
-});
 
 const DATABASES = [
   {

@@ -1,4 +1,4 @@
-// Runs the CSV export of streaming.md, and each form of the chat, from that page and from sample-app/recipes,
+// Runs the CSV export of streaming.md, and each form of the chat, from that page and from sample-app/snippets,
 // on two instances that share one history.
 import type { ModuleMetadata } from '@nestjs/common';
 import { type ModelMessage, simulateReadableStream, tool } from 'ai';
@@ -11,8 +11,7 @@ import { z } from 'zod';
 import { contended, gate, type Platform, serve, settle, withBackend } from '../nest/support';
 import { until } from '../support/servers/until';
 import { load, locked, printed, service } from './examples';
-import { example } from './pages';
-import { readRecipe } from './recipe-sources';
+import { example, exampleFile } from './pages';
 import { expectAllToHaveRun } from './run';
 
 const KEY = 'chat:7';
@@ -77,7 +76,7 @@ const untilChatIsFree = () => service().run(KEY, () => undefined, { waitTimeout:
 async function loadController(file: string, replace: Record<string, string> = {}): Promise<ModuleMetadata> {
   const comment = '// Replace these declarations';
   const imports = { [comment]: `const { ${Object.keys(context).join(', ')} } = require('chat'); ${comment}` };
-  const exports = await load(readRecipe(file), { ...imports, ...replace }, { modules: { chat: context } });
+  const exports = await load(exampleFile('snippets', file), { ...imports, ...replace }, { modules: { chat: context } });
   return { controllers: Object.values(exports) };
 }
 

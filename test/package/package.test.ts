@@ -44,7 +44,7 @@ describe('the packed package', () => {
           .replaceAll('\\', '/'),
       );
     const allowed =
-      /^(package\.json|LICENSE|[A-Z]+\.md|(docs|bench)\/.+\.(md|svg|png)|sample-app\/(custom-backend|dispatcher|payments)\/.+\.ts|dist\/.+\.(js|mjs|d\.ts|d\.mts))$/;
+      /^(package\.json|LICENSE|[A-Z]+\.md|(docs|bench)\/.+\.(md|svg|png)|sample-app\/(custom-backend|dispatcher|payments|snippets)\/.+\.ts|dist\/.+\.(js|mjs|d\.ts|d\.mts))$/;
     expect(files.filter((file) => !allowed.test(file))).toEqual([]);
     expect(files).toContain('LICENSE');
   });

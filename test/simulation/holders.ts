@@ -140,7 +140,7 @@ export class Holders {
     const isSameTicket = (other: Use): boolean => call.ticket !== undefined && other.call.ticket === call.ticket;
     // An attempt to resume may start with a stale lock, because a concurrent attempt has taken the lock over before the reply arrived.
     const mayBeStale = this.#isUnprotected(hold) || call.ticket?.hasOverlap;
-    // A fencing token may also decrease in the cases that docs/safety.md lists.
+    // A fencing token may also decrease in the cases that docs/limits.md lists.
     const isAhead = system.has('clock-back') || (last?.call.ticket && last.call.spec.keys.length > 1);
     const mayDecrease = mayBeStale || (system.losesData && isAhead);
     if (last && fencingToken <= last.hold.fencingToken) {

@@ -13,11 +13,14 @@ export const MEDIA_TYPES: Readonly<Record<string, string>> = {
   '.ts': 'text/plain; charset=utf-8',
 };
 
+/** The folders of the examples that the guides link to. */
+const EXAMPLES = ['custom-backend', 'dispatcher', 'payments', 'snippets'].map((name) => `sample-app/${name}`);
+
 /** The only files that are served, relative to the repository's root. */
 export const FILES: ReadonlySet<string> = new Set(
   [
     ...readdirSync(ROOT).filter((name) => /^[A-Z]+\.md$/.test(name)),
-    ...['bench', 'docs', 'sample-app/dispatcher'].flatMap((folder) =>
+    ...['bench', 'docs', ...EXAMPLES].flatMap((folder) =>
       readdirSync(join(ROOT, folder), { recursive: true, encoding: 'utf8' }).map((name) => join(folder, name)),
     ),
   ]

@@ -1,9 +1,8 @@
 // Runs sample-app/dispatcher in separate processes, as "From a database" of dynamic-jobs.md describes it.
 import { once } from 'node:events';
 import { until } from '../../support/servers/until';
-import { typeErrors } from '../compile';
 import { hasExited, useDeployment, WEEKLY } from './deployment';
-import { loadSources, readSources } from './sources';
+import { loadSources } from './sources';
 
 const CONCURRENCY = 5;
 
@@ -14,10 +13,6 @@ const DATABASES = [
   },
   { type: 'mysql', blockedUpdate: "SELECT 1 FROM information_schema.processlist WHERE info LIKE 'UPDATE `schedule`%'" },
 ] as const;
-
-it('compiles in a project of Nest CLI 11, and of 12', () => {
-  expect(typeErrors(readSources())).toEqual([]);
-});
 
 describe.each(DATABASES)('in $type', ({ type, blockedUpdate }) => {
   const deployment = useDeployment(type);

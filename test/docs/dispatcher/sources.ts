@@ -1,12 +1,9 @@
 // Loads the files of sample-app/dispatcher, with the changes that "From a database" in dynamic-jobs.md describes.
-import { readdirSync, readFileSync } from 'node:fs';
-import { join } from 'node:path';
 import * as nestlock from '../../../lib';
-import { type Block, readPage, root } from '../pages';
+import { exampleFile, readPage } from '../pages';
 import { run } from '../run';
 
 const PAGE = 'docs/guide/dynamic-jobs.md';
-const FOLDER = 'sample-app/dispatcher';
 
 export type DatabaseType = 'postgres' | 'mysql';
 
@@ -18,16 +15,6 @@ export interface Variant {
 }
 
 type Replacements = Record<string, string>;
-
-/** Reads a file as a code block, which names its place in a reader's project. */
-function readSource(name: string): Block {
-  const path = `${FOLDER}/${name}`;
-  const source = readFileSync(join(root, path), 'utf8');
-  const text = `// src/${name}\n${source}`;
-  return { page: FOLDER, lang: 'ts', text, line: 0, notes: new Map(), where: path };
-}
-
-export const readSources = (): Block[] => readdirSync(join(root, FOLDER)).map(readSource);
 
 /** Returns the first group of `pattern` in the page's paragraph on MySQL. */
 function mysqlAdvice(pattern: RegExp): string {
@@ -61,7 +48,7 @@ export async function loadSources(type: DatabaseType, variant: Variant = {}) {
   const modules: Record<string, unknown> = { nestlock };
 
   async function load(name: string, replace: Replacements = {}) {
-    const exported = await run(readSource(`${name}.ts`), { modules, replace });
+    const exported = await run(exampleFile('dispatcher', `${name}.ts`), { modules, replace });
     modules[`./${name}.js`] = exported;
     return exported;
   }
