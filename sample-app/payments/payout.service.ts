@@ -1,4 +1,4 @@
-import { ConflictException, Injectable } from '@nestjs/common';
+import { ConflictException, Injectable, Logger } from '@nestjs/common';
 import { DistributedLock, InjectLockService, LockService } from 'nestlock';
 import { DataSource } from 'typeorm';
 import { Account } from './account.entity.js';
@@ -54,8 +54,12 @@ export class PayoutService {
     });
   }
 
-  /** Calls your provider, with `paymentId` as the idempotency key. Returns false after a decline, and throws if in doubt. */
-  private async sendMoney(paymentId: string, amount: number) {
+  /**
+   * Sends the money. Replace the body with a call of your provider, with `paymentId` as the idempotency key.
+   * Return false after a decline, and throw if the outcome is unknown.
+   */
+  private async sendMoney(paymentId: string, amount: number): Promise<boolean> {
+    Logger.log(`Paying out ${amount} for ${paymentId}`);
     return true;
   }
 }

@@ -1,4 +1,4 @@
-import { Injectable } from '@nestjs/common';
+import { Injectable, Logger } from '@nestjs/common';
 import { DistributedLock, InjectLockService, LockService } from 'nestlock';
 import { DataSource } from 'typeorm';
 import { Account } from './account.entity.js';
@@ -26,6 +26,8 @@ export class TopUpService {
     });
   }
 
-  /** Calls your payment provider, with `paymentId` as the idempotency key. */
-  private async chargeCard(paymentId: string, amount: number) {}
+  /** Charges the card. Replace the body with a call of your provider, with `paymentId` as the idempotency key. */
+  private async chargeCard(paymentId: string, amount: number): Promise<void> {
+    Logger.log(`Charging ${amount} for ${paymentId}`);
+  }
 }

@@ -5,7 +5,7 @@
 // `resume` rejects with `LockLostError`, and the job fails without exporting. If `queue.add()` fails, the document
 // stays locked until `ttl` has passed.
 import { InjectQueue, Processor, WorkerHost } from '@nestjs/bullmq';
-import { Injectable } from '@nestjs/common';
+import { Injectable, Logger } from '@nestjs/common';
 import type { Job, Queue } from 'bullmq';
 import { type Lock, LockService } from 'nestlock';
 
@@ -48,5 +48,9 @@ export class ExportProcessor extends WorkerHost {
     await lock.release();
   }
 
-  private async export(id: string, { signal }: Lock) {}
+  /** Exports the document. Replace the body with your own work, and stop when `signal` aborts. */
+  private async export(id: string, { signal }: Lock) {
+    signal.throwIfAborted();
+    Logger.log(`Exporting document ${id}`);
+  }
 }

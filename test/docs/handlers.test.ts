@@ -29,8 +29,8 @@ it('two instances lose no update behind a transaction interceptor', async () => 
   @UseInterceptors(transaction)
   class ArticlesController {
     @Post(':id/tags')
-    @DistributedLock('article:{id}')
-    async addTag(@Param('id', ParseIntPipe) id: number, @Req() { tx }: { tx: EntityManager }) {
+    @DistributedLock('article:{_id}')
+    async addTag(@Param('id', ParseIntPipe) _id: number, @Req() { tx }: { tx: EntityManager }) {
       const [{ tags }] = await tx.query('SELECT tags FROM article');
       await tx.query('UPDATE article SET tags = $1', [`${tags}x`]);
     }
