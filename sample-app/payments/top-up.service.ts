@@ -14,6 +14,7 @@ export class TopUpService {
   /** Adds a positive `amount` to the account `id`. A rollback does not undo the charge, so retry until it succeeds. */
   @DistributedLock('top-up:{paymentId}', { once: '7d' }) // a lease of the default module
   async topUp(paymentId: string, id: string, amount: number) {
+    await this.dataSource.manager.findOneByOrFail(Account, { id }); // charge nothing for an unknown account
     await this.chargeCard(paymentId, amount);
 
     await this.dataSource.transaction(async (tx) => {
@@ -21,7 +22,7 @@ export class TopUpService {
       const { done } = await this.ledger.acquireWithin(tx, `credit:${paymentId}`, { once: '7d' });
       if (done) return; // an earlier call has committed, but has then crashed or lost its lease
 
-      await tx.findOneByOrFail(Account, { id }); // rejects an unknown account
+      await tx.findOneByOrFail(Account, { id }); // rejects an account that was deleted meanwhile
       await tx.increment(Account, { id }, 'balance', amount);
     });
   }

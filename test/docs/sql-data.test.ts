@@ -190,6 +190,15 @@ describe.each(DATABASES)('in $type', ({ type, start, sessionId, endSession, wait
       expect(await balanceOf(second.dataSource)).toBe(105);
     });
 
+    it('charges nothing for an unknown account', async () => {
+      const { topUps } = await startInstance();
+      topUps.chargeCard = jest.fn();
+
+      await expect(topUps.topUp('unknown', '8', 10)).rejects.toThrow('Could not find');
+
+      expect(topUps.chargeCard).not.toHaveBeenCalled();
+    });
+
     it('adds an amount that is the string of a decimal column', async () => {
       const { dataSource, topUps } = await startInstance();
 

@@ -42,6 +42,15 @@ function copyOfTransactional(): unknown {
   return copy;
 }
 
+/** Returns the changes that the page gives for a repeated request. */
+function onceChanges(): Replacements {
+  const { codes } = readPage('docs/guide/transactional.md');
+  const lock = codes.find(({ code }) => code.includes('{requestId}'))!;
+  return {
+    'async checkout(customerId: number, productId: number': `${lock.code} async checkout(customerId: number, productId: number, requestId: string`,
+  };
+}
+
 let mariaDb: Awaited<ReturnType<typeof startMariaDb>>;
 
 beforeAll(async () => {
@@ -84,9 +93,9 @@ describe.each([
     await server().query('INSERT INTO product (id, stock) VALUES (1, 12), (2, 12)');
     await server().query('INSERT INTO customer (id, points) VALUES (7, 0)');
 
-    /** Sends concurrent orders to both instances, and returns the messages of the errors. */
-    async function buy(orders: readonly unknown[]): Promise<string[]> {
-      const calls = orders.map((order, i) => [first, second][i % 2]!.shop.checkout(7, order));
+    /** Sends concurrent orders, as the arguments after the customer, to both instances, and returns the messages of the errors. */
+    async function buy(orders: readonly unknown[][]): Promise<string[]> {
+      const calls = orders.map((order, i) => [first, second][i % 2]!.shop.checkout(7, ...order));
       const results = await Promise.allSettled(calls);
 
       await Promise.all([first.app.close(), second.app.close()]); // waits for the listeners
@@ -96,7 +105,7 @@ describe.each([
   }
 
   /** Twenty orders for each product. Both instances get both products. */
-  const ORDERS = Array.from({ length: 40 }, (_, i) => (i < 20 ? 1 : 2));
+  const ORDERS = Array.from({ length: 40 }, (_, i) => [i < 20 ? 1 : 2]);
 
   it.each(DECORATOR_ORDERS)('loses no sale and no points with the locks %s @Transactional()', async (_, replace) => {
     const buy = await startShop(replace);
@@ -111,7 +120,7 @@ describe.each([
 
   it('locks the products of carts in opposite orders without a deadlock', async () => {
     const buy = await startShop(cartChanges());
-    const carts = Array.from({ length: 16 }, (_, i) => (i % 2 === 0 ? [1, 2] : [2, 1]));
+    const carts = Array.from({ length: 16 }, (_, i) => [i % 2 === 0 ? [1, 2] : [2, 1]]);
 
     const errors = await buy(carts);
 
@@ -119,11 +128,22 @@ describe.each([
     expect(await stock()).toEqual([{ stock: 0 }, { stock: 0 }]);
   });
 
+  it('sells once for each request id', async () => {
+    const buy = await startShop(onceChanges());
+    const orders = Array.from({ length: 20 }, (_, i) => [1, `request-${i % 5}`]);
+
+    const errors = await buy(orders);
+
+    expect(errors).toEqual([]);
+    expect(await stock()).toEqual([{ stock: 7 }, { stock: 12 }]);
+    expect(await points()).toEqual([{ points: 50 }]);
+  });
+
   it('gives no points if the checkout rolls back after its event', async () => {
     const emit = "this.events.emit('product.sold', { customerId });";
     const buy = await startShop({ [emit]: `${emit} throw new Error('Declined');` });
 
-    const errors = await buy([1, 2]);
+    const errors = await buy([[1], [2]]);
 
     expect(errors).toEqual(['Declined', 'Declined']);
     expect(await stock()).toEqual([{ stock: 12 }, { stock: 12 }]);

@@ -17,7 +17,7 @@
 // 12  | timeout, transaction, scope: 'method' | during the method             | COMMITS WITHOUT THE LOCK | yes
 //
 // (a) Only if nestlock sees no error.
-// (b) An interceptor of the controller or the method inside the timeout might have rolled the work back.
+// (b) Not if the controller or the method has an interceptor inside the timeout, which may have rolled the work back.
 // (c) The interceptor responds, and stays subscribed.
 import {
   applyDecorators,

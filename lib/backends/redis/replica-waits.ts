@@ -10,8 +10,8 @@ interface Pipeline {
 
 /**
  * Runs commands, and waits for replicas on the same connection. WAIT blocks its connection, so simultaneous commands
- * share one WAIT, except on a Cluster, where a pipeline reaches only one node. A node therefore grants one lock per
- * round trip to its replicas.
+ * share one WAIT, except on a Cluster, where a pipeline reaches only one node. A Cluster node therefore grants one lock
+ * per round trip to its replicas.
  */
 export class ReplicaWaits {
   /** The shared pipeline, from its first command until its replies have arrived. */

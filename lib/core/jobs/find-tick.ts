@@ -2,7 +2,8 @@
 // retried and what is reported. Only the job's lock and its record decide whether a call of a tick runs.
 //
 // A call within five minutes after a tick belongs to that tick, unless a request makes it. With `period`, every call
-// does. Any other call takes only the job's lock, and is neither recorded nor retried. A request waits for that lock.
+// does. So does a late timer's call or a catch-up. Any other call takes only the job's lock, and is neither recorded
+// nor retried. A request waits for that lock.
 import { MAX_SKEW, type Origin, type TickSchedule, type TickTimes } from './tick';
 
 /** The timers that call a job on one object. */

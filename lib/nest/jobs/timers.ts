@@ -26,7 +26,8 @@ export const TEST_TICK_WINDOW = 1_000;
  * - `@Interval`: once 90 % of the interval has passed since the boot or the last tick.
  * - `period`, beside a `CronJob`: for one second after any `CronJob` has fired, and while its callback runs.
  * - `period`, beside an interval: once 90 % of `period` has passed since the boot.
- * - `period`, on a route handler, or beside any timer if several applications share the backend: always.
+ * - `period`, beside any timer, if several applications share the backend: always.
+ * - `period`, on a route handler: always.
  * - A provider with a `useExisting` alias: possibly the first direct call after a tick.
  */
 export class TimerFinder {

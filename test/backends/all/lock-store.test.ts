@@ -1,4 +1,5 @@
 // The contract of `LockStore` in `@nestjs/locks`, on a real server of each kind with leases.
+// The tests do not install that package.
 import { execFileSync } from 'node:child_process';
 import { randomUUID } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';

@@ -1,12 +1,13 @@
 // Distinguishes violations from the expected effects of faults. The checker compares the intervals in which holders
 // were entitled to rely on their locks (claims.ts). Whenever `held` is true, a process records the time just before the
 // check and the deadline from `remainingTime()`. No other process may hold the lock before that deadline, even if the
-// holder is paused or dead. "No overlap" is therefore stronger than "no two processes ran the locked code at once".
+// holder is paused or dead. claims.ts lists what ends an interval earlier, such as a release. "No overlap" is therefore
+// stronger than "no two processes ran the locked code at once".
 //
 // Unavoidable overlaps are counted, and the holders' updates are still checked. A stall counts as a fault (stalls.ts).
 // Clock faults move only one process's wall clock, and the records use the monotonic clock.
 //
-// checker.test.ts violates each guarantee in a recorded history, and broken-backends.test.ts does so in real runs.
+// checker.test.ts violates each guarantee in a recorded history, and broken-backends.test.ts runs faulty backends.
 import { claimsOf, type Frees } from './claims';
 import { type Overlap, overlapsAmong, regressionsAmong } from './exclusion';
 import type { Disturbance, Section } from './history';

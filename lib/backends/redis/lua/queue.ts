@@ -7,9 +7,8 @@
  *    seconds (a trial grant), and must retry to keep it: see `grantTo`.
  * 3. The grant step reads every waiter that has not confirmed its turn, so `passOver` limits their number.
  *
- * The FIFO order has two exceptions. A waiter that cannot be notified is skipped, and keeps its place until it has been
- * silent for its ttl (at least one second). A shared waiter that is skipped, or does not confirm its trial grant, keeps
- * its place only among the first eight waiters.
+ * A waiter that cannot be notified, or does not confirm its trial grant, is skipped. It keeps its place until it has
+ * been silent for its ttl (at least one second). A shared waiter keeps its place only among the first eight waiters.
  *
  * A notification is the string `id kind token time expiry`: see `Notification` in ../attempt.ts.
  */
