@@ -139,6 +139,19 @@ describe.each([
     expect(await points()).toEqual([{ points: 50 }]);
   });
 
+  it('sells on the retry of a request that has rolled back', async () => {
+    const emit = "this.events.emit('product.sold', { customerId });";
+    const failFirst = {
+      [emit]: `if (!this.hasFailed) { this.hasFailed = true; throw new Error('Declined'); } ${emit}`,
+    };
+    const buy = await startShop({ ...onceChanges(), ...failFirst });
+
+    const errors = await buy(Array(6).fill([1, 'retried']));
+
+    expect(new Set(errors)).toEqual(new Set(['Declined']));
+    expect(await stock()).toEqual([{ stock: 11 }, { stock: 12 }]);
+  });
+
   it('gives no points if the checkout rolls back after its event', async () => {
     const emit = "this.events.emit('product.sold', { customerId });";
     const buy = await startShop({ [emit]: `${emit} throw new Error('Declined');` });
