@@ -7,7 +7,7 @@ import { attachRef, type Locks, LockServiceRef } from '../nest/container/lock-se
 /**
  * Attaches a `LockService` to an object that Nest did not create, so that its decorated methods work, for example in a
  * unit test. With `memoryBackend()` or `TestLockBackend`, a direct call of a method with `@OncePerTick` then runs at
- * any time of day.
+ * any time of day. This function is also safe in production.
  *
  * @param locks - a `LockService`, or a mock with a `run()` method
  * @param instance - the `instance` option of the decorators. Omit it for the default module

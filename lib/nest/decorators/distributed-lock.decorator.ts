@@ -52,6 +52,12 @@ const PRIMITIVES: readonly unknown[] = [String, Number, Boolean, Symbol, BigInt,
  * A call rejects with the errors of `LockService.run`, with `LockKeyError` if a placeholder has no usable value, and
  * with `LockNotReadyError` if there is no `LockModule`.
  *
+ * Also works on an object from `new` or from a request-scoped factory, if exactly one Nest application runs in the
+ * process. Otherwise, call `attachLocks()`.
+ *
+ * An overriding method does not inherit the lock. Give it the same decorators, but omit `once` if it calls `super`:
+ * that call joins the override's lock, and keeps the base method's `once`.
+ *
  * @param key - a template, an array of templates, or a function of the method's arguments. A placeholder names a
  * parameter (`'order:{id}'`, `'order:{order.customer.id}'`), a parameter position (`'order:{0.id}'`) or the request
  * (`'cart:{req.user.id}'`)

@@ -32,6 +32,9 @@ export interface DistributedLockOptions extends Omit<RunOptions, 'signal'> {
    *
    * Name the operation in the key, as in `'ship:{id}'` and `'bill:{id}'`. With `'order:{id}'` for both, the first
    * success skips the other operation, even in another service with the same store and `prefix`.
+   *
+   * The period starts when the successful call was made. Use the same period in all calls with one key. If a decorator
+   * above the lock fails, no success is recorded.
    */
   once?: Duration;
   /**
@@ -51,6 +54,8 @@ export interface DistributedLockOptions extends Omit<RunOptions, 'signal'> {
   /**
    * Whether the method returns a promise or an Observable. Set `'observable'` if the method returns an Observable
    * without declaring that type. Default: its declared return type, or `'promise'` if there is none.
+   *
+   * A lost lock fails the subscription of an Observable immediately.
    */
   returns?: 'promise' | 'observable';
 }

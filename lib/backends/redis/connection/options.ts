@@ -39,6 +39,9 @@ export interface RedisBackendOptions {
    * The connection URL, such as `redis://user:password@cache:6379/0`, or the path of a Unix socket. Use `rediss://…`
    * for TLS, and `redis://s1,s2?sentinel=mymaster&grace=30s` for Sentinel. The query string can contain ioredis
    * options, such as `?keyPrefix=shop:`.
+   *
+   * URL-encode the values of the query string. With Sentinel, the query can also contain `sentinelUsername` and
+   * `sentinelPassword`. A Unix socket takes its database as a parameter, as in `/run/redis.sock?db=2`.
    */
   url?: string;
   /** The addresses or URLs of one or more Cluster nodes. The other nodes are discovered automatically. */
@@ -50,6 +53,9 @@ export interface RedisBackendOptions {
   /**
    * Additional ioredis options: for `Cluster` if `cluster` is set, otherwise for `Redis`. Not allowed with `client`.
    * `sentinelRetryStrategy`, `sentinelReconnectStrategy` and `sentinelMaxConnections` have no effect.
+   *
+   * Connection attempts time out after `commandTimeout` (at least 1 s), rising to 10 s after repeated failures. To
+   * change this, set `connectTimeout`.
    */
   options?: object;
   /**

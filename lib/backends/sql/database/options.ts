@@ -31,7 +31,13 @@ export type SqlStrategy = 'lease' | 'transaction' | 'optimistic';
 
 /** Options shared by the SQL backends. Pass either `pool` or `url`, or only `options`. */
 export interface SqlBackendOptions<Pool> {
-  /** Your connection pool or TypeORM `DataSource`. nestlock copies its settings and opens separate connections. */
+  /**
+   * Your connection pool or TypeORM `DataSource`. nestlock copies its settings and opens separate connections.
+   *
+   * The pool's listeners also run on those connections. `connect` listeners (`connection` in mysql2) run when a
+   * connection opens, `acquire` listeners when a critical section first uses `transactionOf`, and `release` listeners
+   * when that critical section ends.
+   */
   pool?: Pool;
   /**
    * The connection string from which the backend creates its own pool: `postgres://user:password@host:5432/database` or
@@ -68,6 +74,11 @@ export interface SqlBackendOptions<Pool> {
   /**
    * The maximum number of times that a conflicting critical section runs before the call rejects with
    * `LockConflictError`. Only for the strategy `'optimistic'`. Default: 5.
+   *
+   * Some errors in your code also count as conflicts: serialization failures (40001) and deadlocks (40P01) in
+   * PostgreSQL, and deadlocks (1213) and lock wait timeouts (1205) in MySQL. Such an error becomes the `cause` of
+   * `LockConflictError`. Each retry follows a random delay. A critical section that has not asked for its transaction
+   * is never retried.
    */
   attempts?: number;
 }
