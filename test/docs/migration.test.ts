@@ -150,8 +150,8 @@ it('a cooldown ends after minHold, whereas an unreleased lock is renewed', async
   const clock = new FakeClock();
   const backend = new TestLockBackend({ clock });
   const [locks, elsewhere] = [new LockService({ backend }), new LockService({ backend })];
-  const { code } = readPage(GUIDE).codes.find((each) => each.code.startsWith('locks.tryRun(key, send'))!;
-  const attempt = new Function('locks', 'key', 'send', `return ${code}`);
+  const { code } = readPage(GUIDE).codes.find((each) => each.code.startsWith('locks.tryRun(key, fn'))!;
+  const attempt = new Function('locks', 'key', 'fn', `return ${code}`);
   const remind = async (service: LockService) => (await attempt(service, 'reminder:7', async () => 'sent')).ran;
   const unreleased = await locks.tryAcquire('unreleased', { ttl: '1m' });
   expect(await remind(locks)).toBe(true);

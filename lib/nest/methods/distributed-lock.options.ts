@@ -33,8 +33,8 @@ export interface DistributedLockOptions extends Omit<RunOptions, 'signal'> {
    * Name the operation in the key, as in `'ship:{id}'` and `'bill:{id}'`. With `'order:{id}'` for both, the first
    * success skips the other operation, even in another service with the same store and `prefix`.
    *
-   * The period starts when the successful call was made. Use the same period in all calls with one key. If a decorator
-   * above the lock fails, no success is recorded.
+   * The period starts when the successful call was made. Use the same period in all calls with one key. If the lock is
+   * a lease, and a decorator above it fails, no success is recorded.
    */
   once?: Duration;
   /**

@@ -55,7 +55,7 @@ export interface RedisBackendOptions {
    * `sentinelRetryStrategy`, `sentinelReconnectStrategy` and `sentinelMaxConnections` have no effect.
    *
    * Connection attempts time out after `commandTimeout` (at least 1 s), rising to 10 s after repeated failures. To
-   * change this, set `connectTimeout`.
+   * change this, set `connectTimeout` (with `cluster`, in `redisOptions`).
    */
   options?: object;
   /**
@@ -66,7 +66,8 @@ export interface RedisBackendOptions {
   replicas?: { atLeast: number; timeout?: Duration };
   /**
    * After a restart or failover, new locks wait until all processes have restored their locks, or for at least this
-   * period if a process does not reconnect. Set it in all processes, to at least the longest `ttl` and 1 s.
+   * period if a process does not reconnect. Set it in all processes, to at least the longest `ttl`.
+   * The minimum is 1 s.
    *
    * Failovers are protected only with Sentinel and `min-replicas-to-write`. The option is refused on a Cluster, and has
    * no effect with several shards behind one address. Default: new locks wait for 2 s, even if a holder needs longer.
