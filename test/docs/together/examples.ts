@@ -23,10 +23,13 @@ export function loadCheckout(work: Work) {
   return loadShop(example('typeorm', 'acquireWithin(manager'), () => work.afterSale());
 }
 
-/** Loads the first job of cron.md under another key. It fires every second, and has the checklist's `maxHold`. */
+/**
+ * Loads the first job of cron.md under another key, with the checklist's `maxHold`. It fires every five seconds. Ticks
+ * arrive however busy the machine is, so a shorter interval would build a backlog of requests on a slow machine.
+ */
 export async function loadJob(work: Work, key: string): Promise<Type> {
   const { ReportJob } = await runWith(work, example('cron', 'ReportJob'), {
-    '0 3 * * *': '* * * * * *',
+    '0 3 * * *': '*/5 * * * * *',
     "'nightly-report'": `'${key}', { maxHold: '10m' }`,
     'async send() {}': `async send() { await work.runJob('${key}'); }`,
   });
