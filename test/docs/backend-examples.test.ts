@@ -25,6 +25,7 @@ import { redisBackend } from 'nestlock/redis';
 import { zookeeperBackend } from 'nestlock/zookeeper';
 import { Pool } from 'pg';
 import { createClient } from 'redis';
+import { evaluate } from '../advice/support';
 import { startCluster } from '../support/servers/cluster';
 import { type MariaDbServer, startMariaDb } from '../support/servers/mariadb';
 import { startMongo } from '../support/servers/mongodb';
@@ -37,7 +38,8 @@ import { type RedisServer, startRedis } from '../support/servers/redis';
 import { type SentinelGroup, startSentinel } from '../support/servers/sentinel';
 import { unprivilegedUser } from '../support/servers/unprivileged-user';
 import { type ZooKeeperServer, startZooKeeper } from '../support/servers/zookeeper';
-import { blockWith, readPage } from './pages';
+import { loadLedgerModules } from './ledger-modules';
+import { blockWith, codeWith } from './pages';
 import { run } from './run';
 
 type Replacements = Readonly<Record<string, string>>;
@@ -105,16 +107,9 @@ async function serviceOf(page: string, text: string, replace: Replacements = {})
   return serviceOn(backend);
 }
 
-/** Returns the options that a page gives as inline code, such as `grace: '30s'`. */
-function inlineOptions(page: string, start: string): string {
-  const found = readPage(`docs/${page}.md`).codes.find(({ code }) => code.startsWith(start));
-  if (!found) throw new Error(`Expected ${page}.md to have ${start}`);
-  return found.code;
-}
-
 /** Returns a replacement that adds a page's inline options to the backend of an example. */
-const adding = (page: string, start: string): Replacements => ({
-  'Backend({': `Backend({ ${inlineOptions(page, start)},`,
+const adding = (page: string, text: string): Replacements => ({
+  'Backend({': `Backend({ ${codeWith(`docs/${page}.md`, text)},`,
 });
 
 function serviceOn(backend: LockBackend): LockService {
@@ -140,16 +135,6 @@ async function expectSharedLocks(create: () => Promise<LockService>): Promise<vo
   const waiting = other.run('order:7', ({ fencingToken }) => fencingToken, { waitTimeout: '2m' });
   await lock.release();
   expect(await waiting).toBeGreaterThan(lock.fencingToken);
-}
-
-/** Returns the `AppModule` that registers the module 'ledger', with the lock table of the other examples. */
-async function ledgerModule(url: string, changes: Replacements = {}): Promise<Type> {
-  process.env['DATABASE_URL'] = url;
-  const replace = { "'nestlock.nestlock'": "'nestlock'", ...changes };
-  const modules = { ...patientBackends(), './wallet.service.js': { WalletService: class {} } };
-
-  const { AppModule } = await run(blockWith('docs/guide/sql-data.md', 'class AppModule'), { replace, modules });
-  return AppModule as Type;
 }
 
 /** Checks that an `AppModule` has leases by default, and transactions in the module 'ledger'. */
@@ -225,8 +210,8 @@ describe('Redis', () => {
     });
 
     it('TLS with a private CA', async () => {
-      const options = inlineOptions('backends/redis', 'options: { tls').replace('ca.pem', CERTIFICATE);
-      const settings = new Function('readFileSync', `return { ${options} }`)(readFileSync) as object;
+      const options = codeWith('docs/backends/redis.md', 'options: { tls').replace('ca.pem', CERTIFICATE);
+      const settings = evaluate<object>(`{ ${options} }`, { readFileSync });
       const url = `rediss://user:password@${HOST}:${tlsPort}`;
 
       await expectSharedLocks(async () => serviceOn(redisBackend({ url, ...settings, commandTimeout: '1m' })));
@@ -327,13 +312,13 @@ describe('PostgreSQL', () => {
   });
 
   it('transactions in a named module, beside leases', async () => {
-    const AppModule = await ledgerModule(server.url);
+    const AppModule = await loadLedgerModules('postgres', server.url);
 
     await expectBothStrategies(AppModule, transactionOf);
   });
 
   it('five held transaction locks block a free key of their module, but not the leases', async () => {
-    const AppModule = await ledgerModule(server.url);
+    const AppModule = await loadLedgerModules('postgres', server.url);
     const app = await boot(AppModule);
     const ledger = app.get<LockService>(getLockServiceToken('ledger'));
     const held: Lock[] = [];
@@ -429,7 +414,7 @@ describe('MySQL', () => {
   });
 
   it('transactions in a named module, beside leases', async () => {
-    const AppModule = await ledgerModule(server.url, { postgres: 'mysql' });
+    const AppModule = await loadLedgerModules('mysql', server.url);
 
     await expectBothStrategies(AppModule, mysqlTransactionOf);
   });

@@ -4,7 +4,7 @@ import { LockService } from 'nestlock';
 import { boot } from '../nest/support';
 import { until } from '../support/servers/until';
 import { load, locked, printed, provided } from './examples';
-import { example, readPage } from './pages';
+import { codeWith, example } from './pages';
 import { expectAllToHaveRun } from './run';
 
 it('of two instances, one runs the tick, and a manual call runs too', async () => {
@@ -72,14 +72,13 @@ describe('a job that only workers may run', () => {
   });
 
   it('with `disabled`, runs its ticks on the workers', async () => {
-    const { codes } = readPage('docs/guide/cron.md');
-    const disabled = codes.find(({ code }) => code.startsWith('disabled:'))!;
+    const disabled = codeWith('docs/guide/cron.md', 'disabled:');
     const runs: { role: string; tick: number | undefined }[] = [];
     for (const role of ['web', 'worker', 'worker']) {
       process.env['ROLE'] = role;
       const { ReportJob } = await load(example('cron', 'ReportJob'), {
         '0 3 * * *': '* * * * * *',
-        "timeZone: 'UTC'": disabled.code,
+        "timeZone: 'UTC'": disabled,
         'async send() {}': 'async send() { this.work?.(); }',
       });
       const work = () => runs.push({ role, tick: app.get(LockService).currentTick()?.scheduledAt });

@@ -4,11 +4,12 @@ import { FakeClock, TestLockBackend, attachLocks } from 'nestlock/testing';
 import { Redis } from 'ioredis';
 import { Pool } from 'pg';
 import { Mutex } from 'redis-semaphore';
+import { evaluate } from '../advice/support';
 import { type PostgresServer, startPostgres } from '../support/servers/postgres';
 import { type RedisServer, startRedis } from '../support/servers/redis';
 import { until } from '../support/servers/until';
 import { OldLock, oldLock } from './context/old-module';
-import { blockWith, readPage } from './pages';
+import { blockWith, codeWith } from './pages';
 import { expectAllToHaveRun, run } from './run';
 
 const GUIDE = 'docs/guide/migrating-from-other-libraries.md';
@@ -150,9 +151,12 @@ it('a cooldown ends after minHold, whereas an unreleased lock is renewed', async
   const clock = new FakeClock();
   const backend = new TestLockBackend({ clock });
   const [locks, elsewhere] = [new LockService({ backend }), new LockService({ backend })];
-  const { code } = readPage(GUIDE).codes.find((each) => each.code.startsWith('locks.tryRun(key, fn'))!;
-  const attempt = new Function('locks', 'key', 'fn', `return ${code}`);
-  const remind = async (service: LockService) => (await attempt(service, 'reminder:7', async () => 'sent')).ran;
+  const code = codeWith(GUIDE, 'locks.tryRun(key, fn');
+  const remind = async (service: LockService) => {
+    const names = { locks: service, key: 'reminder:7', fn: async () => 'sent' };
+    const { ran } = await evaluate<Promise<{ ran: boolean }>>(code, names);
+    return ran;
+  };
   const unreleased = await locks.tryAcquire('unreleased', { ttl: '1m' });
   expect(await remind(locks)).toBe(true);
   await clock.advance(59_000);

@@ -17,7 +17,7 @@ import { closeLater, errorOf, moduleOf } from '../nest/support';
 import { type PostgresServer, startPostgres } from '../support/servers/postgres';
 import { until } from '../support/servers/until';
 import { typeErrors } from './compile';
-import { type Block, blockWith, readPage } from './pages';
+import { type Block, blockWith, codeWith, readPage } from './pages';
 import { expectAllToHaveRun, run } from './run';
 
 /** Returns the SQL of a migration that fails if it runs twice. It sleeps, so that the instances overlap. */
@@ -92,7 +92,7 @@ async function runMain(
   { withoutTypeOrmModule, failingChecks }: Variant,
 ): Promise<void> {
   const check = (call: string) => ({ [call]: failingChecks ? 'Promise.reject(new Error())' : call });
-  const initialize = page.codes.find(({ code }) => /initialize/.test(code))!.code;
+  const initialize = codeWith(page.path, 'initialize');
   const main = example('src/main.ts');
   const otherOrms = `const { knex, orm, db, migrate } = require('tools');\n${statementsOfOtherOrms()}`;
   const text = main.text.replace('await app.listen(process.env.PORT ?? 3000);', otherOrms);

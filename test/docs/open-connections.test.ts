@@ -4,7 +4,7 @@ import { DistributedLock, LockService } from 'nestlock';
 import { contended, gate, get, serve } from '../nest/support';
 import { until } from '../support/servers/until';
 import { load, locked, service } from './examples';
-import { example, readPage } from './pages';
+import { codeWith, example } from './pages';
 
 const DISCONNECT = 'const disconnect = () => request.socket.destroy();';
 
@@ -76,9 +76,8 @@ it('a client that connects during the shutdown receives a stream before it is di
 });
 
 it('with the variant of limits.md for proxies, the response ends before the disconnect', async () => {
-  const { codes } = readPage('docs/limits.md');
-  const variant = codes.find(({ code }) => code.startsWith('const disconnect'))!;
-  const { app, stream, finish } = await start({ endsStreams: true, disconnect: variant.code });
+  const disconnect = codeWith('docs/limits.md', 'const disconnect');
+  const { app, stream, finish } = await start({ endsStreams: true, disconnect });
   finish();
 
   await app.close();

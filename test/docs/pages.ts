@@ -66,6 +66,13 @@ export function blockWith(path: string, text: string): Block {
   return found[0]!;
 }
 
+/** Returns the only inline code of a page that contains `text`. */
+export function codeWith(path: string, text: string): string {
+  const found = readPage(path).codes.filter(({ code }) => code.includes(text));
+  if (found.length !== 1) throw new Error(`Expected one inline code of ${path} to have ${text}, got ${found.length}`);
+  return found[0]!.code;
+}
+
 /** Returns the only TypeScript block of a guide that contains `text`. */
 export const example = (guide: string, text: string): Block => blockWith(`docs/guide/${guide}.md`, text);
 

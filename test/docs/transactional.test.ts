@@ -5,7 +5,7 @@ import { startMariaDb } from '../support/servers/mariadb';
 import { openAccounts } from './accounts';
 import { clsModule } from './cls-module';
 import { load, locked, postgres, service, toClose } from './examples';
-import { type Block, example, readPage } from './pages';
+import { type Block, codeWith, example } from './pages';
 import { expectAllToHaveRun, run } from './run';
 
 type Replacements = Record<string, string>;
@@ -15,6 +15,9 @@ interface Server {
   query(sql: string): Promise<object[]>;
 }
 
+const PAGE = 'docs/guide/transactional.md';
+const EMIT = "this.events.emit('product.sold', { customerId });";
+
 const DECORATOR_ORDERS: [string, Replacements][] = [
   ['above', {}],
   ['below', { '@Transactional()': '', '@DistributedLock(': '@Transactional() @DistributedLock(' }],
@@ -22,10 +25,8 @@ const DECORATOR_ORDERS: [string, Replacements][] = [
 
 /** Returns the changes that the page gives for a cart. */
 function cartChanges(): Replacements {
-  const { codes } = readPage('docs/guide/transactional.md');
-  const keys = codes.find(({ code }) => code.includes('ids.map'))!;
   return {
-    "'product:{productId}'": keys.code,
+    "'product:{productId}'": codeWith(PAGE, 'ids.map'),
     'productId: number) {': 'ids: number[]) { for (const productId of ids) {',
     'this.events.emit(': '} this.events.emit(',
   };
@@ -44,10 +45,9 @@ function copyOfTransactional(): unknown {
 
 /** Returns the changes that the page gives for a repeated request. */
 function onceChanges(): Replacements {
-  const { codes } = readPage('docs/guide/transactional.md');
-  const lock = codes.find(({ code }) => code.includes('{requestId}'))!;
+  const lock = codeWith(PAGE, '{requestId}');
   return {
-    'async checkout(customerId: number, productId: number': `${lock.code} async checkout(customerId: number, productId: number, requestId: string`,
+    'async checkout(customerId: number, productId: number': `${lock} async checkout(customerId: number, productId: number, requestId: string`,
   };
 }
 
@@ -140,9 +140,8 @@ describe.each([
   });
 
   it('sells on the retry of a request that has rolled back', async () => {
-    const emit = "this.events.emit('product.sold', { customerId });";
     const failFirst = {
-      [emit]: `if (!this.hasFailed) { this.hasFailed = true; throw new Error('Declined'); } ${emit}`,
+      [EMIT]: `if (!this.hasFailed) { this.hasFailed = true; throw new Error('Declined'); } ${EMIT}`,
     };
     const buy = await startShop({ ...onceChanges(), ...failFirst });
 
@@ -153,8 +152,7 @@ describe.each([
   });
 
   it('gives no points if the checkout rolls back after its event', async () => {
-    const emit = "this.events.emit('product.sold', { customerId });";
-    const buy = await startShop({ [emit]: `${emit} throw new Error('Declined');` });
+    const buy = await startShop({ [EMIT]: `${EMIT} throw new Error('Declined');` });
 
     const errors = await buy([[1], [2]]);
 

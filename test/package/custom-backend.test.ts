@@ -1,8 +1,7 @@
 // Follows docs/backends/custom.md in a project that has only the packed package, so its files cannot use an internal export.
-import { readdirSync, readFileSync } from 'node:fs';
 import { mkdir, readFile, writeFile } from 'node:fs/promises';
-import { join } from 'node:path';
-import { readPage, root } from '../docs/pages';
+import { basename, join } from 'node:path';
+import { codeWith, exampleFiles } from '../docs/pages';
 import { type RedisServer, startRedis } from '../support/servers/redis';
 import { makeProject, type Project, run } from './project';
 import { RUNNERS } from './runners';
@@ -13,8 +12,7 @@ interface VitestReport {
   readonly testResults: readonly { readonly assertionResults: readonly { readonly failureMessages: string[] }[] }[];
 }
 
-const EXAMPLE = join(root, 'sample-app/custom-backend');
-const registration = readPage('docs/backends/custom.md').codes.find(({ code }) => code.includes('forRoot('))!.code;
+const registration = codeWith('docs/backends/custom.md', 'forRoot(');
 
 const APP_MODULE = `
   import { Module } from '@nestjs/common';
@@ -27,7 +25,7 @@ const APP_MODULE = `
 `;
 
 const FILES = [
-  ...readdirSync(EXAMPLE).map((name) => ({ name, text: readFileSync(join(EXAMPLE, name), 'utf8') })),
+  ...exampleFiles('custom-backend').map(({ where, text }) => ({ name: basename(where), text })),
   { name: 'app.module.ts', text: APP_MODULE },
 ];
 
@@ -112,7 +110,7 @@ async function runTests(folder: string, ...args: string[]): Promise<{ passed: nu
 
 it('the backend compiles against the published declarations', async () => {
   const files = await paste('types');
-  const sources = files.filter((file) => !file.endsWith('.spec.ts')); // `npm run typecheck` compiles that file, with a runner's globals
+  const sources = files.filter((file) => !file.endsWith('.spec.ts')); // test/docs compiles that file, with a runner's globals
   expect(typeErrors(sources, RESOLUTIONS.bundler)).toEqual([]);
 });
 
