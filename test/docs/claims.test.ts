@@ -4,7 +4,9 @@ import { libSources, parsePage, readPage } from './pages';
 describe('the performance figures', () => {
   const results = readPage('bench/results.md');
   const comparison = readPage('docs/comparison.md');
+  const ROUTE = 'Nest route, 32 connections';
   const FREE_KEY = 'Uncontended, sequential, 0.5 ms away';
+  const FREE_KEY_ON_LOOPBACK = 'Uncontended, sequential';
   const EIGHT_PROCESSES = 'Hot key, 8 processes × 1, 1 ms critical section, 0.5 ms away';
   const MANY_CALLERS = 'Hot key, 4 processes × 25, 1 ms critical section';
 
@@ -44,7 +46,9 @@ describe('the performance figures', () => {
       ratio: numberIn(ratio!),
     }));
     const cases = [
+      ROUTE,
       FREE_KEY,
+      FREE_KEY_ON_LOOPBACK,
       EIGHT_PROCESSES,
       `${EIGHT_PROCESSES}: p99 wait`,
       `${EIGHT_PROCESSES}: commands per lock`,
@@ -52,21 +56,21 @@ describe('the performance figures', () => {
       `${MANY_CALLERS}: p99 wait`,
     ];
     expect(figures).toEqual(cases.map(summaryOf));
-
-    const { own, ratio } = summaryOf('Uncontended, sequential');
-    expect(comparison.text).toContain(
-      `a free lock takes ${(1_000 / own).toFixed(2)} ms, and the ratio is ${ratio.toFixed(2)}.`,
-    );
   });
 
   it('of the README are those of bench/results.md', () => {
     const { text } = readPage('README.md');
-    const rate = summaryOf(FREE_KEY);
+    const route = summaryOf(ROUTE);
+    const freeKey = summaryOf(FREE_KEY);
+    const hotKey = summaryOf(EIGHT_PROCESSES);
     const wait = summaryOf(`${EIGHT_PROCESSES}: p99 wait`);
     const commands = summaryOf(`${EIGHT_PROCESSES}: commands per lock`);
+    const format = (rate: number): string => rate.toLocaleString('en-US');
 
-    expect(text).toContain(`${rate.own} locks per second, against ${rate.other}.`);
-    expect(text).toContain(`the p99 wait is ${wait.own} ms, against ${wait.other} ms.`);
+    expect(text).toContain(`${format(route.own)} requests per second, against ${format(route.other)}.`);
+    expect(text).toContain(`${format(freeKey.own)} locks per second, against ${format(freeKey.other)}.`);
+    expect(text).toContain(`${format(hotKey.own)} locks per second, against ${format(hotKey.other)}.`);
+    expect(text).toContain(`the p99 wait is ${wait.own.toFixed(1)} ms, against ${wait.other.toFixed(1)} ms.`);
     expect(text).toContain(`${commands.own.toFixed(2)} Redis commands, against ${commands.other.toFixed(2)}.`);
   });
 
@@ -74,7 +78,7 @@ describe('the performance figures', () => {
     [FREE_KEY, FREE_KEY],
     [EIGHT_PROCESSES, EIGHT_PROCESSES],
     [MANY_CALLERS, 'Hot key, 4 processes × 25: burst, 1 ms critical section'],
-    ['Uncontended, sequential', 'Uncontended, sequential'],
+    [FREE_KEY_ON_LOOPBACK, FREE_KEY_ON_LOOPBACK],
   ])('compare with the fastest library that starves no process: %s', (name, heading) => {
     expect(fastestRivalsIn(heading)).toContain(summaryOf(name).other);
   });
