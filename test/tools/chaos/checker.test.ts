@@ -421,6 +421,16 @@ describe('turns', () => {
     expect(verdictOn([...row, waiting]).mostPasses).toBe(1);
   });
 
+  it('count shared sections as one if they have waited together, and no exclusive section separates them', () => {
+    const readers = others(5).map((story) => ({ ...story, shared: true }));
+    const queuedReaders = readers.map((story) => ({ ...story, asked: 100 }));
+    const besideWriters = queuedReaders.map((story) => ({ ...story, shared: story.member === 'B' }));
+
+    expect(verdictOn([...queuedReaders, waiting]).mostPasses).toBe(1);
+    expect(verdictOn([...readers, waiting]).mostPasses).toBe(3);
+    expect(verdictOn([...besideWriters, waiting]).mostPasses).toBe(3);
+  });
+
   it('are counted only after earlier callers of the same process have had theirs', () => {
     const first: Story = { member: 'A', asked: 900, held: [1_000, 1_050] };
     expect(verdictOn([...others(7), first, waiting]).mostPasses).toBe(0);

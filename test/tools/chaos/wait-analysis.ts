@@ -101,8 +101,8 @@ export interface Turns {
 }
 
 /**
- * Counts how often the same other process overtook the first waiter of a process. Consecutive sections of one process count once, because
- * they may share one turn. Only fault-free waits count, because an unresponsive waiter may be skipped.
+ * Counts how often the same other process overtook the first waiter of a process. Only fault-free waits count, because an
+ * unresponsive waiter may be skipped.
  */
 export function turnsOf(
   sections: readonly Section[],
@@ -125,11 +125,28 @@ function passes({ asked }: Section, { from, to }: Interval, claims: readonly Cla
   const before = claims.filter((claim) => claim.from > from + ENQUEUE_DELAY && claim.from < to);
   // Count only the turns after the last turn of the waiter's own process, because the waiter may have been queued behind local callers.
   const own = before.filter(({ section }) => section.asked.member === asked.member).at(-1);
-  const turns = before.filter((claim) => !own || claim.from > own.to + ENQUEUE_DELAY);
+  const others = before.filter((claim) => !own || claim.from > own.to + ENQUEUE_DELAY);
+  return Math.max(0, ...countTurns(others).values());
+}
+
+/**
+ * Counts the turns of each process. Its consecutive sections count once. So do its shared sections that have waited together, because
+ * they run concurrently with those of other processes, and start in any order.
+ */
+function countTurns(claims: readonly Claim[]): ReadonlyMap<string, number> {
   const counts = new Map<string, number>();
-  turns.forEach(({ section }, i) => {
-    const { member } = section.asked;
-    if (turns[i - 1]?.section.asked.member !== member) counts.set(member, (counts.get(member) ?? 0) + 1);
-  });
-  return Math.max(0, ...counts.values());
+  const sharedTurnStarts = new Map<string, number>();
+
+  for (const [i, { section, from }] of claims.entries()) {
+    const { member, shared, at } = section.asked;
+    if (!shared) sharedTurnStarts.clear();
+
+    const isConsecutive = claims[i - 1]?.section.asked.member === member;
+    const hasWaitedTogether = at < (sharedTurnStarts.get(member) ?? -Infinity);
+    if (isConsecutive || hasWaitedTogether) continue;
+
+    counts.set(member, (counts.get(member) ?? 0) + 1);
+    if (shared) sharedTurnStarts.set(member, from);
+  }
+  return counts;
 }
