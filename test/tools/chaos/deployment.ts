@@ -21,6 +21,7 @@ export type ServerFault = (ms: number, random: Random) => Promise<unknown>;
 /** The servers that store the locks, with their guarantees and the faults that they support. */
 export interface Deployment {
   readonly promises: Promises;
+  /** How long a call may wait for an unavailable store, for each key, in ms. */
   readonly commandTimeout: number;
   /** The longest duration of a server fault, as a multiple of the ttl. Default: 1.5. */
   readonly longestFault?: number;

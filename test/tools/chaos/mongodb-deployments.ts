@@ -73,7 +73,8 @@ function deploymentOn(
   const options = { upsert: true, writeConcern: { w: 'majority', wtimeoutMS: 1_000 } } as const;
   return {
     promises: { ttl, isFair: false },
-    commandTimeout: commandTimeoutFor(ttl),
+    // A call is retried for one `commandTimeout`, and its last attempt may take another.
+    commandTimeout: 2 * commandTimeoutFor(ttl),
     ask: () =>
       until('a majority write', async () =>
         (await collection('probe')).updateOne({ _id: 'probe' }, { $inc: { writes: 1 } }, options),

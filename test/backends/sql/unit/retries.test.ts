@@ -1,5 +1,6 @@
 import { type Fault, asStale } from '../../../../lib/backends/sql/database/failures';
-import { Outage, retry, untilExpired } from '../../../../lib/backends/kit/requests';
+import { Outage, retry, untilAvailable, untilExpired } from '../../../../lib/backends/kit/requests';
+import { Timeouts } from '../../../../lib/backends/kit/timeouts';
 import { shouldRetry } from '../../../../lib/backends/sql/database/retries';
 import { LockConfigError, LockUnavailableError } from '../../../../lib/core/errors';
 import { FakeClock } from '../../../../lib/testing';
@@ -52,6 +53,22 @@ describe.each<[string, Error, number, number]>([
       expect(await triesOf(error, outage.mayRetry)).toBe(afterWait);
     }
   });
+});
+
+test('the last retry of an outage gets a whole commandTimeout, so a call fails within twice that time', async () => {
+  const dialect = { name: 'SQL', isRefusal: () => false };
+  const context = { clock, dialect, timeouts: new Timeouts(clock), commandTimeout: 1_000 };
+  const start = clock.now();
+  const request = (): Promise<never> => {
+    const isSilent = clock.now() - start >= 900;
+    return isSilent ? new Promise(() => undefined) : Promise.reject(new Error('connection refused'));
+  };
+
+  const failedAfter = untilAvailable(context, request).catch(() => clock.now() - start);
+  await clock.advance(60_000);
+
+  expect(await failedAfter).toBeGreaterThanOrEqual(1_900);
+  expect(await failedAfter).toBeLessThanOrEqual(2_000);
 });
 
 test('a release is sent until its lock has expired', async () => {
