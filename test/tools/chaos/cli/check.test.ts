@@ -76,3 +76,15 @@ test.each([
   expect(verdictOn([...before, ...work('A1', 520, 5_000, signal)], kind, 510).violations).toEqual([]);
   expect(verdictOn([...before, ...work('A1', 520, 600)], kind, 510).violations).toEqual([]);
 });
+
+test('a program need not hear of a signal if its CLI is killed before it can forward the signal', () => {
+  const signal: RunDisturbance = { kind: 'SIGALRM', member: 'A1', key: 'k', from: 500, to: 500 };
+  const violationsAfterKill = (member: string, from: number): readonly string[] => {
+    const kill: RunDisturbance = { kind: 'kill', member, key: 'k', from, to: Infinity };
+    return check(work('A1', 0, 3_000), [signal, kill], TTL).violations;
+  };
+
+  expect(violationsAfterKill('A1', 510)).toEqual([]);
+  expect(violationsAfterKill('A1', 2_600)).toHaveLength(1);
+  expect(violationsAfterKill('B1', 510)).toHaveLength(1);
+});

@@ -77,12 +77,17 @@ export function check(lines: readonly Line[], disturbances: readonly RunDisturba
       return [`${member} worked until ${time(last)}, though its lock had ended (${tell(disturbance)})`];
     const signal = EXPECTED_SIGNALS.get(kind);
     if (!signal || last < from + LATE || own.some(({ at, heard }) => heard === signal && at >= from)) return [];
+    if (isKilledBefore(from + LATE, member, disturbances)) return []; // the CLI may not have forwarded the signal yet
     return [`${member} worked until ${time(last)}, and did not hear ${signal} (${tell(disturbance)})`];
   });
   const allowed = overlaps.length - wrong.length;
   const violations = [...wrong, ...missedSignalOrLate];
   if (runs.size === 0) violations.push('No program has worked');
   return { runs: runs.size, overlaps: wrong.length, allowed, violations };
+}
+
+function isKilledBefore(time: number, run: string, disturbances: readonly RunDisturbance[]): boolean {
+  return disturbances.some(({ kind, member, from }) => kind === 'kill' && member === run && from < time);
 }
 
 /**
